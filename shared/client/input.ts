@@ -3,12 +3,12 @@ import type { GuardPlace } from "../stray-guard.ts";
 import { strayGuard } from "../stray-guard.ts";
 import { badInput } from "./errors.ts";
 import type { ClientRequest } from "./exchange.ts";
-import { LONGEST_TIMER_MS } from "./limit.ts";
+import { MAX_TIMER_MS } from "./limit.ts";
 
 /** Checks of input before a request is sent. All functions throw ClientError with outcome `none`. */
 
 /** A node's limits (docs/reference/limits.md). It refuses more with 413. */
-export const LONGEST_KEY_BYTES = 512;
+export const MAX_KEY_BYTES = 512;
 const LARGEST_BODY_BYTES = 1_048_576;
 
 const encoder = new TextEncoder();
@@ -25,8 +25,8 @@ export function checkPrefix(prefix: unknown): asserts prefix is string {
 
 export function checkPath(text: unknown, what: string): asserts text is string {
   checkText(text, what);
-  if (encoder.encode(text).length > LONGEST_KEY_BYTES) {
-    throw badInput("key-too-large", `the ${what} is longer than ${LONGEST_KEY_BYTES} bytes`, 413);
+  if (encoder.encode(text).length > MAX_KEY_BYTES) {
+    throw badInput("key-too-large", `the ${what} is longer than ${MAX_KEY_BYTES} bytes`, 413);
   }
   // Percent-encoding does not help, because the URL standard reads %2e%2e as `..` too.
   if (text === "." || text === "..") throw badInput("bad-key", `no URL can carry the ${what} "${text}"`);
@@ -78,7 +78,7 @@ export function checkGuards(given: unknown, reads: GuardPlace["reads"], isBatch 
 }
 
 /** Milliseconds, or undefined. */
-export function checkMs(name: string, value: unknown, mostMs = LONGEST_TIMER_MS, leastMs = 1): void {
+export function checkMs(name: string, value: unknown, mostMs = MAX_TIMER_MS, leastMs = 1): void {
   if (value === undefined) return;
   if (typeof value === "number" && value >= leastMs && value <= mostMs) return;
   throw badInput(

@@ -1,6 +1,6 @@
 import type { ClientRequest, Connection, Exchanged } from "./exchange.ts";
 import { exchange } from "./exchange.ts";
-import { Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
+import { Limit, MAX_TIMER_MS, sleep } from "./limit.ts";
 
 /** A smaller body crosses any usable link in a moment. */
 const MIN_BODY_LENGTH = 64 << 10;
@@ -20,7 +20,7 @@ export async function exchangeWrite(
 ): Promise<Exchanged> {
   if ((request.body?.length ?? 0) < MIN_BODY_LENGTH)
     return await exchange(connection, url, request, patienceMs, limit);
-  const open = new Limit(LONGEST_TIMER_MS, limit.signal);
+  const open = new Limit(MAX_TIMER_MS, limit.signal);
   const watch = async () => {
     for (let answers = true; answers; ) {
       await sleep(patienceMs / 2, open.signal);
@@ -33,7 +33,7 @@ export async function exchangeWrite(
   };
   void watch();
   try {
-    const exchanged = await exchange(connection, url, request, LONGEST_TIMER_MS, open);
+    const exchanged = await exchange(connection, url, request, MAX_TIMER_MS, open);
     return exchanged.type === "over" && limit.reason === null ? { type: "late" } : exchanged;
   } finally {
     open.abort();

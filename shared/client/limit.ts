@@ -1,5 +1,5 @@
 /** The longest delay of a timer. With a longer one `setTimeout` fires at once. */
-export const LONGEST_TIMER_MS = 2 ** 31 - 1;
+export const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /**
  * How long one call may last: until its time is over, its caller's signal fires, or `abort` is called. It has its own
@@ -15,7 +15,7 @@ export class Limit {
   reason: "timeout" | "aborted" | null = null;
 
   constructor(wantedMs: number, outer?: AbortSignal | undefined) {
-    const timeoutMs = Math.max(0, Math.min(wantedMs, LONGEST_TIMER_MS));
+    const timeoutMs = Math.max(0, Math.min(wantedMs, MAX_TIMER_MS));
     this.#endsAt = performance.now() + timeoutMs;
     this.#outer = outer;
     this.#timer = setTimeout(() => this.#end("timeout"), timeoutMs);

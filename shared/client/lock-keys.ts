@@ -1,5 +1,5 @@
 import { LOCK_KEYS, QUEUE_KEYS } from "../own-keys.ts";
-import { checkPath, LONGEST_KEY_BYTES } from "./input.ts";
+import { checkPath, MAX_KEY_BYTES } from "./input.ts";
 
 /** The keys of one lock. Each belongs to a session, and is deleted with it. */
 export interface LockKeys {
@@ -20,7 +20,7 @@ export interface LockKeys {
 }
 
 const SESSION_ID_BYTES = 36;
-const MAX_STEM_BYTES = LONGEST_KEY_BYTES - `${QUEUE_KEYS}markers/`.length - SESSION_ID_BYTES;
+const MAX_STEM_BYTES = MAX_KEY_BYTES - `${QUEUE_KEYS}markers/`.length - SESSION_ID_BYTES;
 const HASH_DIGITS = 16;
 
 /** Throws ClientError `key-too-large`. All keys but `name` begin with the guard, which has the rights of the name. */

@@ -3,7 +3,7 @@ import { badInput, ClientError, isTemporary, notDone } from "./errors.ts";
 import type { Lease, Lock } from "./held-lock.ts";
 import { holdLock, renewalPeriodMs, stopwatch } from "./held-lock.ts";
 import { checkKey, checkMs } from "./input.ts";
-import { backoffMs, Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
+import { backoffMs, Limit, MAX_TIMER_MS, sleep } from "./limit.ts";
 import type { LockClient } from "./lock-client.ts";
 import type { LockKeys } from "./lock-keys.ts";
 import { keysOfLock } from "./lock-keys.ts";
@@ -11,7 +11,7 @@ import { hasPlaces, hasWaiters, LockWaiter } from "./lock-queue.ts";
 import { giveUp, releaseLock } from "./lock-release.ts";
 import type { Caller } from "./perform.ts";
 import type { SessionRequest } from "./session.ts";
-import { createSession, LONGEST_TTL_MS, renewSession, SHORTEST_TTL_MS, TIDY_MS } from "./session.ts";
+import { createSession, MAX_TTL_MS, MIN_TTL_MS, renewSession, TIDY_MS } from "./session.ts";
 
 export interface LockOptions {
   /** How long the lock counts as held without a confirmed renewal: from 10,000 ms, the default, to a day. */
@@ -73,12 +73,12 @@ export class LockAttempts {
   #isReturning = false;
 
   constructor(client: LockClient, name: string, options: LockOptions) {
-    const { ttlMs = SHORTEST_TTL_MS, holder = "", timeoutMs, signal } = options;
+    const { ttlMs = MIN_TTL_MS, holder = "", timeoutMs, signal } = options;
     checkKey(name);
     refuseOtherNames(options);
     this.#keys = keysOfLock(name);
     checkMs("timeoutMs", timeoutMs);
-    checkMs("ttlMs", ttlMs, LONGEST_TTL_MS, SHORTEST_TTL_MS);
+    checkMs("ttlMs", ttlMs, MAX_TTL_MS, MIN_TTL_MS);
     const { lockDelayMs = Math.min(LONGEST_LOCK_DELAY_MS, ttlMs + STOP_WITHIN_MS) } = options;
     checkMs("lockDelayMs", lockDelayMs, LONGEST_LOCK_DELAY_MS, 0);
     if (typeof holder !== "string" || holder.length > LONGEST_HOLDER)
@@ -87,7 +87,7 @@ export class LockAttempts {
     this.#caller = client.caller;
     this.#options = options;
     this.#terms = { name: holder, ttlMs, lockDelayMs };
-    this.#limit = new Limit(timeoutMs ?? LONGEST_TIMER_MS, signal);
+    this.#limit = new Limit(timeoutMs ?? MAX_TIMER_MS, signal);
     if (timeoutMs === undefined) this.#limit.stopTimer();
   }
 

@@ -1,7 +1,7 @@
 import { NO_PROBE_HEADER } from "../no-probe.ts";
 import type { ClientRequest, Connection, Exchanged } from "./exchange.ts";
 import { exchange } from "./exchange.ts";
-import { Limit, LONGEST_TIMER_MS } from "./limit.ts";
+import { Limit, MAX_TIMER_MS } from "./limit.ts";
 import type { KnownNode } from "./nodes.ts";
 
 /** A node is probed when it has sent nothing for this long, to any request of this client. */
@@ -32,7 +32,7 @@ export async function exchangeWithProbes(
     return await exchange(connection, node.url, request, patienceMs, outer, recordReply);
   }
   const startedAt = performance.now();
-  const limit = new Limit(LONGEST_TIMER_MS, outer.signal);
+  const limit = new Limit(MAX_TIMER_MS, outer.signal);
   limit.stopTimer();
   let silentMs: number | null = null;
   // Until any other read is answered, its own patience is enough.
@@ -69,7 +69,7 @@ export async function exchangeWithProbes(
     const sentAt = performance.now();
     node.probedAt = sentAt;
     const wait = new Limit(PROBE_PATIENCE_MS, limit.signal);
-    const { type } = await exchange(connection, node.url, PROBE, LONGEST_TIMER_MS, wait, recordReply);
+    const { type } = await exchange(connection, node.url, PROBE, MAX_TIMER_MS, wait, recordReply);
     wait.dispose();
     // A refused or broken connection is an answer too. If the node has ended, the read's own connection shows it.
     if (type !== "over") node.heardAt = performance.now();

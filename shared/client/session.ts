@@ -5,8 +5,8 @@ import { perform } from "./perform.ts";
 /** Sessions, which locks and updates are built on. The keys of a session are deleted when it ends. */
 
 /** A node's limits. */
-export const SHORTEST_TTL_MS = 10_000;
-export const LONGEST_TTL_MS = 86_400_000;
+export const MIN_TTL_MS = 10_000;
+export const MAX_TTL_MS = 86_400_000;
 /** How long a call that is over may go on, so that it leaves no session behind. */
 export const TIDY_MS = 2_000;
 

@@ -7,7 +7,7 @@ import { Limit, sleep } from "./limit.ts";
 import type { Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 import { getCall } from "./reads.ts";
-import { createSession, destroySession, LONGEST_TTL_MS, repeatable, SHORTEST_TTL_MS } from "./session.ts";
+import { createSession, destroySession, MAX_TTL_MS, MIN_TTL_MS, repeatable } from "./session.ts";
 import type { TxnOperation } from "./txn.ts";
 import { txnCall } from "./txn.ts";
 
@@ -53,7 +53,7 @@ export async function update(
   let ticket: Ticket | undefined;
 
   try {
-    const ttlMs = Math.min(LONGEST_TTL_MS, Math.max(SHORTEST_TTL_MS, caller.timeoutMs));
+    const ttlMs = Math.min(MAX_TTL_MS, Math.max(MIN_TTL_MS, caller.timeoutMs));
     session = await createSession(
       inTime(),
       { name: "update", ttlMs, lockDelayMs: 0 },
