@@ -437,9 +437,10 @@ export class PeerDirectory extends KnownPeers {
     if (this.own.generation && problem?.code === "duplicate-id") return true;
     const id = found?.id ?? expectedId;
     if (id === null || !this.wasRemoved(id)) return false;
-    // The earlier member with that id was refused here, and the later one is stored with another address.
-    const stored = this.configuration && findNode(this.configuration, id)?.address;
-    if (problem?.code === "wrong-store" && stored && this.asCalled(stored) !== address) return true;
+    // The earlier member with that id was refused here, and the later one is neither stored nor was found here.
+    const later = this.configuration && findNode(this.configuration, id);
+    const isElsewhere = later && later.storeId !== found?.storeId && this.asCalled(later.address) !== address;
+    if (problem?.code === "wrong-store" && isElsewhere) return true;
     // A later member with that id may be elsewhere.
     return !this.isMember(id) || problem?.code === "wrong-id" || problem?.code === "two-ids-at-one-address";
   }
