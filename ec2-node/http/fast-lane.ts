@@ -206,7 +206,7 @@ class LaneConnection {
   #answer(request: LaneRequest): void {
     this.isBusy = true;
     this.#options.handler(request).then(
-      (response) => this.#send(this.#options.unread.admit(response)),
+      (response) => this.#send(this.#options.unread.admit(response, this.socket)),
       () => this.socket.destroy(),
     );
   }

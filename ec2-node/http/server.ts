@@ -106,9 +106,11 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
     malformed.note(req, res);
     answer(req, res)
       .then((response) => {
-        // This request arrived after the connection's last response, so the client reads no response to it. If one were
-        // sent, Node would mistake its end for that of an earlier response, and crash.
+        // The client has left, or this request arrived after the connection's last response. If a response were sent, Node
+        // would mistake its end for that of an earlier one, and crash.
         if (req.socket.writableEnded) {
+          // An open list holds back the store's compaction.
+          response.body?.cancel().catch(() => undefined);
           res.destroy();
           return undefined;
         }

@@ -2,6 +2,7 @@ import type { Socket } from "node:net";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { ListStream } from "../../shared/http/kv/shared-list.ts";
 import { problemReply } from "../../shared/http/reply.ts";
+import { cancelOnClose } from "./cancel-on-close.ts";
 import { nodeHttpHost } from "./http-host.ts";
 import type { Content } from "./plain-response.ts";
 import { PlainResponse } from "./plain-response.ts";
@@ -66,17 +67,19 @@ export class UnreadAnswers {
       // A watcher did not choose the moment. Its list waits for memory like any list that has begun.
       const hasWaited = (content as Partial<ListStream>).hasWaited === true;
       if (isOfWrite || hasWaited || !this.#areTooMany(STREAMS_PART)) {
-        return nodeHttpHost.respond(this.#paced(content, !isEncrypted(socket)), {
-          status: code,
-          headers: fields,
-        });
+        return nodeHttpHost.respond(this.#paced(content, socket), { status: code, headers: fields });
       }
       content.cancel().catch(() => undefined);
       return this.#refusal();
     }
-    if (!isOfWrite && this.#areTooMany(1)) return this.#refusal();
+    if (!isOfWrite && this.#areTooMany(1) && !this.#isFree(content, socket)) return this.#refusal();
     this.#add(content, content.length);
     return response;
+  }
+
+  /** Whether sending `content` takes no further memory, because another connection waits with the same. */
+  #isFree(content: string | Uint8Array, socket: Socket | undefined): boolean {
+    return typeof content !== "string" && this.#counted.has(content) && !isEncrypted(socket);
   }
 
   #refusal(): Response {
@@ -93,12 +96,14 @@ export class UnreadAnswers {
     this.#bytes += bytes;
   }
 
-  /** The same stream, whose next piece is not made while too much waits. `canShare`: the connection copies no piece. */
+  /** The same stream, whose next piece is not made while too much waits. */
   #paced(
     stream: ReadableStream<Uint8Array> & Partial<ListStream>,
-    canShare: boolean,
+    socket: Socket | undefined,
   ): ReadableStream<Uint8Array> {
     const reader = stream.getReader();
+    if (socket !== undefined) cancelOnClose(socket, reader);
+    const canShare = !isEncrypted(socket);
     let expected = LARGE_BYTES;
     let start = (): void => undefined;
     const forward = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
@@ -190,11 +195,14 @@ export class UnreadAnswers {
 
   #poll(): void {
     this.#count();
-    if (this.#bytes < STREAMS_PART * this.#limits.mostBytes) return;
+    const { mostBytes, patienceMs, shortPatienceMs } = this.#limits;
+    const isMemoryShort = this.#bytes >= STREAMS_PART * mostBytes;
     for (const [socket, answer] of this.#open) {
-      if (answer.isUrgent) continue;
-      answer.isUrgent = true;
-      socket.setTimeout(this.#limits.shortPatienceMs);
+      // A client whose list waits for memory has nothing to read.
+      const isUrgent = socket.writableLength > 0 && (isMemoryShort || answer.isUrgent);
+      if (isUrgent === answer.isUrgent) continue;
+      answer.isUrgent = isUrgent;
+      socket.setTimeout(isUrgent ? shortPatienceMs : patienceMs);
     }
   }
 

@@ -1,10 +1,14 @@
+import { EventEmitter } from "node:events";
+import type { Socket } from "node:net";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import { UnreadAnswers } from "../../../ec2-node/http/unread-answers.ts";
 
 const PIECE = 64 * 1024;
 
-beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] }));
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "performance"] });
+});
 afterEach(() => void vi.useRealTimers());
 
 /** Readers of `count` lists of one piece, with memory for five pieces. `made` has the lists whose piece was made. */
@@ -37,4 +41,51 @@ test("a list that is cancelled gives up its place", async () => {
   await Promise.all(readers.slice(5, 15).map((reader) => reader.cancel()));
   await vi.advanceTimersByTimeAsync(50);
   expect(made.slice(5)).toEqual([15, 16, 17, 18, 19]);
+});
+
+/** A connection with `writableLength` bytes that its client has not read. */
+function connection(writableLength: number, rest: { readonly encrypted?: true } = {}) {
+  const socket = {
+    ...rest,
+    writableLength,
+    timeout: 0,
+    setTimeout(ms: number) {
+      socket.timeout = ms;
+    },
+  };
+  return socket as typeof socket & Socket;
+}
+
+test("while memory is short, only a client with unread bytes has the short timeout", async () => {
+  const unread = new UnreadAnswers({ mostBytes: 16 * PIECE, patienceMs: 120_000, shortPatienceMs: 5000 });
+  const [stalled, reading, queued] = [connection(8 * PIECE), connection(PIECE), connection(0)];
+  for (const socket of [stalled, reading, queued]) unread.begin(socket, new ReadableStream());
+  await vi.advanceTimersByTimeAsync(1000);
+  expect([stalled.timeout, reading.timeout, queued.timeout]).toEqual([5000, 5000, 120_000]);
+  // It has read its piece, and waits for memory for the next.
+  Object.assign(reading, { writableLength: 0 });
+  await vi.advanceTimersByTimeAsync(1000);
+  expect([stalled.timeout, reading.timeout]).toEqual([5000, 120_000]);
+});
+
+test("beyond the limit, bytes that already wait for another client are sent, unless they need an encrypted copy", () => {
+  const unread = new UnreadAnswers({ mostBytes: 3 * PIECE });
+  const statusOf = (body: Uint8Array, socket = connection(0)) =>
+    unread.admit(nodeHttpHost.respond(body, { status: 200, headers: {} }), socket).status;
+  const shared = new Uint8Array(4 * PIECE);
+  expect([statusOf(shared), statusOf(shared), statusOf(shared.slice())]).toEqual([200, 200, 429]);
+  expect(statusOf(shared, connection(0, { encrypted: true }))).toBe(429);
+});
+
+test("the lists of a closed connection are cancelled, also if their responses are not told, as in Node 22", () => {
+  const unread = new UnreadAnswers();
+  const socket = new EventEmitter() as Socket;
+  const cancel = vi.fn();
+  const admit = () =>
+    unread.admit(nodeHttpHost.respond(new ReadableStream({ cancel }), { status: 200, headers: {} }), socket);
+  admit();
+  admit();
+  Object.assign(socket, { destroyed: true }).emit("close");
+  admit();
+  expect(cancel).toHaveBeenCalledTimes(3);
 });
