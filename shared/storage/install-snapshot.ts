@@ -1,5 +1,5 @@
 import type { LogIndex, Term } from "../raft/types.ts";
-import type { LogStart } from "./log-start.ts";
+import type { SnapshotStart } from "./log-start.ts";
 import { NOT_COUNTED } from "./log-start.ts";
 import { readHardState, readMeta, writeHardState, writeMeta } from "./meta.ts";
 import type { SqlStorage } from "./port.ts";
@@ -7,7 +7,7 @@ import { schemaVersionOf } from "./schema.ts";
 
 /** Describes the snapshot whose tables have replaced this node's. */
 export interface InstalledSnapshot {
-  readonly start: Pick<LogStart, "index" | "time" | "commands">;
+  readonly start: SnapshotStart;
   /** The last entry of the log, which is applied, and its term. */
   readonly index: LogIndex;
   readonly term: Term;

@@ -10,6 +10,11 @@ export interface LogStart {
   readonly index: LogIndex;
   /** Time of the entry `index`. */
   readonly time: number;
+  /**
+   * The checksum of the entry `index` (entry-checksum.ts). Earlier releases store none, and carry this field along
+   * unchanged when they move the start. So it is valid only if it names `index`.
+   */
+  readonly last?: { readonly index: LogIndex; readonly checksum: number } | undefined;
   /** The number of commands up to `index`, removed ones included. */
   readonly commands: number;
   /** The number of entries that are left up to `index`, the bytes of their bodies, and their checksums combined by XOR. */
@@ -17,6 +22,9 @@ export interface LogStart {
   readonly bytes: number;
   readonly sum: number;
 }
+
+/** What a snapshot tells of its sender's `LogStart`. */
+export type SnapshotStart = Pick<LogStart, "index" | "time" | "last" | "commands">;
 
 export const WHOLE_LOG: LogStart = { index: 0, time: 0, commands: 0, rows: 0, bytes: 0, sum: 0 };
 

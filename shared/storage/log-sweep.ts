@@ -1,8 +1,9 @@
 import type { LogIndex } from "../raft/types.ts";
-import { SESSION_SCHEMA } from "./entry.ts";
+import { isListed } from "./entry.ts";
+import { entryChecksum } from "./entry-checksum.ts";
 import { bindEntry, COMMAND_KIND, ENTRY_COLUMN_COUNT, ENTRY_COLUMNS } from "./entry-row.ts";
 import { entryAt } from "./log-pages.ts";
-import type { LogStart } from "./log-start.ts";
+import type { LogStart, SnapshotStart } from "./log-start.ts";
 import type { SqlBinding, SqlStorage } from "./port.ts";
 import type { BodyParts } from "./trimmed-entry.ts";
 import { trim } from "./trimmed-entry.ts";
@@ -22,9 +23,6 @@ const READ = `
   SELECT json_group_array(json_array(idx, kind, size, checksum)) AS rows FROM (
     SELECT idx, kind, length(body) AS size, checksum FROM entries
     WHERE idx > ? AND idx <= ? ORDER BY idx LIMIT ${STEP_ROWS})`;
-const READ_START = `
-  SELECT idx AS "index", time, ordinal + (kind = ${COMMAND_KIND} AND schema != ${SESSION_SCHEMA}) AS commands
-  FROM entries WHERE idx = ?`;
 const DELETE = "DELETE FROM entries WHERE idx BETWEEN ? AND ?";
 
 const INSERT = `INSERT INTO entries (${ENTRY_COLUMNS}) VALUES (${Array(ENTRY_COLUMN_COUNT).fill("?")})`;
@@ -39,6 +37,8 @@ export interface NeededEntries {
   readonly sparse?: ReadonlyMap<LogIndex, BodyParts>;
   /** There are more sparse entries than one search keeps in memory. */
   readonly hasMoreSparse?: boolean;
+  /** Nothing of the commands may remain, not even a checksum. */
+  readonly erases?: boolean;
 }
 
 type SweptRow = readonly [idx: LogIndex, kind: number, size: number, checksum: number];
@@ -74,7 +74,7 @@ export function sweepStep(
     bytes += isNeeded.sparse?.has(idx) ? size + TRIM_COST_BYTES : size;
   }
   const last = rows[end - 1]?.[0] ?? 0;
-  if (last > start.index) Object.assign(next, sql.exec(READ_START, last).one());
+  if (last > start.index) Object.assign(next, startAt(sql, last, isNeeded.erases));
   let unneeded: LogIndex[] = [];
   const remove = () => {
     if (unneeded.length > 0) sql.exec(DELETE, unneeded[0]!, unneeded.at(-1)!);
@@ -102,6 +102,13 @@ export function sweepStep(
   remove();
   const isLast = end === rows.length && rows.length < STEP_ROWS;
   return { start: next, passed, reached: isLast ? upTo : last };
+}
+
+function startAt(sql: SqlStorage, index: LogIndex, erases = false): SnapshotStart {
+  const entry = entryAt(sql, index);
+  const { kind, data, ordinal } = entry;
+  const last = erases ? undefined : { index, checksum: entryChecksum(kind, data) };
+  return { index, time: data.time, last, commands: ordinal + (isListed(entry) ? 1 : 0) };
 }
 
 function trimRow(

@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import { joinBytes } from "../../join-bytes.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
 import { crc32c } from "../../storage/crc32c.ts";
-import type { LogStart } from "../../storage/log-start.ts";
+import type { SnapshotStart } from "../../storage/log-start.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
 import { MessageFields, parseObject } from "../wire/fields.ts";
@@ -17,7 +17,7 @@ export const SNAPSHOT_FORMAT = 1;
 export interface SnapshotHead {
   readonly format: number;
   /** Where the log begins that the snapshot holds. */
-  readonly start: Pick<LogStart, "index" | "time" | "commands">;
+  readonly start: SnapshotStart;
   /** The last entry that was applied then. Entries that are missing may still be needed by an earlier state. */
   readonly applied: LogIndex;
   /** The reader has the entries up to there from an earlier snapshot, and does not get them. */
@@ -149,9 +149,15 @@ function readHead(fields: MessageFields): SnapshotHead {
   if (format !== SNAPSHOT_FORMAT)
     return { format, start: { index: 0, time: 0, commands: 0 }, applied: 0, after: 0 };
   const start = fields.object("start");
+  const last = start.has("last") ? start.object("last") : null;
   return {
     format,
-    start: { index: start.count("index"), time: start.count("time"), commands: start.count("commands") },
+    start: {
+      index: start.count("index"),
+      time: start.count("time"),
+      ...(last && { last: { index: last.count("index"), checksum: last.count("checksum") } }),
+      commands: start.count("commands"),
+    },
     applied: fields.count("applied"),
     after: fields.count("after"),
     ...(fields.has("bytes") && { bytes: fields.count("bytes") }),

@@ -40,8 +40,7 @@ export function* readSnapshot(
 ): Generator<Uint8Array, LogIndex> {
   const frames = new FrameWriter();
   try {
-    const { index: first, time, commands } = log.start;
-    const start = { index: first, time, commands };
+    const { rows: _rows, bytes: _bytes, sum: _sum, ...start } = log.start;
     const head = { format: SNAPSHOT_FORMAT, start, applied: log.applied, after, bytes: sql.databaseSize };
     yield frames.write({ kind: "head", head });
     const applied = Math.max(after, log.applied);

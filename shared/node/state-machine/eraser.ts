@@ -4,6 +4,7 @@ import { runSteps } from "../../run-steps.ts";
 import { DELETION_SCHEMA } from "../../storage/deletion.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
+import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { CommandDedup } from "./command-dedup.ts";
 import { openStateMachine } from "./open-state-machine.ts";
@@ -20,6 +21,8 @@ interface EraserParts {
   readonly erasing: ((index: LogIndex) => void) | undefined;
   readonly fail: (error: unknown) => void;
 }
+
+const NONE_NEEDED: NeededEntries = Object.assign(() => false, { erases: true });
 
 /** Carries out the deletion of a group (storage/deletion.ts) for the applier. */
 export class Eraser {
@@ -70,7 +73,7 @@ export class Eraser {
       storedState?.flush();
       dedup.flush(data.time);
       log.saveApplied(Math.max(index, log.applied));
-      for (let reached = 0; reached < index - 1; ) reached = log.sweep(reached, index - 1, () => false);
+      for (let reached = 0; reached < index - 1; ) reached = log.sweep(reached, index - 1, NONE_NEEDED);
     });
     if (stateMachine.volatile) return;
     stateMachine.close?.();

@@ -1,7 +1,6 @@
 import type { Entry, LogIndex } from "../../../raft/types.ts";
-import { crc32cOfBody } from "../../../storage/crc32c.ts";
 import type { Payload } from "../../../storage/entry.ts";
-import { rowChecksum } from "../../../storage/entry-row.ts";
+import { entryChecksum } from "../../../storage/entry-checksum.ts";
 import type { NodeContext } from "../../node-context.ts";
 import type { Fingerprint } from "../../wire/messages.ts";
 
@@ -33,7 +32,10 @@ export class EntryFingerprints {
     if (index === 0 || term === undefined) return undefined;
     // Compacted entries are gone or trimmed.
     if (index < log.start.index) return { index, term };
-    if (index === log.start.index) return { index, term, time: log.start.time };
+    if (index === log.start.index) {
+      const { time, last } = log.start;
+      return { index, term, time, ...(last?.index === index && { checksum: last.checksum }) };
+    }
     for (const known of this.#cached) if (known.index === index && known.term === term) return known;
     const entry = raft.untakenEntryAt(index) ?? tail.read(index, index, 0)[0]!;
     // The core's own entries get their time at the end of the turn.
@@ -44,16 +46,8 @@ export class EntryFingerprints {
   }
 }
 
-/**
- * Members compare these across releases, so the checksum's input must never change. It omits the body of a
- * configuration, which each member encodes by itself.
- */
 export function fingerprintOf({ index, term, kind, data }: Entry): Fingerprint {
-  const { time, origin, schema, bytes } = data as Payload;
-  if (kind !== "command") return { index, term, time, checksum: rowChecksum(kind) };
-  const head =
-    origin === null ? rowChecksum(schema) : rowChecksum(schema, origin.boot, origin.sequence, origin.node);
-  return { index, term, time, checksum: crc32cOfBody(bytes, head) };
+  return { index, term, time: (data as Payload).time, checksum: entryChecksum(kind, data as Payload) };
 }
 
 /** Compares the parts that both have. */

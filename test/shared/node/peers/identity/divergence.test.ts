@@ -1,9 +1,12 @@
 import { describe, expect, test } from "vitest";
+import { entryAt } from "../../../../../shared/storage/log-pages.ts";
+import { LogStore } from "../../../../../shared/storage/log-store.ts";
 import { REGISTERS } from "../../../../../sim/groups/registers.ts";
 import { Group } from "../../support/groups.ts";
 import type { Machine } from "../../support/machine.ts";
 import { objectCluster, rest } from "../../support/objects.ts";
 import { evict } from "../../support/quiet.ts";
+import { Waiting } from "../../support/waiting.ts";
 import type { World } from "../../support/world.ts";
 
 /** Logs that hold different entries under one index and term, because storage was set back or wiped. */
@@ -70,6 +73,27 @@ describe("a follower whose entry differs from a committed one", () => {
       await expect(world.answer(leader.execute("SET x=2"))).rejects.toMatchObject({ status: 503 });
     },
   );
+
+  test("is out if the leader has compacted that entry, and both have the same time", async () => {
+    const { world, leader, holder, other } = await afterSetBack({ aheadMs: HOUR_MS });
+    const { lastIndex } = leader.raft;
+    await world.answer(leader.execute("SET owner=new"));
+    await world.answer(leader.execute("SET x=2"));
+    await rest(world);
+    const timeAt = ({ storage }: Machine) => entryAt(storage.sql, lastIndex + 1).data.time;
+    expect(timeAt(leader)).toBe(timeAt(holder));
+    leader.crash();
+    const log = LogStore.open(leader.storage, { id: leader.id, mintStoreId: () => "" });
+    leader.storage.transactionSync(() => {
+      log.saveApplied(Math.max(log.applied, lastIndex + 1));
+      log.sweep(0, lastIndex + 1, () => true);
+    });
+    await world.answer(new Waiting(leader.storage.sync()));
+    for (const machine of [leader, holder]) await machine.start({ quiet: true });
+    await world.answer(other.execute("SET x=3"));
+    expect(await ownersAt(world, [other, holder])).toBe("new -");
+    expectOut(holder, "differs from the committed log");
+  });
 
   test("learns it from a read index, if no AppendEntries arrives", async () => {
     const { world, holder, write } = await afterSetBack();
