@@ -229,3 +229,18 @@ test("founders whose first entry is not committed find one that has moved", asyn
   await one.start();
   await world.until(() => isCaughtUp(world, one) && isCaughtUp(world, other));
 });
+
+test("a leader that has moved stores its address before it becomes quiet", async () => {
+  const world = await cluster(["A"], { limits: { quiesceAfterMs: 1200 } });
+  const { leader } = world;
+  const B = world.add("B", ["A"]);
+  B.joins = { stays: true };
+  await B.start();
+  await world.until(() => isCaughtUp(world, B));
+  leader.crash();
+  leader.address = addressOf("elsewhere");
+  await leader.start();
+  await world.run(20_000);
+  expect(storedAddresses(leader).A).toBe(addressOf("elsewhere"));
+  expect(leader.node.isQuiet).toBe(true);
+});

@@ -146,6 +146,7 @@ export class Admissions {
     if (raft.quiet || this.#directory.levels.inForce === FIRST_LEVEL) return;
     const moved = this.#outdated.next(raft.configuration!, now);
     if (moved !== undefined) raft.step({ type: "address", ...moved }, now);
+    else if (this.#outdated.isAnyInDoubt) raft.step({ type: "stay-awake" }, now);
   }
 
   #advance(applicant: Applicant, now: number): void {

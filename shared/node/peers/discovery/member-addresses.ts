@@ -70,7 +70,8 @@ const FAILURES_TO_REPLACE = 3;
 interface AddressCheck extends MemberAddress {
   readonly stored: string;
   state: "open" | "probing" | "stands";
-  failures: number;
+  /** null: the first probe has not ended. */
+  failures: number | null;
 }
 
 /**
@@ -91,6 +92,13 @@ export class OutdatedAddresses {
     this.#probe = probe;
   }
 
+  /** Whether a stored address may be about to be replaced. A quiet leader would not finish that check. */
+  get isAnyInDoubt(): boolean {
+    return this.#checks.some(
+      ({ failures }) => failures === null || (failures > 0 && failures < FAILURES_TO_REPLACE),
+    );
+  }
+
   /** A member with the address that is to be stored for it. */
   next(configuration: Configuration, now: number): MemberAddress | undefined {
     if (now >= this.#checkAt) {
@@ -101,7 +109,7 @@ export class OutdatedAddresses {
     const found =
       this.#directory.moved.found.find(({ id, address }) => mayReplace(storedFor(id) ?? address, address)) ??
       this.#checks.find(
-        ({ id, stored, failures }) => failures >= FAILURES_TO_REPLACE && stored === storedFor(id),
+        ({ id, stored, failures }) => (failures ?? 0) >= FAILURES_TO_REPLACE && stored === storedFor(id),
       );
     return found && { id: found.id, address: found.address };
   }
@@ -112,7 +120,7 @@ export class OutdatedAddresses {
     const known = this.#checks.find(
       (one) => one.id === id && one.stored === stored && one.address === address,
     );
-    const check: AddressCheck = known ?? { id, stored, address, state: "open", failures: 0 };
+    const check: AddressCheck = known ?? { id, stored, address, state: "open", failures: null };
     if (check.state === "open") this.#try(check, storeId).catch((error) => this.#context.failRead(error));
     return check;
   }
@@ -121,7 +129,7 @@ export class OutdatedAddresses {
     check.state = "probing";
     const leads = async (to: string) => (await this.#probe(this.#directory.asCalled(to), storeId)) === null;
     const stands = await leads(check.stored);
-    check.failures = !stands && (await leads(check.address)) ? check.failures + 1 : 0;
+    check.failures = !stands && (await leads(check.address)) ? (check.failures ?? 0) + 1 : 0;
     check.state = stands ? "stands" : "open";
   }
 
