@@ -235,7 +235,7 @@ export async function simulateScenario<Machine extends StateMachine, Op extends 
     await runUntil(() => loops.every((loop) => !loop.isWaiting), longestFaultsMs);
     const timers = () => clients.unfinished?.() ?? [];
     if (objects) evictAll(recovery);
-    if (serves) await awaitTimers(recovery, timers);
+    if (serves) await awaitTimers(recovery, timers, objects);
     await runUntil(() => scheduler.now >= hasRoomAt, longestFaultsMs);
     if (serves) await scenario?.settle();
     if (serves && objects) await hibernate(recovery, new Random(seed, "hibernation"));

@@ -1,6 +1,7 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { NodeStatus } from "../../shared/node/api.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import { BACKSTOP_MS } from "../../worker/defaults.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
 import { isUpToDate } from "../invariants/logs.ts";
@@ -99,10 +100,19 @@ export async function catchUp(recovery: Recovery): Promise<void> {
   throw stuck(recovery, "liveness", what);
 }
 
-/** Waits until the sessions and timers that the clients abandoned have expired. */
-export async function awaitTimers(recovery: Recovery, unfinished: () => readonly string[]): Promise<void> {
-  if (await recovery.runUntil(() => unfinished().length === 0, timersMs)) return;
-  throw stuck(recovery, "timers-end", `${unfinished()} not ended after ${timersMs} ms`);
+/**
+ * Waits until the sessions and timers that the clients abandoned have expired. `areEvicted`: all nodes are objects
+ * without an instance, so the timers begin only when an alarm rings.
+ */
+export async function awaitTimers(
+  recovery: Recovery,
+  unfinished: () => readonly string[],
+  areEvicted = false,
+): Promise<void> {
+  const alarmsMs = recovery.cluster.machines.map(({ options }) => options.clock.trueMs(BACKSTOP_MS));
+  const withinMs = Math.ceil(timersMs + (areEvicted ? Math.max(...alarmsMs) : 0));
+  if (await recovery.runUntil(() => unfinished().length === 0, withinMs)) return;
+  throw stuck(recovery, "timers-end", `${unfinished()} not ended after ${withinMs} ms`);
 }
 
 /**
