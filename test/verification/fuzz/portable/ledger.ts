@@ -18,6 +18,9 @@ export interface Line {
   readonly isWhole: boolean;
 }
 
+/** A node compacts its log for space only after so many bytes were deleted or overwritten. */
+const MIN_FREED_BYTES = 256 << 10;
+
 /** What must be so after all that was acknowledged, and was so after each write. */
 export class Ledger {
   readonly #model = new Model();
@@ -27,6 +30,14 @@ export class Ledger {
   readonly #states: { readonly index: number; readonly keys: Model["keys"] }[] = [
     { index: 0, keys: new Map() },
   ];
+
+  #putBytes = 0;
+
+  /** Whether /status may lack the oldest lines. */
+  get mayBeCompacted(): boolean {
+    const liveBytes = this.list().reduce((sum, { value }) => sum + value.length, 0);
+    return this.#putBytes - liveBytes >= MIN_FREED_BYTES;
+  }
 
   /** Index of the newest change; 0 before the first. */
   get lastChange(): number {
@@ -41,6 +52,7 @@ export class Ledger {
   write(revision: number, operations: readonly Operation[], atomic: boolean): BatchResult {
     const result = this.#model.operations(revision, operations, atomic);
     if (this.lastChange === revision) {
+      for (const one of operations) if (one.type === "put") this.#putBytes += one.value.length;
       this.#states.push({ index: revision, keys: new Map(this.#model.keys) });
     }
     return result;

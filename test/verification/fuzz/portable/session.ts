@@ -267,9 +267,11 @@ export class Session {
         demandEqual(indexOf(reply), this.#ledger.index, `x-consul-index at ${id}`);
       }
       if (this.#target.inside) demandEqual(this.#target.inside.dump(node), wanted, `the store of ${id}`);
-      const status = jsonOf(await ask(this.#target, node, "GET", "/status?log=all")) as { log: never[] };
-      demandEqual(status.log.length, this.#ledger.lines.length, `lines of ${id}'s log`);
-      for (const [position, line] of this.#ledger.lines.entries()) checkLine(status.log[position]!, line);
+      const status = await ask(this.#target, node, "GET", "/status?log=all");
+      const { log, logStart } = jsonOf(status) as { log: never[]; logStart: number };
+      if (!this.#ledger.mayBeCompacted) demandEqual(logStart, 0, `the first line of ${id}'s log`);
+      demandEqual(logStart + log.length, this.#ledger.lines.length, `lines of ${id}'s log`);
+      for (const [position, line] of log.entries()) checkLine(line, this.#ledger.lines[logStart + position]!);
     }
   }
 

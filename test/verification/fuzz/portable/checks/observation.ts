@@ -38,7 +38,7 @@ export function checkObservation(
       }
       return;
     case "status":
-      checkStatus(reply, expected.limit, self, ledger.lines);
+      checkStatus(reply, expected.limit, self, ledger);
   }
 }
 
@@ -52,7 +52,8 @@ interface Status {
   readonly logStart: number;
 }
 
-function checkStatus(reply: Reply, limit: number, self: NodeSample, lines: readonly Line[]): void {
+function checkStatus(reply: Reply, limit: number, self: NodeSample, ledger: Ledger): void {
+  const { lines, mayBeCompacted } = ledger;
   const status = jsonOf(reply) as Status;
   const { node, state, term, leader, log, logStart, commitIndex } = status;
   const { id } = self;
@@ -61,7 +62,8 @@ function checkStatus(reply: Reply, limit: number, self: NodeSample, lines: reado
     { node: id, state: self.state, term: self.term, leader: self.leader },
     "head",
   );
-  demandEqual(log.length, Math.min(limit, logStart + log.length), "lines shown");
+  if (mayBeCompacted) demand(log.length <= limit, () => `${log.length} lines shown, of at most ${limit}`);
+  else demandEqual(log.length, Math.min(limit, logStart + log.length), "lines shown");
   demand(logStart + log.length <= lines.length, () => `${logStart + log.length} lines of ${lines.length}`);
   demand(commitIndex < lines.length, () => `commitIndex ${commitIndex} of ${lines.length} lines`);
   for (const [position, line] of log.entries()) checkLine(line, lines[logStart + position]!);
