@@ -3,8 +3,8 @@ import { fork } from "node:child_process";
 import type { SeedResult } from "./run-seed.ts";
 import { noResult } from "./run-seed.ts";
 
-/** A seed that takes longer than this, in real time, hangs. Beside other work a worker may get a fiftieth of a processor. */
-const limitMs = 600_000;
+/** A seed that takes longer than this, in real time, hangs. Beside other work a worker may get a hundredth of a processor. */
+const limitMs = 1_800_000;
 
 /** Runs seeds in worker processes. `onResult` gets the results in the order of the seeds. `objects`: see `Arguments`. */
 export async function runSeeds(

@@ -34,17 +34,12 @@ async function found(create: () => Machine, seeds: readonly number[]): Promise<s
   return "nothing";
 }
 
-const SEEDS = 12;
-const AT_ONCE = 6;
+const SEEDS = Array.from({ length: 12 }, (_, n) => n + 1);
 
 describe("the simulated tally", () => {
-  test.each(Array.from({ length: SEEDS / AT_ONCE }, (_, part) => [1 + part * AT_ONCE, (part + 1) * AT_ONCE]))(
-    "keeps its promises with the seeds %i to %i",
-    { timeout: 120_000 },
-    async (first, last) => {
-      for (let seed = first!; seed <= last!; seed++) expect(await trySeed(seed)).toBeNull();
-    },
-  );
+  test.each(SEEDS)("keeps its promises with the seed %i", { timeout: 120_000 }, async (seed) => {
+    expect(await trySeed(seed)).toBeNull();
+  });
 });
 
 describe("the checker finds a tally that", () => {

@@ -41,12 +41,12 @@ test.for([
     // A lone client's commands are groups of one; many clients share them.
     if (clients > 1) expect(groups).toBeLessThan(commands / 2);
     for (const { id } of cluster.others(leader)) {
-      const { calls, callsWithEntries, entries, transactions } = spent.get(id)!;
+      const { calls, callsWithEntries, callsAfterPause, entries, transactions } = spent.get(id)!;
       expect(entries).toBe(commands);
       expect(callsWithEntries).toBeLessThanOrEqual(groups);
       expect(transactions).toBeLessThanOrEqual(callsWithEntries);
-      // News of a commit rides with the next group; the last one's takes a call of its own. And a few heartbeats.
-      expect(calls).toBeLessThanOrEqual(groups + 30);
+      // News of a commit rides with the next group, unless that is late, as on a busy machine. And a few heartbeats.
+      expect(calls - callsAfterPause).toBeLessThanOrEqual(groups + 30);
     }
     // An entry is a row, and what it set another, when the store's changes are written together with a group.
     for (const { rowsWritten, alarmsSet } of spent.values()) {

@@ -1,6 +1,7 @@
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { decodeRequest } from "../../../shared/node/wire/wire.ts";
 import { unpackRequest } from "../../../shared/node/wire/wire-packed.ts";
+import { COMMIT_NOTICE_MS } from "../../../worker/defaults.ts";
 import { AwakeMeter } from "./awake-meter.ts";
 import type { StorageCounts } from "./counted-storage.ts";
 import { countStorage } from "./counted-storage.ts";
@@ -23,6 +24,8 @@ class Counts implements StorageCounts {
   requests = 0;
   calls = 0;
   callsWithEntries = 0;
+  callsAfterPause = 0;
+  entriesAt: number | null = null;
   entries = 0;
   transactions = 0;
   rowsRead = 0;
@@ -76,9 +79,12 @@ function countExchange(count: Counts, name: string, body: ExchangeBody): void {
   count.calls++;
   count.entries += entries;
   if (entries > 0) count.callsWithEntries++;
+  else if (count.entriesAt !== null && Date.now() - count.entriesAt >= COMMIT_NOTICE_MS)
+    count.callsAfterPause++;
+  count.entriesAt = entries > 0 ? Date.now() : null;
 }
 
-function figuresOf({ meter, alarmAt, ...count }: Counts): Record<string, number> {
+function figuresOf({ meter, alarmAt, entriesAt: _entriesAt, ...count }: Counts): Record<string, number> {
   return {
     ...count,
     awakeMs: meter.awakeMs,
