@@ -12,6 +12,7 @@ import type { Clock } from "../shared/node/ports.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import type { JoinOptions } from "../shared/node/wire/messages.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
+import { RELEASE } from "../shared/release.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { BUSY_COMMANDS } from "./defaults.ts";
 import { withDirectory } from "./disk/data-directory.ts";
@@ -24,7 +25,6 @@ import { listen } from "./http/server.ts";
 import { withPage } from "./http/with-page.ts";
 import { followJoining, pauseUntil } from "./join-cluster.ts";
 import { ownAddresses } from "./options/self.ts";
-import { packageVersion } from "./options/version.ts";
 import { ownPeerAddresses } from "./peers/own-addresses.ts";
 import { PeerStreamsIn } from "./peers/peer-streams-in.ts";
 import { PeerTransport } from "./peers/peer-transport.ts";
@@ -269,7 +269,7 @@ function createRecorder(
   return createFlightRecorder({
     directory: traceDirectory,
     clock,
-    release: packageVersion(),
+    release: RELEASE,
     onNotice: (message) => onEvent({ now: clock.now(), trace: { type: "recording", message } }),
   });
 }

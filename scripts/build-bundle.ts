@@ -1,8 +1,7 @@
-import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import type { Plugin } from "rolldown";
 import { rolldown } from "rolldown";
 import type { WriteEntry } from "tar";
 import { create } from "tar";
@@ -58,7 +57,6 @@ async function bundleProgram(): Promise<{ readonly code: string; readonly module
     input: join(SOURCES, "main.ts"),
     cwd: ROOT,
     platform: "node",
-    plugins: [packageVersionBakedIn],
     onLog(level, log) {
       if (level === "warn") throw new Error(log.message);
     },
@@ -72,15 +70,3 @@ async function bundleProgram(): Promise<{ readonly code: string; readonly module
     await build.close();
   }
 }
-
-/** An instance has no package.json to read the version from. */
-const packageVersionBakedIn: Plugin = {
-  name: "package-version-baked-in",
-  load: {
-    filter: { id: /ec2-node\/options\/version\.ts$/ },
-    handler() {
-      const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
-      return { code: `export const packageVersion = () => ${JSON.stringify(version)};`, moduleType: "js" };
-    },
-  },
-};

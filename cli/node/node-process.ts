@@ -2,11 +2,11 @@ import type { Command } from "commander";
 import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../../ec2-node/defaults.ts";
 import { DiskFullSupervisor } from "../../ec2-node/disk-full-supervisor.ts";
 import { systemClock } from "../../ec2-node/host.ts";
-import { packageVersion } from "../../ec2-node/options/version.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { NodeEvent, NodeTrace } from "../../shared/node/observe/events.ts";
 import { LogLines } from "../../shared/node/observe/log-lines.ts";
 import { keepIdAdvice, REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
+import { RELEASE } from "../../shared/release.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { terminalLine } from "../../shared/terminal-line.ts";
 import { allowsChaos, NodeChaos } from "../chaos/node-chaos.ts";
@@ -131,7 +131,7 @@ export async function runNodeProcess(
       countEntries: log.count.bind(log),
       onRequestError: complain,
       onMember: machine?.onMember,
-      facts: { chaos: chaos?.actions ?? [], release: packageVersion() },
+      facts: { chaos: chaos?.actions ?? [], release: RELEASE },
       fetch: chaos?.routesOf.bind(chaos),
     }),
     onFull: complain,

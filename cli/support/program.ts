@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command, CommanderError } from "commander";
-import { packageVersion } from "../../ec2-node/options/version.ts";
 import { isUsageError } from "../../shared/config/usage-error.ts";
 import { printable } from "../../shared/printable.ts";
+import { RELEASE } from "../../shared/release.ts";
 import { printError } from "./output.ts";
 import { joinPeerWords, withHyphens } from "./typed-words.ts";
 
@@ -30,7 +30,7 @@ function drained(stream: NodeJS.WriteStream): Promise<void> {
 async function runCommandLine(argv: readonly string[], commands: readonly Command[]): Promise<number> {
   const program = new Command("raft-lite")
     .description("A replicated log and key-value store on Raft")
-    .version(packageVersion())
+    .version(RELEASE)
     .helpCommand(true);
   let running = program;
   for (const command of commands) program.addCommand(command);

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { packageVersion } from "../../../ec2-node/options/version.ts";
+import { RELEASE } from "../../../shared/release.ts";
 import { packageFile, RUNS_FROM_SOURCES } from "../../package-files.ts";
 import type { BundleName } from "../model.ts";
 
@@ -21,7 +21,7 @@ export function loadBundle(): Promise<Bundle> {
 async function load(): Promise<Bundle> {
   const bytes = RUNS_FROM_SOURCES ? await build() : readFileSync(PREBUILT);
   const sha256 = createHash("sha256").update(bytes).digest("hex");
-  return { bytes, sha256, version: packageVersion() };
+  return { bytes, sha256, version: RELEASE };
 }
 
 /** scripts/build.ts writes it, below dist/. */

@@ -184,7 +184,7 @@ describe.skipIf(reason !== null)("a host", () => {
     }
 
     const versioned = (name: string) =>
-      release(name, (program) => program.replace(/(packageVersion = \(\) => )"[^"]+"/, `$1"${name}"`));
+      release(name, (program) => program.replace(/(\bRELEASE = )"[^"]+"/, `$1"${name}"`));
 
     test("is updated, keeps the release before, and goes back to it", async () => {
       explain();

@@ -1,6 +1,6 @@
 import { expect } from "vitest";
-import { packageVersion } from "../../../ec2-node/options/version.ts";
 import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
+import { RELEASE } from "../../../shared/release.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
 
@@ -27,7 +27,7 @@ test("/metrics has the version of package.json, sessions, held locks, and the re
     await (await fetch(`http://127.0.0.1:${port}/nothing`)).text();
 
   expect(samplesOf((await cluster.metricsText(node)).replaceAll("raft_lite_", ""))).toMatchObject({
-    [`build_info{node="A",version="${packageVersion()}"}`]: 1,
+    [`build_info{node="A",version="${RELEASE}"}`]: 1,
     level: AUTOMATIC_LEVEL,
     sessions: 1,
     locks: 300,

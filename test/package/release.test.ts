@@ -1,0 +1,13 @@
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { RELEASE } from "../../shared/release.ts";
+
+const read = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
+
+test.each(["package.json", "package-lock.json"])("%s has the release's number", (file) => {
+  expect(JSON.parse(read(file)).version).toBe(RELEASE);
+});
+
+test.each(["examples/seats/package.json", "docs/guides/embedding.md"])("%s names its tarball", (file) => {
+  expect(new Set(read(file).match(/raft-lite-[\d.]+tgz/g))).toEqual(new Set([`raft-lite-${RELEASE}.tgz`]));
+});
