@@ -12,9 +12,9 @@ const troubleshooting = readFileSync(join(root, "docs/operating/troubleshooting.
 const commands = new Map(ec2Command().commands.map((command) => [command.name(), command]));
 
 /** Everything that stands behind `raft-lite ec2` in the text, up to the end of the line or of the quotation. */
-const typed = [
-  ...`${page}\n${readme}\n${troubleshooting}`.matchAll(/npx raft-lite ec2 ([a-z]+)([^`#\n]*)/g),
-].map(([, name = "", rest = ""]) => [name, rest.trim()] as const);
+const typed = [...`${page}\n${readme}\n${troubleshooting}`.matchAll(/raft-lite ec2 ([a-z]+)([^`#\n]*)/g)].map(
+  ([, name = "", rest = ""]) => [name, rest.trim()] as const,
+);
 
 describe("docs/operating/ec2.md", () => {
   test.each(typed)("ec2 %s %s: is a command, with options that it has", (name, rest) => {
@@ -25,7 +25,7 @@ describe("docs/operating/ec2.md", () => {
   });
 
   test("names every command and every option of up", () => {
-    for (const name of commands.keys()) expect(page).toContain(`npx raft-lite ec2 ${name}`);
+    for (const name of commands.keys()) expect(page).toContain(`raft-lite ec2 ${name}`);
     for (const { long } of commands.get("up")?.options ?? []) expect(page).toContain(long);
     const others = ["logs", "update", "replace", "authorize", "destroy", "doctor"] as const;
     const shared = new Set(commands.get("up")?.options.map(({ long }) => long));

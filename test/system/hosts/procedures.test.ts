@@ -17,8 +17,8 @@ const CLIENT_FLAGS = "--client-port 9000 --advertise https://NAME:9000";
 const withTlsAndClientPort: Adaptation = (command, address) => {
   const named = command.replaceAll("http://", "https://").replace(/10\.0\.0\.\d\b/g, (ip) => NAMES[ip]!);
   const forClients = (text: string) => text.replace(/(?<=:|-port )[89](?=00\d)/g, "9");
-  if (command.startsWith("npx raft-lite restore ")) return `${TRUST}; ${named}`;
-  if (!command.startsWith("npx raft-lite node ")) return `${TRUST}; ${forClients(named)}`;
+  if (command.startsWith("raft-lite restore ")) return `${TRUST}; ${named}`;
+  if (!command.startsWith("raft-lite node ")) return `${TRUST}; ${forClients(named)}`;
   const clientPort = /--port 8(\d+)/.exec(command)?.[1] ?? "000";
   const client = CLIENT_FLAGS.replace("NAME", NAMES[address]!).replaceAll("9000", `9${clientPort}`);
   return `${TRUST}; ${named.replace(/ --advertise \S+/, "")} ${TLS_FLAGS} ${client}`;
@@ -67,7 +67,7 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
 
   const inBackup = site.acknowledged;
   await site.follow(manual.steps("Back up"));
-  await site.type("gunzip < monday.gz | npx raft-lite restore - --id A --data-dir piped", first);
+  await site.type("gunzip < monday.gz | raft-lite restore - --id A --data-dir piped", first);
 
   // A has every acknowledged write, because a majority of two is both.
   await second!.loseDisk();

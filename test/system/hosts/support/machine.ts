@@ -11,7 +11,7 @@ const RESTARTED = ".restarted";
 
 /** Stand-ins for the programs that the docs call. `systemctl` prints its words, and waits for `Machine.type` to act on them. */
 const PROGRAMS = {
-  npx: `[ "$1" = raft-lite ] || exit 127; shift; exec "${PINNED_NODE}" "${CHECKOUT}/bin/raft-lite.js" "$@"`,
+  "raft-lite": `exec "${PINNED_NODE}" "${CHECKOUT}/bin/raft-lite.js" "$@"`,
   sudo: 'exec "$@"',
   systemctl: `printf '\\n%s\\n' "systemctl $*"
 for _ in $(seq 1200); do rm ${RESTARTED} 2>/dev/null && exit; sleep 0.05; done; exit 1`,

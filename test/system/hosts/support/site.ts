@@ -54,7 +54,7 @@ export class Site {
 
   /** One certificate for all machines, with their names and no IP address. */
   async makeCertificates(): Promise<void> {
-    await this.#client.type(`npx raft-lite certs tls --hosts ${Object.values(NAMES).join()}`);
+    await this.#client.type(`raft-lite certs tls --hosts ${Object.values(NAMES).join()}`);
     for (const { directory } of this.machines)
       cpSync(join(this.#client.directory, "tls"), join(directory, "tls"), { recursive: true });
   }
@@ -69,7 +69,7 @@ export class Site {
     let output = "";
     for (const { command, address } of steps) {
       const machine = this.machines.find((one) => one.address === address)!;
-      if (command.startsWith("npx raft-lite node ")) {
+      if (command.startsWith("raft-lite node ")) {
         const { process } = machine.start(this.#adapt(command, address));
         await process.line(
           command.includes("--join") ? /Has joined the cluster as a voter/ : /Started on port/,

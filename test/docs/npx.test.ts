@@ -1,0 +1,32 @@
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+
+/** Outside a checkout or a project, `npx raft-lite` runs what the registry has under a name that is not ours. */
+
+const root = join(import.meta.dirname, "../..");
+const NPX = /npx\s+(?:-\S+\s+)*raft-lite/;
+
+function filesWithNpx(patterns: string[]): { file: string; text: string }[] {
+  return globSync(patterns, { cwd: root, exclude: (name) => name.endsWith("node_modules") })
+    .map((file) => ({ file: file.replaceAll("\\", "/"), text: readFileSync(join(root, file), "utf8") }))
+    .filter(({ text }) => NPX.test(text));
+}
+
+const pages = filesWithNpx(["*.md", "{docs,examples}/**/*.md"]);
+
+test.each(pages)(
+  "$file says where `npx raft-lite` runs, before or on the first line that has it",
+  ({ text }) => {
+    const lines = text.split("\n");
+    const before = lines.slice(0, lines.findIndex((line) => NPX.test(line)) + 1).join(" ");
+    expect(before).toMatch(
+      /\b(?:run|type)\b[^.]* in (?:a|the|your) (?:checkout|project)|In a checkout, or in a project/i,
+    );
+  },
+);
+
+test("the operating docs say `raft-lite`, except where they warn of npx", () => {
+  const operating = pages.map(({ file }) => file).filter((file) => file.startsWith("docs/operating/"));
+  expect(operating).toEqual(["docs/operating/install.md"]);
+});
