@@ -73,7 +73,7 @@ export interface PeerStatus {
   readonly address: string;
   /** null where only the leader knows. */
   readonly matchIndex: LogIndex | null;
-  /** Entries behind the leader's last; null where only the leader knows. */
+  /** Entries behind the leader's last; null at a follower, and until the peer has answered this leader. */
   readonly lag: number | null;
   readonly contactMs: number | null;
   /** Why calls to the peer fail: "refuses connections". Absent while they succeed, or none is made. */
@@ -106,6 +106,8 @@ export interface NodeStatus {
      */
     // biome-ignore lint/suspicious/noExplicitAny: programs written against 6b8edf9 read it as a number, without a check.
     readonly level?: any;
+    /** The release that this node runs. Absent before 0.4. */
+    readonly version?: string;
     readonly lastIndex: LogIndex;
     readonly durableIndex: LogIndex;
     readonly commitIndex: LogIndex;

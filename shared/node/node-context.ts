@@ -147,6 +147,13 @@ export class NodeContext {
     return Math.max(0, this.view.lastIndex - Math.max(matchIndex, this.log.firstIndex - 1));
   }
 
+  /** null for a follower that has not answered this leader: it may have the whole log. */
+  knownLagOf(
+    peer: { readonly matchIndex: LogIndex; readonly contactMs: number | null } | undefined,
+  ): number | null {
+    return peer === undefined || peer.contactMs === null ? null : this.lagOf(peer.matchIndex);
+  }
+
   /** The time that a new entry would get at this node (log-clock.ts). */
   logTime(): number {
     return this.#logClock.read(this.tail.lastTime, this.clock.wallTime(), this.clock.now());

@@ -63,6 +63,7 @@ export class StatusReader {
         leaderAddress: this.addresses().leader,
         clusterSize: directory.clusterSize(),
         level: directory.levels.inForce,
+        version: RELEASE,
         lastIndex: view.lastIndex,
         durableIndex,
         commitIndex: view.commitIndex,
@@ -252,10 +253,10 @@ export class StatusReader {
         name: "follower_lag_entries",
         help: "At the leader: entries that a follower has not confirmed.",
         type: "gauge",
-        samples: view.peers.map(({ id: follower, matchIndex }) => ({
-          labels: { follower },
-          value: this.#context.lagOf(matchIndex),
-        })),
+        samples: view.peers.flatMap((peer) => {
+          const value = this.#context.knownLagOf(peer);
+          return value === null ? [] : { labels: { follower: peer.id }, value };
+        }),
       },
       {
         name: "follower_up",
@@ -297,7 +298,7 @@ function peerStatus(
     id: peer.id,
     address: peer.address,
     matchIndex: known?.matchIndex ?? null,
-    lag: known ? context.lagOf(known.matchIndex) : null,
+    lag: context.knownLagOf(known),
     contactMs: known?.contactMs ?? null,
     ...(problem !== null && { problem }),
   };

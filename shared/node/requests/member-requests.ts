@@ -109,7 +109,11 @@ export class MemberRequests {
     const { remove, deadline, resolve, reject } = waiting;
     if (storeId !== undefined && waiting.storeId === undefined)
       Object.assign(waiting, { storeId, askAt: now });
-    if (members !== undefined) resolve(members);
+    // A leader of an earlier release knows no versions.
+    const { levels } = this.#peers.directory;
+    const withVersion = (one: MemberStatus): MemberStatus =>
+      one.id === this.#context.id ? { ...one, version: levels.releaseOf(one.id) } : one;
+    if (members !== undefined) resolve(members.map(withVersion));
     else if (problem !== null) reject(refusalText(remove, problem));
     else if (deadline > now) return;
     else {
@@ -158,8 +162,9 @@ export class MemberRequests {
         role: findMember(configuration, id) === undefined ? "learner" : "voter",
         state: id === raft.leader ? "Leader" : "Follower",
         address: (isSelf ? directory.memberAddress : directory.addressOf(id)) ?? "",
-        lag: isSelf ? 0 : known === undefined ? null : this.#context.lagOf(known.matchIndex),
+        lag: isSelf ? 0 : this.#context.knownLagOf(known),
         contactMs: isSelf ? 0 : wholeMs(known?.contactMs),
+        version: directory.levels.releaseOf(id),
       };
     });
   }

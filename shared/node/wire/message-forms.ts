@@ -347,6 +347,7 @@ function readMember(value: unknown): MemberStatus {
     address: member.name("address"),
     lag: member.countOrNull("lag"),
     contactMs: member.countOrNull("contactMs"),
+    version: member.has("version") ? member.nameOrNull("version") : null,
   };
 }
 

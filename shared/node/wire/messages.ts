@@ -77,6 +77,8 @@ export interface MemberStatus {
   readonly lag: number | null;
   /** Milliseconds since its last answer; null: none in this term. */
   readonly contactMs: number | null;
+  /** The release that it last ran, such as "0.4.0"; null: it was not heard, or runs an earlier one. */
+  readonly version?: string | null;
 }
 
 /** Asks the leader for the list of members, or for the removal of one. */
@@ -183,6 +185,8 @@ export interface Introduction extends Histories {
   readonly version: number;
   /** The highest level that the sender knows; absent: the first. */
   readonly level?: number;
+  /** The number of the sender's release, for operators; absent: one before 0.4. */
+  readonly release?: string;
   /** The version of the sender's state machine; absent: 1. */
   readonly stateMachineVersion?: number;
   /** The sender asks for that version when a command needs it. Earlier releases expect the leader to raise it unasked. */

@@ -1,6 +1,7 @@
 import { AUTOMATIC_LEVEL, FIRST_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../raft/level.ts";
 import { members } from "../../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../../raft/types.ts";
+import { RELEASE } from "../../../release.ts";
 import type { Introduction, Requirement } from "../../wire/messages.ts";
 
 /** A waiting command asks again every second. One that was refused must not raise anything later. */
@@ -26,6 +27,7 @@ export class MemberLevels {
   readonly #levels = new Map<NodeId, number>();
   /** The version of each known node's state machine; kept while the cluster may rise to this node's. */
   readonly #versions = new Map<NodeId, number>();
+  readonly #releases = new Map<NodeId, string | undefined>();
   /** The nodes whose release does not ask for a version. Their version counts as requested. */
   readonly #neverAsk = new Set<NodeId>();
   /** The values that commands wait for, each with the time at which its request ends. */
@@ -58,12 +60,18 @@ export class MemberLevels {
   }
 
   /** A known node has introduced itself. */
-  record({ id, level = FIRST_LEVEL, stateMachineVersion = 1, asksForVersion }: Introduction): void {
+  record({ id, level = FIRST_LEVEL, release, stateMachineVersion = 1, asksForVersion }: Introduction): void {
+    this.#releases.set(id, release);
     if (this.inForce < this.#ownLevel) this.#levels.set(id, level);
     if (this.#versionInForce >= this.#ownVersion) return;
     this.#versions.set(id, stateMachineVersion);
     if (asksForVersion) this.#neverAsk.delete(id);
     else this.#neverAsk.add(id);
+  }
+
+  /** The release that the node has last named. */
+  releaseOf(id: NodeId): string | null {
+    return id === this.#self.id ? RELEASE : (this.#releases.get(id) ?? null);
   }
 
   /** The highest level that the node is known to understand. */

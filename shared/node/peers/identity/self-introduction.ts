@@ -1,5 +1,6 @@
 import { AUTOMATIC_LEVEL } from "../../../raft/level.ts";
 import type { NodeId } from "../../../raft/types.ts";
+import { RELEASE } from "../../../release.ts";
 import type { Histories, Introduction, JoinOptions } from "../../wire/messages.ts";
 
 /** The most unidentified callers whose dialled address is kept. No peer list is longer. */
@@ -95,6 +96,7 @@ export class SelfIntroduction {
     this.#made = {
       version,
       level: this.#options.knownLevel ?? AUTOMATIC_LEVEL,
+      release: RELEASE,
       ...(stateMachineVersion > 1 && { stateMachineVersion, asksForVersion: true }),
       clusterId,
       id,

@@ -1,0 +1,40 @@
+import { expect, test } from "vitest";
+import { RELEASE } from "../../../shared/release.ts";
+import type { Machine } from "./support/machine.ts";
+import { membersAt } from "./support/members.ts";
+import { introduceAs } from "./support/older-release.ts";
+import { cluster } from "./support/world.ts";
+
+test("a dead leader's lag is unknown until it answers its successor", async () => {
+  const world = await cluster();
+  for (let n = 0; n < 20; n++) await world.answer(world.leader.execute(`SET x=${n}`));
+  const old = world.leader;
+  old.crash();
+  await world.until(() => world.machines.some((one) => one.isUp && one.leads));
+  const lags = async () => [
+    (await membersAt(world, world.leader)).find(({ id }) => id === old.id)!.lag,
+    world.leader.node.status(0).raft.peers.find(({ id }) => id === old.id)!.lag,
+  ];
+  expect(await lags()).toEqual([null, null]);
+  await old.start();
+  await world.run(3000);
+  expect(await lags()).toEqual([0, 0]);
+});
+
+test("every member tells the release that each has last named", async () => {
+  const world = await cluster();
+  const [asked, other] = world.followers as [Machine, Machine];
+  const versionOfOther = async (release: string | undefined) => {
+    introduceAs(world, other.id, { release });
+    await world.run(1000);
+    const members = await membersAt(world, asked);
+    expect(members.filter(({ id }) => id !== other.id).map(({ version }) => version)).toEqual([
+      RELEASE,
+      RELEASE,
+    ]);
+    return members.find(({ id }) => id === other.id)!.version;
+  };
+  expect(await versionOfOther("0.9.1")).toBe("0.9.1");
+  expect(await versionOfOther(undefined)).toBeNull();
+  expect(asked.node.status(0).raft.version).toBe(RELEASE);
+});
