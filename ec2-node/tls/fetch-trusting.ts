@@ -1,11 +1,16 @@
+import { Readable } from "node:stream";
 import { readAll } from "../http/read-all.ts";
 import { sendRequest } from "./send-request.ts";
 
 /**
- * As `fetch`, which cannot be given CAs; undefined stands for Node's own. For short replies: it reads the whole body, and
- * follows no redirect.
+ * As `fetch`, which cannot be given CAs; undefined stands for Node's own. It follows no redirect. Unless `isStreamed`, it
+ * reads the whole body first, and refuses a long one.
  */
-export async function fetchTrusting(ca: string[] | undefined, request: Request): Promise<Response> {
+export async function fetchTrusting(
+  ca: string[] | undefined,
+  request: Request,
+  { isStreamed = false }: { readonly isStreamed?: boolean } = {},
+): Promise<Response> {
   const { url, method, signal } = request;
   const headers = Object.fromEntries(request.headers);
   const body = Buffer.from(await request.arrayBuffer());
@@ -13,8 +18,9 @@ export async function fetchTrusting(ca: string[] | undefined, request: Request):
   const options = { method, signal, ca, headers, rejectUnauthorized: true };
   try {
     const reply = await sendRequest(url, options, body);
-    const bytes = await readAll(reply);
-    return new Response(bytes.length === 0 ? null : Buffer.from(bytes), {
+    const bytes = isStreamed && reply.statusCode === 200 ? null : Buffer.from(await readAll(reply));
+    const content = bytes ?? (Readable.toWeb(reply) as ReadableStream<Uint8Array>);
+    return new Response(bytes?.length === 0 ? null : content, {
       status: reply.statusCode ?? 0,
       headers: Object.entries(reply.headers).map(([name, value]): [string, string] => [name, String(value)]),
     });

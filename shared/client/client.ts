@@ -1,14 +1,14 @@
 import { CallOrder } from "./call-order.ts";
+import { createCaller } from "./caller.ts";
 import type { Entry } from "./entry.ts";
 import { badInput } from "./errors.ts";
 import type { Send } from "./exchange.ts";
 import type { Lock } from "./held-lock.ts";
-import { checkCount, checkFetch, checkGuards, checkMs, checkToken, nodeUrls } from "./input.ts";
+import { checkCount, checkGuards, checkMs, nodeUrls } from "./input.ts";
 import type { LockOptions } from "./lock.ts";
 import { elect, LockAttempts } from "./lock.ts";
 import { LockClient } from "./lock-client.ts";
 import type { KnownNode } from "./nodes.ts";
-import { Nodes } from "./nodes.ts";
 import type { CommandResult, Executed, Health, NodeStatus, TypedCommand } from "./observe.ts";
 import { commandCall, executeCall, healthCall, leaderCall, membersCall, statusCall } from "./observe.ts";
 import type { Caller, ClientCall } from "./perform.ts";
@@ -64,7 +64,6 @@ export interface NodeOptions extends CallOptions {
   readonly node?: string | undefined;
 }
 
-const DEFAULT_TIMEOUT_MS = 10_000;
 /** The longest wait that a node accepts. */
 const LONGEST_WAIT_MS = 600_000;
 
@@ -93,18 +92,9 @@ export class Client {
   readonly #locks: LockClient;
   readonly #updates = new CallOrder();
 
-  constructor({ nodes, token, fetch, timeoutMs, retryUnknown = false }: ClientOptions) {
-    checkToken(token);
-    checkMs("timeoutMs", timeoutMs);
-    checkFetch(fetch);
-    this.#caller = {
-      nodes: new Nodes(nodeUrls(nodes)),
-      // Looked up at each request, because programs replace the global fetch.
-      send: fetch ?? ((request) => globalThis.fetch(request)),
-      headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
-      timeoutMs: timeoutMs ?? DEFAULT_TIMEOUT_MS,
-    };
-    this.#retryUnknown = retryUnknown;
+  constructor(options: ClientOptions) {
+    this.#caller = createCaller(options);
+    this.#retryUnknown = options.retryUnknown ?? false;
     this.#locks = new LockClient(this.#caller);
   }
 

@@ -19,7 +19,7 @@ export interface ClientRequest {
   /** Path and query below the node's URL, percent-encoded. */
   readonly target: string;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string;
+  readonly body?: string | Uint8Array<ArrayBuffer>;
 }
 
 export interface Reply {

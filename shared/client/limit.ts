@@ -9,16 +9,16 @@ export const MAX_TIMER_MS = 2 ** 31 - 1;
 export class Limit {
   readonly #controller = new AbortController();
   readonly #outer: AbortSignal | undefined;
-  readonly #timer: ReturnType<typeof setTimeout>;
-  readonly #endsAt: number;
+  readonly #timeoutMs: number;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #endsAt = 0;
   /** Why the call is over; null while it lasts. */
   reason: "timeout" | "aborted" | null = null;
 
   constructor(wantedMs: number, outer?: AbortSignal | undefined) {
-    const timeoutMs = Math.max(0, Math.min(wantedMs, MAX_TIMER_MS));
-    this.#endsAt = performance.now() + timeoutMs;
+    this.#timeoutMs = Math.max(0, Math.min(wantedMs, MAX_TIMER_MS));
     this.#outer = outer;
-    this.#timer = setTimeout(() => this.#end("timeout"), timeoutMs);
+    this.restart();
     if (outer?.aborted) this.abort();
     else outer?.addEventListener("abort", this.abort);
   }
@@ -38,6 +38,14 @@ export class Limit {
   /** Resolves when `signal` fires. To be called once, before that. */
   whenOver(): Promise<undefined> {
     return new Promise((resolve) => this.signal.addEventListener("abort", () => resolve(undefined)));
+  }
+
+  /** Gives a call that still lasts its whole time again. */
+  restart(): void {
+    if (this.reason !== null) return;
+    this.stopTimer();
+    this.#endsAt = performance.now() + this.#timeoutMs;
+    this.#timer = setTimeout(() => this.#end("timeout"), this.#timeoutMs);
   }
 
   /** From now on only an abort ends the call. */

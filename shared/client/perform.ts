@@ -29,6 +29,8 @@ export interface ClientCall<Value> {
   readonly holdMs?: number;
   /** What the message of an error begins with, where "read" and "write" would mislead. */
   readonly failure?: string;
+  /** A read whose timeout starts again with each part of its answer. */
+  readonly isLong?: boolean;
   /** Send one request only. */
   readonly isOnce?: boolean;
   /** null for a reply that does not answer this call. */
@@ -112,7 +114,7 @@ export async function perform<Value>(
 
   /** Resolves with null when there is no answer and another request may be sent. */
   async function ask(node: KnownNode, resends = 0): Promise<CallResponse<Value> | null> {
-    const { message, safety, holdMs = 0, read } = call;
+    const { message, safety, holdMs = 0, isLong = false, read } = call;
     // Half of the time that is left, so that a node without a majority leaves time for the others.
     const longestMs = safety === "read" ? READ_PATIENCE_MS : LONGEST_NODE_WAIT_MS;
     const waitMs = Math.max(1, Math.floor(Math.min(longestMs, limit.remainingMs / 2)));
@@ -124,7 +126,7 @@ export async function perform<Value>(
     const startedAt = performance.now();
     const request = { ...message, target };
     const exchanged = await (safety === "read"
-      ? exchangeWithProbes(caller, node, request, { patienceMs, isHeld: holdMs > 0 }, limit)
+      ? exchangeWithProbes(caller, node, request, { patienceMs, isHeld: holdMs > 0, isLong }, limit)
       : exchangeWrite(caller, node.url, request, patienceMs, limit));
     if (exchanged.type === "over") {
       const outcome = safety === "read" ? "none" : "unknown";

@@ -13,6 +13,13 @@ const RESULT_POLL_MS = 500;
 /** It needs no leader, and wakes no quiet cluster. Any answer shows that the node runs. */
 const PROBE: ClientRequest = { method: "GET", target: "/health" };
 
+interface ReadTerms {
+  readonly patienceMs: number;
+  readonly isHeld: boolean;
+  /** See `ClientCall.isLong`. */
+  readonly isLong: boolean;
+}
+
 /**
  * `exchange` for a read, which ends as `late` if its node freezes. A frozen node keeps its connections open. So it looks like
  * one that holds a blocking read (`isHeld`) or is slow with a long list, and only a second request shows the difference.
@@ -24,12 +31,12 @@ export async function exchangeWithProbes(
   connection: Connection,
   node: KnownNode,
   request: ClientRequest,
-  { patienceMs, isHeld }: { readonly patienceMs: number; readonly isHeld: boolean },
+  { patienceMs, isHeld, isLong }: ReadTerms,
   outer: Limit,
 ): Promise<Exchanged> {
   // With one node there is no other to move to.
   if (connection.nodes.all.length === 1 || node.refusesProbes || outer.reason !== null) {
-    return await exchange(connection, node.url, request, patienceMs, outer, recordReply);
+    return await exchange(connection, node.url, request, patienceMs, outer, recordProgress);
   }
   const startedAt = performance.now();
   const limit = new Limit(MAX_TIMER_MS, outer.signal);
@@ -38,12 +45,17 @@ export async function exchangeWithProbes(
   // Until any other read is answered, its own patience is enough.
   let timer = setTimeout(look, isHeld ? PROBE_AFTER_MS : patienceMs + PROBE_AFTER_MS);
   try {
-    const exchanged = await exchange(connection, node.url, request, patienceMs, limit, recordReply);
+    const exchanged = await exchange(connection, node.url, request, patienceMs, limit, recordProgress);
     return exchanged.type === "over" && silentMs !== null ? { type: "late", silentMs } : exchanged;
   } finally {
     clearTimeout(timer);
     // Also ends this read's probe.
     limit.abort();
+  }
+
+  function recordProgress(response: Response): void {
+    recordReply(response);
+    if (isLong && response.ok) outer.restart();
   }
 
   function recordReply({ headers }: Response): void {

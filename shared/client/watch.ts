@@ -142,7 +142,7 @@ function watch<Shown>(
     // not only after the long wait of a held request.
     const hold = node === null || index === undefined ? undefined : { index, holdMs };
     node ??= caller.nodes.pick(new Set(), "anyone", performance.now())!;
-    const call = { ...callFor(path, false, hold), ask: node, isOnce: true };
+    const call = { ...callFor(path, false, hold), ask: node, isOnce: true, isLong: true };
     const timeoutMs = caller.timeoutMs + (hold?.holdMs ?? 0);
     const { signal } = stop;
     const startedAt = performance.now();

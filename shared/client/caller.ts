@@ -1,0 +1,28 @@
+import type { Send } from "./exchange.ts";
+import { checkFetch, checkMs, checkToken, nodeUrls } from "./input.ts";
+import { Nodes } from "./nodes.ts";
+import type { Caller } from "./perform.ts";
+
+const DEFAULT_TIMEOUT_MS = 10_000;
+
+/** See `ClientOptions`. */
+interface CallerOptions {
+  readonly nodes: readonly string[];
+  readonly token?: string | undefined;
+  readonly fetch?: Send | undefined;
+  readonly timeoutMs?: number | undefined;
+}
+
+/** Throws ClientError `bad-nodes`, `bad-token`, `bad-fetch` or `bad-timeout`. */
+export function createCaller({ nodes, token, fetch, timeoutMs }: CallerOptions): Caller {
+  checkToken(token);
+  checkMs("timeoutMs", timeoutMs);
+  checkFetch(fetch);
+  return {
+    nodes: new Nodes(nodeUrls(nodes)),
+    // Looked up at each request, because programs replace the global fetch.
+    send: fetch ?? ((request) => globalThis.fetch(request)),
+    headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+    timeoutMs: timeoutMs ?? DEFAULT_TIMEOUT_MS,
+  };
+}
