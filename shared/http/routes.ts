@@ -18,6 +18,7 @@ import { KV_BATCH_PATH, KV_PATH } from "./kv/key-path.ts";
 import { keySearchRoute } from "./kv/key-search-route.ts";
 import { kvReadRoute } from "./kv/read-route.ts";
 import { kvBatchRoute, kvDeleteRoute, kvPutRoute } from "./kv/write-routes.ts";
+import { locksRoute } from "./observe/locks-route.ts";
 import { metricsRoute } from "./observe/metrics-route.ts";
 import { observeRoute } from "./observe/observe-route.ts";
 import { healthRoute, leaderRoute, peersRoute, statusRoute } from "./observe/status-routes.ts";
@@ -81,6 +82,7 @@ function storeRoutes(context: HttpContext): Route[] {
     route(["DELETE"], "/v1/kv/KEY", "named-keys", kvDeleteRoute(context), KV_PATH),
     route(["POST"], "/v1/kv", "named-keys", kvBatchRoute(context), KV_BATCH_PATH),
     ...(servesLocks(context) ? consulRoutes(context) : []),
+    route(GET_AND_HEAD, "/v1/locks", "any-token", locksRoute(context)),
   ];
 }
 

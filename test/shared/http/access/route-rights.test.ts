@@ -58,6 +58,7 @@ const OPEN: Partial<Record<Right, readonly string[]>> = {
     "/v1/status/leader",
     "/v1/status/peers",
     "/v1/members",
+    "/v1/locks",
     "/v1/observe",
     "/v1/observe/keys",
   ],

@@ -1,0 +1,67 @@
+import { isQueueKey, LOCK_KEYS, RECEIPT_KEYS } from "../../own-keys.ts";
+import type { Access } from "../access/access.ts";
+import type { HttpContext, RouteHandler } from "../context.ts";
+import { jsonArrayBody } from "../json-array.ts";
+import { requestOptions } from "../parameters.ts";
+import { freshReply, jsonText } from "../reply.ts";
+
+/** A key that a session holds, or that its lock-delay still blocks. */
+export interface ListedLock {
+  readonly lock: string;
+  /** The session's name. */
+  readonly holder: string;
+  readonly session: string;
+  /** The session has ended, and its lock-delay has not. */
+  readonly isDelayed: boolean;
+  /** 0: the session does not expire. */
+  readonly ttlMs: number;
+  /** Until the session expires unless it is renewed, or until the lock-delay ends. Only the leader knows it. */
+  readonly expiresInMs: number | null;
+}
+
+export interface LocksReply {
+  /** The leader's URL, if that is another node. */
+  readonly leaderAddress: string | null;
+  readonly locks: readonly ListedLock[];
+}
+
+/** GET /v1/locks: all locks that the caller may read. A long list is streamed, and is not of one moment. */
+export function locksRoute(context: HttpContext): RouteHandler {
+  const { node, host, pacer } = context;
+  return async (request) => {
+    await node.read(requestOptions(request));
+    const { state, raft } = node.status(0);
+    const leaderAddress = state === "Leader" ? null : raft.leaderAddress;
+    const around = { before: `{"leaderAddress":${jsonText(leaderAddress)},"locks":`, behind: "}" };
+    await pacer.turn();
+    return freshReply(host, jsonArrayBody(lockTexts(context, request.access), pacer, around));
+  };
+}
+
+/** The client holds a second key for each lock, which stands for the lock if the first was deleted. */
+function* lockTexts({ node, store }: HttpContext, access: Access): Generator<string | null, void> {
+  const listed = new Set<string>();
+  for (const taken of store.takenKeys?.() ?? []) {
+    if (taken === null || !isLock(taken.key) || !access.may("read", taken.key)) {
+      yield null;
+      continue;
+    }
+    const { key, session, isDelayed, timer } = taken;
+    const lock = key.startsWith(LOCK_KEYS) ? key.slice(LOCK_KEYS.length) : key;
+    const leftMs = isDelayed || session.ttlMs > 0 ? (node.timeLeftMs?.(timer) ?? null) : null;
+    const row: ListedLock = {
+      lock,
+      holder: session.name,
+      session: session.id,
+      isDelayed,
+      ttlMs: session.ttlMs,
+      expiresInMs: leftMs && Math.round(leftMs),
+    };
+    yield listed.has(session.id + lock) ? null : jsonText(row);
+    listed.add(session.id + lock);
+  }
+}
+
+function isLock(key: string): boolean {
+  return !isQueueKey(key) && !key.startsWith(RECEIPT_KEYS);
+}
