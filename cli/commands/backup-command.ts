@@ -2,15 +2,13 @@ import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { fetchBackup } from "../backup/fetch-backup.ts";
 import { openOutputPipe } from "../backup/pipes.ts";
+import { callingCommand, clusterUrls, givenToken } from "../support/cluster-flags.ts";
+import { chooseNode } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
-import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
-import { callingCommand, DEFAULT_URL, readNodeUrl } from "../support/trusted-ca.ts";
 
 interface BackupFlags {
-  readonly url?: string;
   readonly dataDir?: string;
-  readonly tokenFile?: string;
   readonly force?: boolean;
 }
 
@@ -19,16 +17,14 @@ export function backupCommand(): Command {
   return callingCommand("backup")
     .description("write a consistent copy of all data to a file, while the cluster goes on")
     .argument("<file>", "the file to write; - for standard output")
-    .option("--url <url>", `any node of the cluster (default: ${DEFAULT_URL})`)
     .option("--data-dir <dir>", "read the data directory of a stopped node instead")
-    .option(...TOKEN_FLAG)
     .option("--force", "replace the file if it exists")
-    .action(async (file: string, flags: BackupFlags) => {
+    .action(async (file: string, flags: BackupFlags, command: Command) => {
       if (file === "") throw usageError("the name of the file is empty");
-      if (flags.url !== undefined && flags.dataDir !== undefined)
+      if (command.getOptionValueSource("url") === "cli" && flags.dataDir !== undefined)
         throw usageError("--url asks a running node, and --data-dir reads a stopped one: give one of them");
-      const url = readNodeUrl("--url", flags.url ?? DEFAULT_URL);
-      const token = readToken(flags.tokenFile);
+      const token = givenToken(command);
+      const url = flags.dataDir === undefined ? await chooseNode(clusterUrls(command)) : "";
       const pipe = openOutputPipe(file);
       // The unfinished file is removed at the exit.
       onStopSignals(() => process.exit(1));

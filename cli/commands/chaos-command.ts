@@ -9,11 +9,11 @@ import { nodeIdProblem } from "../../shared/ids.ts";
 import { members } from "../../shared/json.ts";
 import type { Ask, ChaosTarget } from "../chaos/targets.ts";
 import { answers, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
+import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
 import { firstReached, requestJson } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
-import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { commandLine } from "../support/shell-text.ts";
-import { callingCommand, readNodeUrl } from "../support/trusted-ca.ts";
+import { readNodeUrl } from "../support/trusted-ca.ts";
 import { withoutQuotes } from "../support/typed-words.ts";
 import { failure } from "./command-command.ts";
 
@@ -35,41 +35,42 @@ const FAULTS = {
   reconnect: { field: "cut", word: "cut off" },
 } as const;
 
-type ChaosFlags = Partial<Record<"command" | "url" | "tokenFile" | "ca", string | undefined>>;
+type ChaosFlags = Partial<Record<"command" | "tokenFile" | "ca", string | undefined>>;
 
 /** `raft-lite chaos cut B`: causes a fault in a cluster that allows it, or ends one. */
 export function chaosCommand(): Command {
-  return callingCommand("chaos")
+  return callingCommand("chaos", "those of npm start")
     .description("crash a node or cut it off, under npm start, npm run dev or RAFT_CHAOS=1")
     .addArgument(
       new Argument("<action>", "stop lasts until start, cut until reconnect").choices(CHAOS_ACTIONS),
     )
     .argument("[id]", 'the node, or "leader"; start and reconnect without it mean every node that needs it')
     .option("--command <command>", 'with cut: send it to that node right afterwards, e.g. "SET x=7"')
-    .option("--url <url>", "any node of the cluster, or the Worker (default: those of npm start)")
-    .option(...TOKEN_FLAG)
     .action(run);
 }
 
-async function run(action: ChaosAction, name: string | undefined, flags: ChaosFlags): Promise<void> {
+async function run(
+  action: ChaosAction,
+  name: string | undefined,
+  flags: ChaosFlags,
+  command: Command,
+): Promise<void> {
   if (flags.command !== undefined && action !== "cut") throw usageError("--command goes with cut");
   if (name === undefined && !(action in FAULTS)) throw usageError(`${action} needs a node's id, or "leader"`);
   const problem = name === undefined ? null : nodeIdProblem(name);
   if (problem !== null) throw usageError(`${JSON.stringify(name)} ${problem}`);
-  const token = readToken(flags.tokenFile);
+  const token = givenToken(command);
   const ask: Ask = (url, request) =>
     requestJson(url, { method: "POST", token, timeoutMs: TIMEOUT_MS, ...request });
-  const asked = (flags.url === undefined ? DEFAULT_URLS : [flags.url]).map((url) =>
-    readNodeUrl("--url", url),
-  );
+  const given = givenUrls(command);
+  const asked = given.length > 0 ? given : DEFAULT_URLS.map((url) => readNodeUrl("--url", url));
   const cluster = await firstReached(asked, (url) => findCluster(ask, url, name));
   const target = name === undefined ? null : await findTarget(ask, cluster, name);
   // A node that is stopped cannot be asked to start.
   const other = cluster.nodes.find((node) => node !== target)?.urls[0];
-  const url =
-    action === "stop" && flags.url && target?.id === cluster.asked ? (other ?? flags.url) : flags.url;
-  const line = (...words: string[]) =>
-    commandLine(["chaos", ...words, ...connectionFlags({ ...flags, url })]);
+  const stopsAsked = action === "stop" && given.length === 1 && target?.id === cluster.asked;
+  const url = (stopsAsked && other) || given.join(",");
+  const line = (...words: string[]) => commandLine(["chaos", ...words, ...connectionFlags(url, flags)]);
   if (action === "start" || action === "reconnect") {
     print(await endFault(ask, action, cluster.nodes, target, line));
     return;
@@ -83,7 +84,7 @@ async function run(action: ChaosAction, name: string | undefined, flags: ChaosFl
     print([`To end it: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
 }
 
-function connectionFlags({ url, tokenFile, ca }: ChaosFlags): string[] {
+function connectionFlags(url: string, { tokenFile, ca }: ChaosFlags): string[] {
   return Object.entries({ "--url": url, "--token-file": tokenFile, "--ca": ca }).flatMap(([flag, value]) =>
     value ? [flag, value] : [],
   );

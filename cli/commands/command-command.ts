@@ -2,11 +2,10 @@ import type { Command } from "commander";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
 import { printable } from "../../shared/printable.ts";
+import { callingCommand, clusterUrls, givenToken } from "../support/cluster-flags.ts";
 import type { JsonReply } from "../support/http-json.ts";
-import { requestJson } from "../support/http-json.ts";
+import { chooseNode, requestJson } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
-import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
-import { callingCommand, DEFAULT_URL, readNodeUrl } from "../support/trusted-ca.ts";
 import { withoutQuotes } from "../support/typed-words.ts";
 
 /** Longer than the 5 s that a node gives a command and the 10 s of a group, because their answer says more than a timeout here. */
@@ -19,12 +18,10 @@ export function commandCommand(): Command {
   return callingCommand("command")
     .description('run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
     .argument("<command...>", "the command; best in quotes")
-    .option("--url <url>", "any node of the cluster", DEFAULT_URL)
-    .option(...TOKEN_FLAG)
     .option("--json", "print the node's reply as it is")
-    .action(async (words: string[], flags: { url: string; tokenFile?: string; json?: boolean }) => {
-      const url = readNodeUrl("--url", flags.url);
-      const token = readToken(flags.tokenFile);
+    .action(async (words: string[], flags: { json?: boolean }, command: Command) => {
+      const token = givenToken(command);
+      const url = await chooseNode(clusterUrls(command));
       await sendCommand(url, withoutQuotes(words.join(" ")), { token, json: flags.json ?? false });
     });
 }

@@ -1,20 +1,16 @@
 import { hostname } from "node:os";
 import type { Command } from "commander";
 import { Option } from "commander";
-import { fetchTrusting } from "../../ec2-node/tls/fetch-trusting.ts";
+import type { Client } from "../../shared/client/client.ts";
 import { createClient } from "../../shared/client/client.ts";
 import type { Lock } from "../../shared/client/held-lock.ts";
-import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { durationMs } from "../../shared/http/duration.ts";
 import { exitCodeOf, PASSED_SIGNALS, runLocked } from "../lock/locked-run.ts";
+import { clientOptions } from "../support/cluster-client.ts";
+import { callingCommand, readDuration } from "../support/cluster-flags.ts";
 import { printError } from "../support/output.ts";
-import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
-import { callingCommand, DEFAULT_URL, readNodeUrl, trustedCa } from "../support/trusted-ca.ts";
 
 interface LockFlags {
-  readonly url: string;
-  readonly tokenFile?: string;
   readonly ttl: string;
   readonly timeout?: string;
   readonly try?: boolean;
@@ -36,22 +32,25 @@ export function lockCommand(): Command {
     .usage("[options] <name> -- <command...>")
     .argument("<name>", "the lock's key")
     .argument("<command...>", "a program and its arguments; no shell reads them")
-    .option("--url <urls>", "nodes of the cluster, with commas between", DEFAULT_URL)
-    .option(...TOKEN_FLAG)
     .option("--ttl <duration>", "end the command after this time without a renewal", "10s")
     .option("--timeout <duration>", "wait no longer for the lock, and exit with 75")
     .addOption(new Option("--try", "do not wait: exit with 75 if the lock is taken").conflicts("timeout"))
     .option("--holder <text>", "the holder's name on the page (default: host and process id)")
-    .action(async (name: string, words: string[], flags: LockFlags) => {
-      process.exitCode = await run(name, words, flags);
+    .action(async (name: string, words: string[], flags: LockFlags, command: Command) => {
+      process.exitCode = await run(createClient(clientOptions(command)), name, words, flags);
     });
 }
 
-async function run(name: string, words: readonly string[], flags: LockFlags): Promise<number> {
+async function run(
+  client: Client,
+  name: string,
+  words: readonly string[],
+  flags: LockFlags,
+): Promise<number> {
   const stop = new AbortController();
   for (const signal of PASSED_SIGNALS) process.on(signal, () => stop.abort(signal));
   try {
-    return await runLocked(await acquire(name, flags, stop.signal), words, stop.signal);
+    return await runLocked(await acquire(client, name, flags, stop.signal), words, stop.signal);
   } catch (error) {
     if (error === stop.signal.reason) return exitCodeOf(error as NodeJS.Signals);
     const code = error instanceof RaftLiteError ? EXIT_CODES.get(error.code) : undefined;
@@ -61,12 +60,7 @@ async function run(name: string, words: readonly string[], flags: LockFlags): Pr
   }
 }
 
-async function acquire(name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock> {
-  const client = createClient({
-    nodes: flags.url.split(",").map((url) => readNodeUrl("--url", url.trim())),
-    fetch: (request: Request) => fetchTrusting(trustedCa(), request),
-    token: readToken(flags.tokenFile) ?? undefined,
-  });
+async function acquire(client: Client, name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock> {
   const options = {
     ttlMs: readDuration("--ttl", flags.ttl, "10s", "24h"),
     timeoutMs:
@@ -78,11 +72,4 @@ async function acquire(name: string, flags: LockFlags, signal: AbortSignal): Pro
   const lock = await (flags.try ? client.tryLock(name, options) : client.lock(name, options));
   if (lock !== null) return lock;
   throw new RaftLiteError("lock-taken", `the lock ${JSON.stringify(name)} is taken; the command was not run`);
-}
-
-/** A bare number is refused, because users mean seconds by it as often as milliseconds. */
-function readDuration(flag: string, text: string, least: string, most: string): number {
-  const ms = /\d$/.test(text) ? null : durationMs(text);
-  if (ms !== null && ms >= durationMs(least)! && ms <= durationMs(most)!) return ms;
-  throw usageError(`${flag}: "${text}" is not a duration from ${least} to ${most}; write e.g. 30s`);
 }

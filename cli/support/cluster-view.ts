@@ -82,8 +82,9 @@ function assessMajority(reports: readonly NodeReport[]): ClusterView {
     return { leader, quorum: true, summary: `${quiet} of ${size} nodes are quiet until they are needed` };
   }
   const healthy = answers.find((report) => report.healthy && report.status.term === newest);
-  if (reports.length < size && healthy !== undefined) {
-    const name = healthy.status.leader ?? "its leader";
+  const asked = reports.filter((report) => report.status !== null || !report.isUnconfirmed);
+  if (asked.length < size && healthy !== undefined) {
+    const name = healthy.status === leader ? "a majority" : (healthy.status.leader ?? "its leader");
     return { leader, quorum: true, summary: `${healthy.status.node} is in touch with ${name}` };
   }
   const found = leader === null ? "no leader" : `${followers.size} of ${size} nodes follow ${leader.node}`;
@@ -110,13 +111,27 @@ export function statusVerdict(reports: readonly NodeReport[]): { summary: string
 }
 
 /** The table of `status` and `start`: a heading, a line for each node, one for each problem, and a notice of full disks. */
-export function clusterTable(reports: readonly NodeReport[]): string[] {
+export function clusterTable(
+  reports: readonly NodeReport[],
+  { hasVersions = false }: { readonly hasVersions?: boolean } = {},
+): string[] {
   const { leader } = assessCluster(reports);
-  const rows = reports.map((report) => row(report, reports, leader));
+  const rows = reports.map((report) => [...row(report, reports, leader), lastCell(report, hasVersions)]);
+  const head = [
+    "node",
+    "role",
+    "term",
+    "leader",
+    "log",
+    "commit",
+    "lag",
+    "address",
+    hasVersions ? "version" : "",
+  ];
   const problems = reports.flatMap(problemLines);
   const disks = assessDisks(reports);
   return [
-    ...textTable([["node", "role", "term", "leader", "log", "commit", "lag", "address"], ...rows]),
+    ...textTable([head, ...rows]),
     ...problems.map(printable),
     ...(disks === null ? [] : [disks.title, ...disks.lines.map((line) => `  ${printable(line)}`)]),
   ];
@@ -143,7 +158,7 @@ function row(
       .flatMap((other) => other.status?.peers ?? [])
       .find((known) => known.address === url && known.id !== null);
     const known = leader?.peers.find((candidate) => candidate.address === url);
-    return [peer?.id ?? "?", "-", "-", "-", "-", "-", shown(known?.lag), `${url}  (${report.reason})`];
+    return [peer?.id ?? "?", "-", "-", "-", "-", "-", shown(known?.lag), url];
   }
   return [
     status.node,
@@ -155,6 +170,11 @@ function row(
     shown(lagOf(status, leader)),
     url,
   ];
+}
+
+function lastCell(report: NodeReport, hasVersions: boolean): string {
+  if (report.status === null) return `(${report.reason})`;
+  return hasVersions ? (report.status.version ?? "<0.4") : "";
 }
 
 /** Raft entries behind the leader: by the leader's count, else the difference of the logs. Null without a leader. */

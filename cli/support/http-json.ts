@@ -90,3 +90,17 @@ export async function firstReached<Result>(
   }
   throw first;
 }
+
+const HEALTH_TIMEOUT_MS = 3000;
+
+/** The node for a request that is not repeated: a healthy one, else one that answers, else the first. */
+export async function chooseNode(urls: readonly string[]): Promise<string> {
+  if (urls.length === 1) return urls[0]!;
+  const answering: string[] = [];
+  const healthy = urls.map(async (url) => {
+    const { status } = await requestJson(`${url}/health`, { timeoutMs: HEALTH_TIMEOUT_MS });
+    answering.push(url);
+    return status === 200 ? url : Promise.reject();
+  });
+  return await Promise.any(healthy).catch(() => answering[0] ?? urls[0]!);
+}

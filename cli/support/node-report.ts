@@ -33,6 +33,8 @@ export interface ReportedStatus {
   readonly clusterId?: string;
   /** The cluster's level. The first release does not report it. */
   readonly level?: number;
+  /** The release that it runs. Absent before 0.4. */
+  readonly version?: string;
   readonly isLearner?: true;
   /** It lacks entries that were committed an election timeout ago. */
   readonly lacksEntries?: true;
@@ -49,8 +51,15 @@ export type NodeReport =
       readonly healthy: boolean;
       readonly healthNote?: string;
     }
-  /** `isEmptyGroup`: the URL is that of a group that has never been written, or of one of its members. */
-  | { readonly url: string; readonly status: null; readonly reason: string; readonly isEmptyGroup?: true };
+  | {
+      readonly url: string;
+      readonly status: null;
+      readonly reason: string;
+      /** The URL is that of a group that has never been written, or of one of its members. */
+      readonly isEmptyGroup?: true;
+      /** A member has named this URL, which may work only within the cluster. */
+      readonly isUnconfirmed?: true;
+    };
 
 /** Asks the node at `url` for its status. Never rejects. */
 export async function reportOf(url: string, token: string | null, timeoutMs: number): Promise<NodeReport> {
@@ -68,6 +77,7 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
     }
     const { code } = members(reply.body);
     if (code === "no-group") return { url, status: null, reason: "empty", isEmptyGroup: true };
+    if (code === "stopped") return { url, status: null, reason: "is stopped" };
     if (code === "forbidden" || code === "bad-group-name")
       return { url, status: null, reason: printable(String(members(reply.body).detail)) };
     const status = reply.status === 200 ? readStatus(reply.body) : null;
@@ -111,6 +121,7 @@ export function readStatus(body: unknown): ReportedStatus | null {
     disk: readDisk(raft.disk),
     ...(typeof raft.clusterId === "string" && { clusterId: raft.clusterId }),
     ...(isNumber(raft.level) && { level: raft.level }),
+    ...(typeof raft.version === "string" && { version: raft.version }),
     ...(raft.learner === true && { isLearner: true }),
     ...(raft.lacksEntries === true && { lacksEntries: true }),
     ...((raft.writeProblem === null || typeof raft.writeProblem === "string") && {

@@ -13,7 +13,7 @@ import type { RunOptions } from "./running.ts";
 import { Running } from "./running.ts";
 
 export const CHECKOUT = resolve(import.meta.dirname, "../../..");
-const BIN = join(CHECKOUT, "bin/raft-lite.js");
+export const BIN = join(CHECKOUT, "bin/raft-lite.js");
 /** The Node that `npm ci` brought along. */
 export const PINNED_NODE = IS_WINDOWS ? process.execPath : join(CHECKOUT, "node_modules/.bin/node");
 

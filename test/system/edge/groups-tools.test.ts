@@ -1,8 +1,10 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { ClusterPage } from "../../support/process/cluster-page.ts";
 import { keptToItself } from "../../support/process/page-script.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { BIN, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
@@ -79,6 +81,9 @@ describe("the command line", () => {
     const refusal = "raft-lite: this group is empty: its first write creates it\nexit 1";
     expect(await cli("backup", "empty.backup")).toBe(refusal);
     expect(await cli("chaos", "stop", "leader")).toBe(refusal);
+    expect(await cli("kv", "get", "x")).toMatch(/exit 3$/);
+    expect(await cli("kv", "export")).toBe("[]\nexit 0");
+    expect(await cli("locks", "--json")).toBe("[]\nexit 0");
     expect(await cli("chaos", "stop", "B")).toMatch(/^B has crashed.*exit 0$/s);
     expect(await (await fetch(`${url}/B/chaos`)).json()).toMatchObject({ stopped: true });
     expect(await at(sandbox, `${url}/C`)("chaos", "start")).toBe("B is started\nexit 0");
@@ -91,7 +96,13 @@ describe("the command line", () => {
     expect(await cli("lock", "job", "--", PINNED_NODE, "-p", "process.env.RAFT_LOCK_TOKEN")).toMatch(
       /^\d+\nexit 0$/,
     );
-    expect(await cli("status")).toMatch(/^A +Leader.*exit 0$/ms);
+    expect(await cli("status")).toMatch(/^A +Leader.*^B +Follower.*^C +Follower.*exit 0$/ms);
+    expect(await cli("lock", "job", "--", PINNED_NODE, BIN, "locks", "--url", url)).toMatch(
+      /^job .* in \d+ s$/m,
+    );
+    writeFileSync(join(sandbox.directory, "largest"), "x".repeat(1_048_576));
+    expect(await cli("kv", "put", "largest", "--file", "largest")).toBe("exit 0");
+    expect(await cli("kv", "get", "largest")).toHaveLength(1_048_576 + "exit 0".length);
     expect(await cli("chaos", "stop", "leader")).toMatch(/^A has crashed.*exit 0$/s);
     expect(await cli("command", "SET x=5")).toMatch(/^OK\n.*leader [BC]\)\nexit 0$/);
     for (const id of "BC") await fetch(`${url}/${id}/chaos/stop`, { method: "POST" });

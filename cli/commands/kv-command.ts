@@ -1,0 +1,156 @@
+import { Command } from "commander";
+import { createCaller } from "../../shared/client/caller.ts";
+import { ClientError } from "../../shared/client/errors.ts";
+import { checkKey, checkPrefix } from "../../shared/client/input.ts";
+import type { Caller } from "../../shared/client/perform.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { FLAGS_RANGE, parseFlags } from "../../shared/store/flags.ts";
+import {
+  deleteKey,
+  deletePrefix,
+  exportKeys,
+  getKey,
+  importFile,
+  listKeys,
+  putKey,
+  watchKeys,
+} from "../kv/actions.ts";
+import { MAX_VALUE_BYTES } from "../kv/calls.ts";
+import { inputName, readInput } from "../kv/input.ts";
+import { clientOptions } from "../support/cluster-client.ts";
+import { callingCommand, readDuration } from "../support/cluster-flags.ts";
+
+interface KvFlags {
+  readonly json?: boolean;
+  readonly file?: string;
+  readonly cas?: string;
+  readonly flags?: string;
+  readonly separator?: string;
+  readonly prefix?: string;
+  readonly all?: boolean;
+}
+
+const CAS_FLAG = [
+  "--cas <index>",
+  "only if the key's ModifyIndex is this; 0: only if the key is absent",
+] as const;
+
+/** `raft-lite kv`: reads, writes, watches, exports and imports keys. */
+export function kvCommand(): Command {
+  const kv = callingCommand("kv")
+    .description("read and write keys; exit code 3 when the key is absent, or --cas does not match")
+    .option("--timeout <duration>", "how long one call may go without progress", "10s");
+  // The flags above are the parent's, which takes them wherever they stand.
+  const subcommand = (name: string, description: string): Command => {
+    const command = new Command(name).description(description).configureHelp({ showGlobalOptions: true });
+    kv.addCommand(command);
+    return command;
+  };
+  const caller = (): Caller =>
+    createCaller({
+      ...clientOptions(kv),
+      timeoutMs: readDuration("--timeout", kv.opts().timeout, "1ms", "24h"),
+    });
+
+  subcommand("get", "print a key's value, and nothing else")
+    .argument("<key>")
+    .option("--json", "print the key's row, with its ModifyIndex")
+    .action((key: string, { json = false }: KvFlags) => getKey(caller(), readKey(key), json));
+  subcommand("put", "store a value")
+    .argument("<key>")
+    .argument("[value]", "write -- before a value that begins with a hyphen")
+    .option("--file <file>", "store the bytes of this file; - for standard input")
+    .option(...CAS_FLAG)
+    .option("--flags <number>", "a number of your own, stored with the value")
+    .action(async (key: string, value: string | undefined, { file, cas, flags = "0" }: KvFlags) => {
+      if (parseFlags(flags) === null) throw usageError(`--flags: "${flags}" is not ${FLAGS_RANGE}`);
+      const put = { key: readKey(checkDecoded("key", key)), cas: readCas(cas), flags: BigInt(flags) };
+      await putKey(caller(), { ...put, value: await readValue(value, file) });
+    });
+  subcommand("list", "print the keys that begin with a prefix, one a line")
+    .argument("[prefix]", "default: all keys", "")
+    .option("--separator <text>", "end each key after this text, as in a directory: /")
+    .option("--json", "print one JSON array")
+    .action((prefix: string, { separator, json = false }: KvFlags) =>
+      listKeys(caller(), readPrefix(prefix), separator, json),
+    );
+  subcommand("delete", "delete a key, all keys with a prefix, or all keys")
+    .argument("[key]")
+    .option(...CAS_FLAG)
+    .option("--prefix <prefix>", "delete all keys that begin with this")
+    .option("--all", "delete all keys")
+    .action((key: string | undefined, { cas, prefix, all }: KvFlags) => {
+      checkOneOf("a key, --prefix or --all", key, prefix, all);
+      if (key !== undefined) return deleteKey(caller(), readKey(key), readCas(cas));
+      if (cas !== undefined) throw usageError("--cas guards one key, and cannot go with --prefix or --all");
+      // A variable of a script has most likely lost its value.
+      if (prefix === "") throw usageError("--prefix is empty; to delete all keys, write --all");
+      return deletePrefix(caller(), readPrefix(prefix ?? ""));
+    });
+  subcommand("watch", "print a line for each change, until CTRL+C")
+    .argument("[key]")
+    .option("--prefix <prefix>", "watch all keys that begin with this")
+    .option("--json", "print each change as JSON")
+    .action((key: string | undefined, { prefix, json = false }: KvFlags) => {
+      checkOneOf("a key or --prefix", key, prefix);
+      const path = key === undefined ? readPrefix(prefix!) : readKey(key);
+      return watchKeys(caller(), path, key === undefined, json);
+    });
+  subcommand("export", "print keys and values as JSON, in the format of `consul kv export`")
+    .argument("[prefix]", "default: all keys", "")
+    .action((prefix: string) => exportKeys(caller(), readPrefix(prefix)));
+  subcommand("import", "store the keys of an export; a bad file imports nothing")
+    .argument("<file>", "- for standard input")
+    .action((file: string) => importFile(caller(), file));
+  return kv;
+}
+
+function checkOneOf(choices: string, ...given: readonly unknown[]): void {
+  const count = given.filter((one) => one !== undefined).length;
+  if (count !== 1) throw usageError(`give ${count === 0 ? "" : "only one: "}${choices}`);
+}
+
+const readKey = (key: string): string => checkedWord(key, checkKey);
+const readPrefix = (prefix: string): string => checkedWord(prefix, checkPrefix);
+
+function checkedWord(word: string, check: (word: string) => void): string {
+  try {
+    check(word);
+    return word;
+  } catch (error) {
+    throw error instanceof ClientError ? usageError(error.message) : error;
+  }
+}
+
+/** Node has replaced the bytes of an argument that are no UTF-8. */
+function checkDecoded(what: "key" | "value", word: string): string {
+  if (!word.includes("\ufffd")) return word;
+  const advice = what === "key" ? "set the terminal to UTF-8" : "give it by --file";
+  throw usageError(`the ${what} is not UTF-8: ${advice}`);
+}
+
+function readCas(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  throw usageError(`--cas: "${text}" is no index; \`kv get KEY --json\` shows the ModifyIndex`);
+}
+
+async function readValue(
+  word: string | undefined,
+  file: string | undefined,
+): Promise<Uint8Array<ArrayBuffer>> {
+  checkOneOf("a value or --file", word, file);
+  // As in `consul kv put KEY -`.
+  const source = word === "-" && !process.argv.includes("--") ? word : file;
+  const bytes =
+    source === undefined
+      ? Buffer.from(checkDecoded("value", word!))
+      : await readInput(source, MAX_VALUE_BYTES);
+  if (bytes !== null && bytes.length <= MAX_VALUE_BYTES) return bytes;
+  const name = source === undefined ? "the value" : inputName(source);
+  throw new RaftLiteError(
+    "body-too-large",
+    `nothing was put: ${name} has more than ${MAX_VALUE_BYTES} bytes`,
+  );
+}

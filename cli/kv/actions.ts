@@ -1,0 +1,124 @@
+import type { Entry } from "../../shared/client/entry.ts";
+import type { Caller } from "../../shared/client/perform.ts";
+import { perform } from "../../shared/client/perform.ts";
+import { getCall, keysCall, listCall } from "../../shared/client/reads.ts";
+import type { WatchOptions } from "../../shared/client/watch.ts";
+import { watchKey, watchPrefix } from "../../shared/client/watch.ts";
+import { writeCall } from "../../shared/client/writes.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { LOCK_KEYS, RECEIPT_KEYS } from "../../shared/own-keys.ts";
+import { printable } from "../../shared/printable.ts";
+import { print } from "../support/output.ts";
+import { onStopSignals } from "../support/stop-signals.ts";
+import type { Put } from "./calls.ts";
+import { putCall } from "./calls.ts";
+import { changeJson, changeLine, changesBetween } from "./changes.ts";
+import { exportLines, MAX_FILE_BYTES, readExport } from "./export-file.ts";
+import { importKeys } from "./import.ts";
+import { inputName, readInput } from "./input.ts";
+import { Output, rowJson, valueText } from "./output.ts";
+
+/** What the subcommands of `raft-lite kv` do, once their words are read. */
+
+const ABSENT_OR_REFUSED = 3;
+const PROGRESS_EVERY_MS = 1000;
+
+function tell(line: string): void {
+  print([`raft-lite: ${line}`], process.stderr);
+}
+
+function endUnmet(line: string): void {
+  tell(line);
+  process.exitCode = ABSENT_OR_REFUSED;
+}
+
+export async function getKey(caller: Caller, key: string, asJson: boolean): Promise<void> {
+  const [entry] = (await perform(caller, { ...getCall(key), isLong: true })).rows;
+  const output = new Output();
+  if (entry === undefined) endUnmet(`there is no key ${JSON.stringify(key)}`);
+  else if (asJson) await output.writeLines([rowJson(entry)]);
+  else await output.write(output.isTerminal ? `${valueText(entry.value)}\n` : entry.value);
+}
+
+export async function putKey(caller: Caller, put: Put): Promise<void> {
+  if (await perform(caller, putCall(put))) return;
+  const why = put.cas === 0 ? "exists" : `does not have the ModifyIndex ${put.cas}`;
+  endUnmet(`nothing was put: ${JSON.stringify(put.key)} ${why}`);
+}
+
+export async function listKeys(
+  caller: Caller,
+  prefix: string,
+  separator: string | undefined,
+  asJson: boolean,
+): Promise<void> {
+  const { rows } = await perform(caller, { ...keysCall(prefix, separator), isLong: true });
+  await new Output().writeLines((asJson ? [JSON.stringify(rows)] : rows).map(printable));
+}
+
+export async function deleteKey(caller: Caller, key: string, cas: number | undefined): Promise<void> {
+  const { ok, modifyIndex } = await perform(caller, writeCall({ delete: key, cas }));
+  const name = JSON.stringify(key);
+  if (modifyIndex === 0) endUnmet(`there is no key ${name}`);
+  else if (!ok) endUnmet(`nothing was deleted: ${name} has the ModifyIndex ${modifyIndex}, not ${cas}`);
+}
+
+export async function deletePrefix(caller: Caller, prefix: string): Promise<void> {
+  await perform(caller, writeCall({ delete: prefix, recurse: true }));
+}
+
+/** Runs until a signal ends the process. Only the first read gives up on a cluster that does not answer. */
+export async function watchKeys(
+  caller: Caller,
+  path: string,
+  isPrefix: boolean,
+  asJson: boolean,
+): Promise<void> {
+  onStopSignals(() => process.exit(0));
+  const first = await perform(caller, { ...(isPrefix ? listCall : getCall)(path), isLong: true });
+  if (process.stderr.isTTY) tell(`watching ${JSON.stringify(path)} for changes; CTRL+C ends it`);
+  let isConnected = true;
+  const options: WatchOptions = {
+    onRetry: ({ message }) => {
+      if (isConnected) tell(`${message}; trying again`);
+      isConnected = false;
+    },
+    onReconnect: () => {
+      tell("watching again");
+      isConnected = true;
+    },
+  };
+  const output = new Output();
+  let known: readonly Entry[] = first.rows;
+  for await (const state of (isPrefix ? watchPrefix : watchKey)(caller, path, options)) {
+    const entries = "entries" in state ? state.entries : [state.entry ?? []].flat();
+    await output.writeLines(changesBetween(known, entries).map(asJson ? changeJson : changeLine));
+    known = entries;
+  }
+}
+
+export async function exportKeys(caller: Caller, prefix: string): Promise<void> {
+  const { rows } = await perform(caller, { ...listCall(prefix), isLong: true });
+  await new Output().writeLines(exportLines(rows.filter((entry) => !isBookkeeping(entry))));
+}
+
+/** The client's own keys end with their sessions. An import would keep them permanently. */
+function isBookkeeping({ key, session }: Entry): boolean {
+  return session !== null && (key.startsWith(LOCK_KEYS) || key.startsWith(RECEIPT_KEYS));
+}
+
+export async function importFile(caller: Caller, file: string): Promise<void> {
+  const bytes = await readInput(file, MAX_FILE_BYTES);
+  if (bytes === null) {
+    const message = `nothing was imported from ${inputName(file)}: it has more than ${MAX_FILE_BYTES} bytes; export one prefix at a time`;
+    throw new RaftLiteError("bad-import", message);
+  }
+  const puts = readExport(inputName(file), bytes);
+  let toldAt = Number.NEGATIVE_INFINITY;
+  await importKeys(caller, puts, (count) => {
+    if (count === puts.length || performance.now() - toldAt < PROGRESS_EVERY_MS) return;
+    toldAt = performance.now();
+    print([`${count} of ${puts.length} keys imported`], process.stderr);
+  });
+  print([`${puts.length} ${puts.length === 1 ? "key" : "keys"} imported`], process.stderr);
+}

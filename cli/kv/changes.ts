@@ -1,0 +1,35 @@
+import type { Entry } from "../../shared/client/entry.ts";
+import { isSameEntry } from "../../shared/client/entry.ts";
+import { printable } from "../../shared/printable.ts";
+import { rowJson, valueLine } from "./output.ts";
+
+export type KeyChange =
+  | { readonly type: "put"; readonly entry: Entry }
+  | { readonly type: "delete"; readonly key: string };
+
+/** What leads from one state to the next: the deletions, then the puts in the order of the log. */
+export function changesBetween(before: readonly Entry[], after: readonly Entry[]): KeyChange[] {
+  const earlier = new Map(before.map((entry) => [entry.key, entry]));
+  const createdAt = new Map(after.map(({ key, createIndex }) => [key, createIndex]));
+  const deleted = before.filter(({ key, createIndex }) => createdAt.get(key) !== createIndex);
+  const put = after
+    .filter((entry) => !earlier.has(entry.key) || !isSameEntry(earlier.get(entry.key)!, entry))
+    .sort((a, b) => a.modifyIndex - b.modifyIndex);
+  return [
+    ...deleted.map(({ key }): KeyChange => ({ type: "delete", key })),
+    ...put.map((entry): KeyChange => ({ type: "put", entry })),
+  ];
+}
+
+/** Tabs separate the fields. Those within a key or a value are escaped. */
+export function changeLine(change: KeyChange): string {
+  return change.type === "delete"
+    ? `delete\t${printable(change.key)}`
+    : `put\t${printable(change.entry.key)}\t${valueLine(change.entry.value)}`;
+}
+
+export function changeJson(change: KeyChange): string {
+  return change.type === "delete"
+    ? printable(JSON.stringify({ Event: "delete", Key: change.key }))
+    : rowJson(change.entry, '"Event":"put",');
+}

@@ -1,0 +1,144 @@
+import { constants } from "node:buffer";
+import { gunzipSync } from "node:zlib";
+import { toBase64 } from "../../shared/base64.ts";
+import type { Entry } from "../../shared/client/entry.ts";
+import { checkKey } from "../../shared/client/input.ts";
+import { decodeText } from "../../shared/decode-text.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { FLAGS_RANGE, parseFlags } from "../../shared/store/flags.ts";
+import type { Put } from "./calls.ts";
+import { MAX_VALUE_BYTES } from "./calls.ts";
+
+/** The file of `consul kv export`: a JSON array of `{"key":…,"flags":…,"value":BASE64}`. */
+
+/** The file is parsed as one string. */
+export const MAX_FILE_BYTES: number = constants.MAX_STRING_LENGTH;
+
+const FORM = 'an export is a JSON array of {"key":…,"flags":0,"value":BASE64}';
+
+/** The file is ASCII, so no editor or shell can misread its keys. PowerShell's `>` decodes by the console's code page. */
+export function* exportLines(entries: readonly Entry[]): Generator<string, void> {
+  yield entries.length === 0 ? "[]" : "[";
+  for (const [at, { key, exactFlags, value }] of entries.entries()) {
+    const fields = [`"key": ${asciiJson(key)}`, `"flags": ${exactFlags}`, `"value": "${toBase64(value)}"`];
+    yield `\t{\n\t\t${fields.join(",\n\t\t")}\n\t}${at < entries.length - 1 ? "," : "\n]"}`;
+  }
+}
+
+function asciiJson(text: string): string {
+  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return JSON.stringify(text).replace(/[^ -~]/g, escaped);
+}
+
+/** All entries of the file, or an error that names the first bad one. */
+export function readExport(name: string, bytes: Uint8Array): Put[] {
+  try {
+    const rows = parse(textOf(unzipped(bytes)));
+    if (!Array.isArray(rows)) throw new Error(`it is no array; ${FORM}`);
+    return rows.map(readRow);
+  } catch (cause) {
+    throw new RaftLiteError("bad-import", `nothing was imported from ${name}: ${(cause as Error).message}`, {
+      cause,
+    });
+  }
+}
+
+function unzipped(bytes: Uint8Array): Uint8Array {
+  if (bytes[0] !== 0x1f || bytes[1] !== 0x8b) return bytes;
+  try {
+    return gunzipSync(bytes, { maxOutputLength: MAX_FILE_BYTES });
+  } catch (error) {
+    throw new Error(`gzip cannot unpack it (${(error as Error).message})`);
+  }
+}
+
+/** A code page is not guessed: the same byte is another letter in each. */
+function textOf(bytes: Uint8Array): string {
+  const text = decodeText(withUtf16Mark(bytes));
+  if (text?.trim() === "") throw new Error("it is empty");
+  if (text !== null) return text;
+  if (bytes.includes(0)) throw new Error(`it is no text in UTF-8 or UTF-16; ${FORM}`);
+  const lossy = new TextDecoder().decode(bytes);
+  const place = placeOf(lossy, lossy.indexOf("\ufffd"));
+  throw new Error(`it is not UTF-8 ${place}, but perhaps Windows-1252: save it with the encoding UTF-8`);
+}
+
+/** JSON begins with an ASCII character, so its zero byte shows UTF-16 without a byte order mark. */
+function withUtf16Mark(bytes: Uint8Array): Uint8Array {
+  if ((bytes[0] === 0) === (bytes[1] === 0)) return bytes;
+  return Buffer.concat([Buffer.from(bytes[0] === 0 ? [0xfe, 0xff] : [0xff, 0xfe]), bytes]);
+}
+
+/** Flags have 64 bits, so numbers keep their digits. */
+class NumberText {
+  readonly digits: string;
+
+  constructor(digits: string) {
+    this.digits = digits;
+  }
+}
+
+function parse(text: string): unknown {
+  const keepDigits = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
+    typeof value === "number" ? new NumberText(context?.source ?? String(value)) : value;
+  try {
+    return JSON.parse(text, keepDigits);
+  } catch (error) {
+    const { message } = error as Error;
+    const position = /at position (\d+)/.exec(message)?.[1];
+    const at = position === undefined ? positionOfSnippet(text, message) : Number(position);
+    if (at >= text.trimEnd().length) throw new Error(`it is cut off ${placeOf(text, at)}`);
+    const why = message.replace(/ in JSON at position.*|, (\.\.\.)?".*/s, "");
+    throw new Error(`it is not JSON${at < 0 ? "" : ` ${placeOf(text, at)}`} (${why}); ${FORM}`);
+  }
+}
+
+/** For an unexpected token V8 quotes the ten characters on each side, and names no position. -1: it is not known. */
+function positionOfSnippet(text: string, message: string): number {
+  if (message.includes("end of JSON")) return text.length;
+  const snippet = /, \.\.\."(.*)"(\.\.\.)? is not valid JSON$/s.exec(message)?.[1];
+  const start = snippet === undefined ? -1 : text.indexOf(snippet);
+  return start < 0 ? -1 : start + 10;
+}
+
+/** The line of a position, and the last key that begins before it. */
+function placeOf(text: string, position: number): string {
+  const line = text.slice(0, position).split("\n").length;
+  let key: string | undefined;
+  for (const match of text.matchAll(/"key"\s*:\s*("(?:[^"\\\n]|\\.){0,600}")/gi)) {
+    if (match.index > position) break;
+    key = match[1];
+  }
+  return `in line ${line}${key === undefined ? "" : `, at or after the key ${key}`}`;
+}
+
+/** As in Consul, the names of fields have any letter case. So a saved reply of `?recurse` is read too. */
+function readRow(row: unknown, at: number): Put {
+  const fields = Object.entries(typeof row === "object" && row !== null ? row : {});
+  const { key, value, flags } = Object.fromEntries(fields.map(([name, one]) => [name.toLowerCase(), one]));
+  if (typeof key !== "string") throw new Error(`entry ${at + 1} has no "key" that is a string; ${FORM}`);
+  try {
+    checkKey(key);
+    return { key, value: readValue(value), flags: readFlags(flags) };
+  } catch (error) {
+    throw new Error(`entry ${at + 1}, key ${JSON.stringify(key.slice(0, 600))}: ${(error as Error).message}`);
+  }
+}
+
+function readValue(value: unknown): Uint8Array<ArrayBuffer> {
+  if (value === null) return new Uint8Array();
+  if (value === undefined) throw new Error('it has no "value"');
+  // The `base64` program breaks its lines.
+  const base64 = typeof value === "string" ? value.replace(/[\r\n]/g, "") : null;
+  if (base64 === null || base64.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(base64))
+    throw new Error("the value is not base64");
+  const bytes = Buffer.from(base64, "base64");
+  if (bytes.length <= MAX_VALUE_BYTES) return bytes;
+  throw new Error(`the value has ${bytes.length} bytes, more than ${MAX_VALUE_BYTES}`);
+}
+
+function readFlags(flags: unknown): bigint {
+  if (flags === undefined || flags === null) return 0n;
+  if (flags instanceof NumberText && parseFlags(flags.digits) !== null) return BigInt(flags.digits);
+  throw new Error(`"flags" is not ${FLAGS_RANGE}`);
+}

@@ -1,0 +1,40 @@
+import { createReadStream, fstatSync } from "node:fs";
+import { isatty } from "node:tty";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+
+const REASONS = new Map<string | undefined, string>([
+  ["ENOENT", "there is no such file"],
+  ["EISDIR", "it is a directory"],
+  ["EACCES", "permission denied"],
+]);
+
+export function inputName(file: string): string {
+  return file === "-" ? "standard input" : file;
+}
+
+/** The bytes of a file, or of standard input for `-`. null: there are more than `maxBytes`. */
+export async function readInput(file: string, maxBytes: number): Promise<Uint8Array<ArrayBuffer> | null> {
+  if (file === "") throw usageError("the name of the file is empty");
+  if (file === "-" && isatty(0))
+    throw usageError("standard input is a terminal: pipe into it, or name a file");
+  const chunks: Buffer[] = [];
+  let size = 0;
+  try {
+    for await (const chunk of file === "-" || file === "/dev/stdin" ? stdin() : createReadStream(file)) {
+      size += chunk.length;
+      if (size > maxBytes) return null;
+      chunks.push(chunk);
+    }
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const reason = REASONS.get(code) ?? message;
+    throw new RaftLiteError("file-unreadable", `cannot read ${inputName(file)}: ${reason}`, { cause });
+  }
+  return Buffer.concat(chunks);
+}
+
+/** `process.stdin` would read a directory as an empty file. */
+function stdin(): AsyncIterable<Buffer> {
+  return fstatSync(0).isDirectory() ? createReadStream("", { fd: 0 }) : process.stdin;
+}

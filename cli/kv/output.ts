@@ -1,0 +1,69 @@
+import { isatty } from "node:tty";
+import { toBase64 } from "../../shared/base64.ts";
+import type { Entry } from "../../shared/client/entry.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { printable } from "../../shared/printable.ts";
+import { openOutputPipe } from "../backup/pipes.ts";
+
+const CHUNK_LENGTH = 1 << 16;
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** Standard output. A write resolves when its bytes have left, so a slow reader loses none at the exit. */
+export class Output {
+  readonly isTerminal: boolean = isatty(1);
+  readonly #pipe = this.isTerminal ? null : openOutputPipe("-");
+
+  /** Ends the process if the reader has gone, as after `| head`. */
+  async write(data: string | Uint8Array): Promise<void> {
+    try {
+      if (this.#pipe === null) await new Promise((resolve) => process.stdout.write(data, resolve));
+      else await this.#pipe.write(typeof data === "string" ? Buffer.from(data) : data);
+    } catch (cause) {
+      const { code, message } = cause as NodeJS.ErrnoException;
+      if (code === "EPIPE") process.exit(0);
+      throw new RaftLiteError("output-not-written", `cannot write to standard output: ${message}`, { cause });
+    }
+  }
+
+  async writeLines(lines: Iterable<string>): Promise<void> {
+    let chunk = "";
+    for (const line of lines) {
+      chunk += `${line}\n`;
+      if (chunk.length < CHUNK_LENGTH) continue;
+      await this.write(chunk);
+      chunk = "";
+    }
+    if (chunk !== "") await this.write(chunk);
+  }
+}
+
+/** The key's row as HTTP has it, after the members `before`. */
+export function rowJson(entry: Entry, before = ""): string {
+  const { key, value, exactFlags, createIndex, modifyIndex, lockIndex, session } = entry;
+  const base64 = value.length === 0 ? "null" : `"${toBase64(value)}"`;
+  const indexes = `"CreateIndex":${createIndex},"ModifyIndex":${modifyIndex},"LockIndex":${lockIndex}`;
+  const holder = session === null ? "" : `,"Session":${JSON.stringify(session)}`;
+  return printable(
+    `{${before}"Key":${JSON.stringify(key)},"Value":${base64},"Flags":${exactFlags},${indexes}${holder}}`,
+  );
+}
+
+/** A value on one line. Bytes that are no UTF-8 are shown in base64. */
+export function valueLine(value: Uint8Array): string {
+  return printable(textOf(value));
+}
+
+/** A value for a terminal: as `valueLine`, but with its line breaks and tabs. */
+export function valueText(value: Uint8Array): string {
+  return textOf(value)
+    .replaceAll("\r\n", "\n")
+    .replace(/[^\n\t]+/g, printable);
+}
+
+function textOf(value: Uint8Array): string {
+  try {
+    return decoder.decode(value);
+  } catch {
+    return `base64:${toBase64(value)}`;
+  }
+}

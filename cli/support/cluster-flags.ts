@@ -1,0 +1,64 @@
+import { Command, Option } from "commander";
+import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
+import { certificatesOf, readPem } from "../../ec2-node/tls/pem-files.ts";
+import { listItems } from "../../shared/config/lists.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { durationMs } from "../../shared/http/duration.ts";
+import { readToken, TOKEN_FLAG } from "./secrets.ts";
+import { readNodeUrl, trustCa } from "./trusted-ca.ts";
+
+/** The first node of `start`. */
+export const DEFAULT_URL: string = `${LOCAL_HOST}:${DEFAULT_PORT}`;
+
+/** A command that calls a cluster: it takes `--url` or RAFT_ADDRESS, `--token-file`, and `--ca` or RAFT_CA. */
+export function callingCommand(name: string, defaultUrls: string = DEFAULT_URL): Command {
+  const url = new Option(
+    "--url <urls>",
+    `nodes of the cluster, with commas between (default: ${defaultUrls})`,
+  )
+    .env("RAFT_ADDRESS")
+    .argParser((text: string, earlier: string[] = []) => [...earlier, text]);
+  return new Command(name)
+    .addOption(url)
+    .option(...TOKEN_FLAG)
+    .addOption(new Option("--ca <file>", "the CA that signed the nodes' certificates").env("RAFT_CA"))
+    .hook("preAction", (command) => {
+      const { value: ca, source } = givenFlag<string>(command, "ca");
+      if (ca === undefined || (ca === "" && source === "env")) return;
+      trustCa(...certificatesOf(readPem(source === "env" ? "RAFT_CA" : "--ca", ca)).map(String));
+    });
+}
+
+/** The URLs of `words`, `--url` or RAFT_ADDRESS, each once; none if none is given. Throws a usage error. */
+export function givenUrls(command: Command, words: readonly string[] = []): string[] {
+  const { value: texts = [], source } = givenFlag<string[]>(command, "url");
+  const typed = listItems(words).map((text) => readNodeUrl(command.name(), text));
+  if (source === "env" && typed.length > 0) return [...new Set(typed)];
+  if (source === "cli" && texts.some((text) => listItems([text]).length === 0))
+    throw usageError("--url is empty");
+  const flag = source === "env" ? "RAFT_ADDRESS" : "--url";
+  return [...new Set([...typed, ...listItems(texts).map((text) => readNodeUrl(flag, text))])];
+}
+
+/** As `givenUrls`, or else the default. */
+export function clusterUrls(command: Command, words: readonly string[] = []): string[] {
+  const urls = givenUrls(command, words);
+  return urls.length > 0 ? urls : [readNodeUrl("--url", DEFAULT_URL)];
+}
+
+export function givenToken(command: Command): string | null {
+  return readToken(command.optsWithGlobals<{ tokenFile?: string }>().tokenFile);
+}
+
+/** A bare number is refused, because users mean seconds by it as often as milliseconds. */
+export function readDuration(flag: string, text: string, min: string, max: string): number {
+  const ms = /\d$/.test(text) ? null : durationMs(text);
+  if (ms !== null && ms >= durationMs(min)! && ms <= durationMs(max)!) return ms;
+  throw usageError(`${flag}: "${text}" is not a duration from ${min} to ${max}; write e.g. 30s`);
+}
+
+/** A parent command that has the flag too takes it wherever it stands. */
+function givenFlag<Value>(command: Command, name: string): { value: Value | undefined; source?: string } {
+  const source = command.getOptionValueSourceWithGlobals(name);
+  return { value: command.optsWithGlobals()[name], ...(source !== undefined && { source }) };
+}

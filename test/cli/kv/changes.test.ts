@@ -1,0 +1,52 @@
+import { expect, test } from "vitest";
+import { changeJson, changeLine, changesBetween } from "../../../cli/kv/changes.ts";
+import { valueText } from "../../../cli/kv/output.ts";
+import { Entry } from "../../../shared/client/entry.ts";
+
+const entry = (key: string, text: string | number[], createIndex: number, modifyIndex = createIndex) =>
+  new Entry({
+    key,
+    value: Buffer.from(text as string),
+    exactFlags: 0n,
+    createIndex,
+    modifyIndex,
+    session: null,
+    lockIndex: 0,
+  });
+
+test("two states give the deletions, then the puts in the order of the log", () => {
+  const before = [
+    entry("again", "1", 2),
+    entry("changed", "1", 3),
+    entry("gone", "1", 4),
+    entry("same", "1", 5),
+  ];
+  const after = [entry("again", "1", 9), entry("changed", "2", 3, 7), entry("new", "3", 6), before[3]!];
+  expect(changesBetween(before, after).map(changeLine)).toEqual([
+    "delete\tagain",
+    "delete\tgone",
+    "put\tnew\t3",
+    "put\tchanged\t2",
+    "put\tagain\t1",
+  ]);
+});
+
+test("a change is one line, whatever its key and value", () => {
+  const changes = changesBetween(
+    [entry("a\nb", "", 2)],
+    [entry("c\t\u202e", "x\ny", 3), entry("d", [0xff], 4)],
+  );
+  expect(changes.map(changeLine)).toEqual([
+    "delete\ta\\nb",
+    "put\tc\\t\\u202e\tx\\ny",
+    "put\td\tbase64:/w==",
+  ]);
+  expect(changes.map(changeJson).slice(0, 2)).toEqual([
+    '{"Event":"delete","Key":"a\\nb"}',
+    '{"Event":"put","Key":"c\\t\\u202e","Value":"eAp5","Flags":0,"CreateIndex":3,"ModifyIndex":3,"LockIndex":0}',
+  ]);
+});
+
+test("a terminal gets a value's lines and tabs, and no other control character", () => {
+  expect(valueText(Buffer.from("a\tb\r\nc\u001b[2J\rd\n"))).toBe("a\tb\nc\\u001b[2J\\rd\n");
+});

@@ -1,0 +1,97 @@
+import { gzipSync } from "node:zlib";
+import { describe, expect, test } from "vitest";
+import { exportLines, readExport } from "../../../cli/kv/export-file.ts";
+import { Entry } from "../../../shared/client/entry.ts";
+
+const ROWS = [
+  { key: "shop/größe", flags: 7, value: btoa("large") },
+  { key: "shop/", flags: 0, value: "" },
+];
+const TEXT = JSON.stringify(ROWS, null, "\t");
+const utf16 = (text: string) => Buffer.from(text, "utf16le");
+
+const read = (file: string | Uint8Array) =>
+  readExport("keys.json", Buffer.from(file)).map(({ key, value, flags }) => [
+    key,
+    Buffer.from(value).toString("latin1"),
+    flags,
+  ]);
+
+describe("a file is read", () => {
+  test.each([
+    ["as written", TEXT],
+    ["with a byte order mark", `\ufeff${TEXT}`],
+    ["with CRLF", `${TEXT}\n`.replaceAll("\n", "\r\n")],
+    ["as UTF-16", utf16(`\ufeff${TEXT}`)],
+    ["as big-endian UTF-16", utf16(`\ufeff${TEXT}`).swap16()],
+    ["as UTF-16 without a mark", utf16(TEXT)],
+    ["as big-endian UTF-16 without a mark", utf16(TEXT).swap16()],
+    ["gzipped", gzipSync(TEXT)],
+    [
+      "as a reply of ?recurse",
+      '[{"Key":"shop/größe","Flags":7,"Value":"bGFyZ2U="},{"Key":"shop/","Value":null}]',
+    ],
+    ["with broken lines of base64", TEXT.replace("bGFy", "bGFy\\n")],
+  ])("%s", (_, file) => {
+    expect(read(file)).toEqual([
+      ["shop/größe", "large", 7n],
+      ["shop/", "", 0n],
+    ]);
+  });
+});
+
+test("an export is ASCII, and keeps keys, bytes and 64 bits of flags", () => {
+  const keys = ['ü "😀" \\ \n \u007f', "plain"];
+  const value = Uint8Array.from({ length: 256 }, (_, byte) => byte);
+  const fields = {
+    value,
+    exactFlags: 2n ** 64n - 1n,
+    createIndex: 1,
+    modifyIndex: 1,
+    session: null,
+    lockIndex: 0,
+  };
+  const text = [...exportLines(keys.map((key) => new Entry({ key, ...fields })))].join("\n");
+  expect(text).toMatch(/^[ -~\n\t]+$/);
+  expect(read(text)).toEqual(keys.map((key) => [key, Buffer.from(value).toString("latin1"), 2n ** 64n - 1n]));
+  expect(read([...exportLines([])].join("\n"))).toEqual([]);
+});
+
+describe("a bad file is refused with its place", () => {
+  const second = (fields: string) => `[{"key":"a","value":""},\n{"key":"b",${fields}}]`;
+  test.each([
+    [
+      "Windows-1252",
+      Buffer.from(TEXT, "latin1"),
+      /not UTF-8 in line 3, at or after the key "shop\/gr.*Windows-1252/,
+    ],
+    ["empty", "\ufeff\r\n", /it is empty/],
+    ["binary", Uint8Array.of(0x89, 0x50, 0, 0xff), /no text/],
+    ["a cut gzip file", gzipSync(TEXT).subarray(0, 30), /gzip cannot unpack it/],
+    ["cut within a string", TEXT.slice(0, -12), /cut off in line \d+, at or after the key "shop\/"/],
+    ["cut after a colon", '[{"key":"a","value":', /cut off in line 1, at or after the key "a"/],
+    ["a missing comma", second('"flags":0 "value":""'), /not JSON in line 2, at or after the key "b"/],
+    ["a bare word", second('"flags":0,"value":blue'), /not JSON in line 2, at or after the key "b"/],
+    ["an object", '{"a":"b"}', /no array/],
+    ["a list of keys", '["a"]', /entry 1 has no "key"/],
+    ["plain text as a value", second('"value":"hello"'), /entry 2, key "b": the value is not base64/],
+    ["a number as a value", second('"value":1234'), /key "b": the value is not base64/],
+    ["a misspelt value", second('"val":"AA=="'), /key "b": it has no "value"/],
+    [
+      "a large value",
+      second(`"value":"${btoa("v".repeat(1_048_577))}"`),
+      /key "b": the value has 1048577 bytes/,
+    ],
+    ...["-1", "1.5", '"1"', "18446744073709551616"].map((flags) => [
+      `flags ${flags}`,
+      second(`"value":"","flags":${flags}`),
+      /key "b": "flags" is not/,
+    ]),
+    ["an empty key", '[{"key":"","value":""}]', /key "": the key is empty/],
+    ["a long key", `[{"key":"${"ü".repeat(257)}","value":""}]`, /longer than 512 bytes/],
+    ["half a character", '[{"key":"\\ud83d","value":""}]', /half a surrogate pair/],
+  ] as [string, string | Uint8Array, RegExp][])("%s", (_, file, message) => {
+    expect(() => read(file)).toThrow(message);
+    expect(() => read(file)).toThrow("nothing was imported from keys.json");
+  });
+});

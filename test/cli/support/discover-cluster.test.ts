@@ -1,0 +1,59 @@
+import { expect, onTestFinished, test } from "vitest";
+import { assessCluster } from "../../../cli/support/cluster-view.ts";
+import { withOtherMembers } from "../../../cli/support/discover-cluster.ts";
+import { reportOf } from "../../../cli/support/node-report.ts";
+import { listen } from "../../../ec2-node/http/server.ts";
+
+/** Leader A is reached through a tunnel. From here, the addresses of B and C lead to a server that is no member. */
+async function throughTunnel(relay: (id: string, status: object) => Response, ...more: string[]) {
+  const server = await listen({
+    host: "127.0.0.1",
+    port: 0,
+    handler: async (request) => {
+      const { pathname, searchParams } = new URL(request.url);
+      const id = searchParams.get("node")!;
+      if (pathname === "/v1/observe") return relay(id, statusOf(id));
+      if (pathname === "/B/status") return Response.json(statusOf("B", "other"));
+      return Response.json(statusOf("A"), { status: ["/status", "/health"].includes(pathname) ? 200 : 404 });
+    },
+  });
+  onTestFinished(() => server.close(0));
+  const statusOf = (node: string, clusterId = "own") => ({
+    node,
+    state: node === "A" ? "Leader" : "Follower",
+    term: 1,
+    leader: "A",
+    log: [],
+    commitIndex: -1,
+    raft: {
+      clusterId,
+      clusterSize: 3,
+      peers: [..."BC"].map((id) => ({ id, address: `${server.url}/${id}` })),
+    },
+  });
+  const given = await Promise.all(["", ...more].map((path) => reportOf(server.url + path, null, 20_000)));
+  const reports = await withOtherMembers(given, null, 20_000);
+  return { count: reports.length, summary: assessCluster(reports).summary };
+}
+
+test("members that cannot be reached from here are asked by the node", async () => {
+  expect(await throughTunnel((_, status) => Response.json(status))).toEqual({
+    count: 3,
+    summary: "3 of 3 nodes follow A",
+  });
+});
+
+test("a member that the node cannot reach either is away", async () => {
+  const relay = (id: string, status: object) =>
+    id === "B" ? Response.json(status) : Response.json({ code: "node-unreachable" }, { status: 502 });
+  expect((await throughTunnel(relay)).summary).toBe("2 of 3 nodes follow A");
+});
+
+test("a node of the first release asks no member, so its own health decides", async () => {
+  const { summary } = await throughTunnel(() => Response.json({}, { status: 404 }));
+  expect(summary).toBe("A is in touch with a majority");
+});
+
+test("no member is added when as many addresses are given as there are members", async () => {
+  expect((await throughTunnel((_, status) => Response.json(status), "/x", "/y")).count).toBe(3);
+});

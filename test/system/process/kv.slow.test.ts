@@ -1,0 +1,200 @@
+import { randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { Client } from "../../../shared/client/client.ts";
+import type { Cluster } from "../../support/process/cluster.ts";
+import { runRaftLite } from "../../support/process/command-line.ts";
+import { BIN, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+
+/** `raft-lite kv` and `locks`. The tests share three nodes, and each has a prefix of its own. */
+const sandbox = new Sandbox();
+let cluster: Cluster;
+let address: string;
+let client: Client;
+
+beforeAll(async () => {
+  cluster = await sandbox.cluster("ABC");
+  cluster.start();
+  address = (await cluster.follower()).url;
+  client = new Client({ nodes: cluster.nodes.map(({ url }) => url) });
+});
+afterAll(() => sandbox.dispose());
+
+const kv = (...words: string[]) => runRaftLite(sandbox, address, ["kv", ...words]);
+const piped = (input: string | Uint8Array, ...words: string[]) =>
+  runRaftLite(sandbox, address, ["kv", ...words], input);
+const SILENT = { code: 0, stdout: "", stderr: "" };
+const putAll = (...keys: string[]) => client.batch(keys.map((put) => ({ put, value: "v" })));
+
+/** A line of the shell, in which `raft_lite` is the command. */
+async function shell(line: string, isTerminal = false): Promise<string> {
+  const script = `raft_lite() { "${PINNED_NODE}" "${BIN}" "$@" --url ${address}; }; ${line}`;
+  const env = { ...process.env, SHELL: "/bin/sh" };
+  const running = isTerminal
+    ? sandbox.run("script", "script", ["-qec", script, "/dev/null"], { env })
+    : sandbox.run("sh", "sh", ["-c", script]);
+  await running.ended();
+  return running.stdout + running.stderr;
+}
+
+test("get prints the bytes alone, or the row of HTTP, and exits with 3 for an absent key", async () => {
+  expect(await kv("put", "one/a b//ü?", "-5", "--flags", "18446744073709551615")).toMatchObject(SILENT);
+  expect(await kv("get", "one/a b//ü?")).toMatchObject({ code: 0, stdout: "-5", stderr: "" });
+  const row = await (await fetch(`${address}/v1/kv/${encodeURIComponent("one/a b//ü?")}`)).text();
+  expect((await kv("get", "one/a b//ü?", "--json")).stdout).toBe(`${row.trim().slice(1, -1)}\n`);
+  const stderr = 'raft-lite: there is no key "one/none"\n';
+  expect(await kv("get", "one/none")).toMatchObject({ code: 3, stdout: "", stderr });
+});
+
+test("put takes the largest value from a file or a pipe, an empty one, and no larger one", async () => {
+  const largest = randomBytes(1_048_576);
+  writeFileSync(join(sandbox.directory, "largest"), largest);
+  expect(await kv("put", "size/file", "--file", "largest")).toMatchObject(SILENT);
+  expect((await kv("get", "size/file")).bytes.equals(largest)).toBe(true);
+  expect(await piped("\ufeffa\r\n", "put", "size/pipe", "--file", "-")).toMatchObject(SILENT);
+  expect(await piped("b", "put", "size/short", "-")).toMatchObject(SILENT);
+  expect(await kv("put", "size/dash", "--", "-")).toMatchObject(SILENT);
+  expect(await kv("put", "size/empty", "")).toMatchObject(SILENT);
+  const refused = await piped(Buffer.alloc(1_048_577), "put", "size/more", "--file", "-");
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("more than 1048576 bytes") });
+  const small = (await client.list("size/")).filter(({ key }) => key !== "size/file");
+  expect(small.map((entry) => entry.text())).toEqual(["-", "", "\ufeffa\r\n", "b"]);
+});
+
+test("a guard that does not hold changes nothing, and exits with 3", async () => {
+  const index = String((await client.put("cas", "first")).modifyIndex);
+  expect((await kv("put", "cas", "no", "--cas", "0")).code).toBe(3);
+  expect((await kv("put", "cas", "second", "--cas", index)).code).toBe(0);
+  expect((await kv("put", "cas", "no", "--cas", index)).code).toBe(3);
+  expect((await kv("delete", "cas", "--cas", index)).code).toBe(3);
+  const entry = (await client.get("cas"))!;
+  expect(entry.text()).toBe("second");
+  expect(await kv("delete", "cas", "--cas", String(entry.modifyIndex))).toMatchObject(SILENT);
+  expect((await kv("delete", "cas")).code).toBe(3);
+});
+
+test("list has one key a line, and delete takes a prefix", async () => {
+  await putAll("tree/a/1", "tree/a/2", "tree/b\nc", "trees");
+  expect((await kv("list", "tree/", "--separator", "/")).stdout).toBe("tree/a/\ntree/b\\nc\n");
+  expect(JSON.parse((await kv("list", "tree/b", "--json")).stdout)).toEqual(["tree/b\nc"]);
+  expect(await kv("delete", "--prefix", "tree/")).toMatchObject(SILENT);
+  expect(await kv("list", "tree/")).toMatchObject(SILENT);
+  expect(await client.keys("tree")).toEqual(["trees"]);
+});
+
+test.each([
+  [["delete", "--prefix", ""], 2, "write --all"],
+  [["delete"], 2, "give a key, --prefix or --all"],
+  [["delete", "a", "--all"], 2, "give only one"],
+  [["delete", "--prefix", "a", "--cas", "1"], 2, "--cas guards one key"],
+  [["put", "a"], 2, "give a value or --file"],
+  [["put", "a", "two", "words"], 2, "too many arguments"],
+  [["put", "a", "b", "--cas", ""], 2, "is no index"],
+  [["put", "a", "b", "--flags", "-1"], 2, "--flags"],
+  [["put", "a", "gr\ufffdn"], 2, "not UTF-8"],
+  [["get", ""], 2, "the key is empty"],
+  [["get", "a", "--url", ""], 2, "--url is empty"],
+  [["put", "a", "--file", "missing"], 1, "cannot read missing: there is no such file"],
+  [["import", "."], 1, "it is a directory"],
+])("%j is refused", async (words, code, cause) => {
+  const ran = await kv(...words);
+  expect(ran).toMatchObject({ code, stdout: "" });
+  expect(ran.stderr.split("\n")[0]).toContain(cause);
+});
+
+test("an export is imported whole, with progress, and a bad file not at all", async () => {
+  const rows = Array.from({ length: 2500 }, (_, at) => ({
+    key: `move/ü${String(at).padStart(4, "0")}`,
+    flags: at,
+    value: randomBytes(at % 1000 === 7 ? 1_048_576 : at % 50).toString("base64"),
+  }));
+  const bad = await piped(JSON.stringify([...rows, { key: "move/last", value: "?" }]), "import", "-");
+  expect(bad).toMatchObject({ code: 1, stderr: expect.stringContaining('key "move/last"') });
+  expect(await client.keys("move/")).toEqual([]);
+  const good = await piped(Buffer.from(`\ufeff${JSON.stringify(rows)}`, "utf16le"), "import", "-");
+  expect(good).toMatchObject({ code: 0, stdout: "" });
+  expect(good.stderr).toMatch(/^(\d+ of 2500 keys imported\n)+2500 keys imported\n$/);
+  expect(
+    (await kv("export", "move/")).stdout ===
+      `${JSON.stringify(rows, null, "\t").replaceAll("ü", "\\u00fc")}\n`,
+  ).toBe(true);
+});
+
+describe.skipIf(process.platform !== "linux")("standard output", () => {
+  test("may be a slow reader, one that leaves, or a full disk", async () => {
+    await client.put("out", "x".repeat(500_000));
+    expect((await shell("raft_lite kv get out | (sleep 3; wc -c)")).trim()).toBe("500000");
+    expect(await shell("raft_lite kv get out | head -c 2")).toBe("xx");
+    expect(await shell("raft_lite kv get out >/dev/full; echo $?")).toMatch(
+      /^1\nraft-lite: cannot write.*ENOSPC/,
+    );
+  });
+
+  test("gets a line break and escapes if it is a terminal", async () => {
+    await client.put("terminal", "a\u001b[2J");
+    expect(await shell("raft_lite kv get terminal", true)).toBe("a\\u001b[2J\r\n");
+  });
+});
+
+test("locks shows each lock once, with the leader's time, and export skips the client's own keys", async () => {
+  expect(await runRaftLite(sandbox, address, ["locks", "--json"])).toMatchObject({ code: 0, stdout: "[]\n" });
+  await using lock = await client.lock("jobs/a", { holder: "worker\u001b 1", ttlMs: 60_000 });
+  const { ID } = (await (await fetch(`${address}/v1/session/create`, { method: "PUT" })).json()) as {
+    ID: string;
+  };
+  for (let at = 0; at < 300; at += 100)
+    await client.txn(
+      Array.from({ length: 100 }, (_, n) => ({
+        verb: "lock",
+        key: `more/${at + n}`,
+        value: "",
+        session: ID,
+      })),
+    );
+  const lines = (await runRaftLite(sandbox, address, ["locks"])).stdout.trimEnd().split("\n");
+  expect(lines).toHaveLength(302);
+  expect(lines[1]).toMatch(new RegExp(String.raw`^jobs/a +worker\\u001b 1 +${lock.session} +in \d+ s$`));
+  expect(lines[2]).toMatch(new RegExp(`^more/0 +- +${ID} +never$`));
+  const [first] = JSON.parse((await runRaftLite(sandbox, address, ["locks", "--json"])).stdout);
+  expect(first).toMatchObject({ lock: "jobs/a", holder: "worker\u001b 1", session: lock.session });
+  expect(Date.parse(first.expiry)).toBeGreaterThan(Date.now());
+  expect((await kv("export", ".raft-lite/")).stdout).toBe("[]\n");
+});
+
+test("watch and the other commands go on when the leader is killed", async () => {
+  const leader = await cluster.leader();
+  const all = [leader, ...cluster.others(leader)].map(({ url }) => url).join();
+  await putAll("seen/old");
+  const watch = sandbox.raftLite("watch", ["kv", "watch", "--prefix", "seen/", "--json", "--url", all]);
+  await until(
+    "the watch has begun",
+    async () => (await client.put("seen/start", String(Date.now()))) && watch.stdout !== "",
+  );
+  await leader.kill();
+  for (const words of [
+    ["kv", "put", "seen/new", "1"],
+    ["command", "DEL seen/old"],
+    ["backup", "all.backup"],
+    ["members"],
+  ])
+    expect(await runRaftLite(sandbox, all, words), words[0]).toMatchObject({ code: 0 });
+  await watch.line(/"Event":"delete"/);
+  watch.signal("SIGINT");
+  expect(await watch.ended()).toMatchObject({ code: 0 });
+  const changes = watch.stdout
+    .trimEnd()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+  expect(
+    changes.filter(({ Key }) => Key !== "seen/start").sort((a, b) => a.Key.localeCompare(b.Key)),
+  ).toMatchObject([
+    { Event: "put", Key: "seen/new", Value: btoa("1") },
+    { Event: "delete", Key: "seen/old" },
+  ]);
+  const dead = await runRaftLite(sandbox, leader.url, ["kv", "watch", "a", "--timeout", "1s"]);
+  expect(dead).toMatchObject({ code: 1, stderr: expect.stringContaining(leader.url) });
+  expect(await runRaftLite(sandbox, all, ["kv", "delete", "--all"])).toMatchObject(SILENT);
+  expect(await client.keys("")).toEqual([]);
+});
