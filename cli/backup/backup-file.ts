@@ -7,23 +7,26 @@ import { isReserved } from "../../shared/storage/table-names.ts";
 import type { KeyColumns } from "../../shared/store/snapshot/copied-keys.ts";
 import { CopiedKeys, keysIn } from "../../shared/store/snapshot/copied-keys.ts";
 import { KEYS } from "../../shared/store/snapshot/state-copies.ts";
+import type { Parts } from "./backup-bytes.ts";
+import { BackupBytes } from "./backup-bytes.ts";
 
 const READ_BYTES = 256 << 10;
 
 /** Gives the bytes of a file from its beginning. */
-type Open = (file: string) => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+type Open = (file: string) => Parts;
 
 const fromDisk: Open = (file) => createReadStream(file, { highWaterMark: READ_BYTES });
 
 /**
- * The frames of a backup: a head, rows and an end. Throws `backup-unreadable`, `backup-damaged`, `backup-too-new` or `no-backup`.
+ * The frames of a backup, which may be in gzip: a head, rows and an end. Throws `backup-unreadable`, `backup-damaged`, `backup-too-new` or `no-backup`.
  * The file is known to be whole only after the last frame.
  */
 export async function* readBackupFile(file: string, open: Open = fromDisk): AsyncGenerator<Frame, void> {
   const reader = new SnapshotFrameReader();
   let last: Frame | undefined;
+  const content = new BackupBytes(open(file));
   try {
-    for await (const bytes of open(file)) {
+    for await (const bytes of content) {
       for (const frame of reader.read(bytes)) {
         if (last?.kind === "end") throw damaged(file, "something follows its end");
         if (last === undefined) checkHead(file, frame);
@@ -35,15 +38,17 @@ export async function* readBackupFile(file: string, open: Open = fromDisk): Asyn
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (error instanceof RaftLiteError && code === "snapshot-damaged") {
-      if (last === undefined) throw noBackup(file);
+      if (last === undefined) throw noBackup(file, content.otherKind);
       throw damaged(file, String(error.details.problem));
     }
     if (error instanceof RaftLiteError) throw error;
+    if (code === "Z_BUF_ERROR") throw damaged(file, "the end of its gzip data is missing");
+    if (code?.startsWith("Z_")) throw damaged(file, `gzip cannot unpack it (${(error as Error).message})`);
     throw new RaftLiteError("backup-unreadable", `cannot read ${file} (${code ?? String(error)})`, {
       cause: error,
     });
   }
-  if (last === undefined) throw noBackup(file);
+  if (last === undefined) throw noBackup(file, content.otherKind);
   if (last.kind !== "end" || !reader.isBetweenFrames) throw damaged(file, "its end is missing");
 }
 
@@ -55,8 +60,9 @@ function checkHead(file: string, frame: Frame): void {
   throw new RaftLiteError("backup-too-new", message);
 }
 
-function noBackup(file: string): RaftLiteError {
-  return new RaftLiteError("no-backup", `${file} is no backup of Raft Lite, or its beginning is damaged`);
+function noBackup(file: string, otherKind?: string): RaftLiteError {
+  const why = otherKind === undefined ? ", or its beginning is damaged" : `: ${otherKind}`;
+  return new RaftLiteError("no-backup", `${file} is no backup of Raft Lite${why}`);
 }
 
 function damaged(file: string, problem: string): RaftLiteError {

@@ -67,6 +67,7 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
 
   const inBackup = site.acknowledged;
   await site.follow(manual.steps("Back up"));
+  await site.type("raft-lite restore monday.gz --id A --data-dir unpacked", first);
   await site.type("gunzip < monday.gz | raft-lite restore - --id A --data-dir piped", first);
 
   // A has every acknowledged write, because a majority of two is both.

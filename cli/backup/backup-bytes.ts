@@ -1,0 +1,87 @@
+import { pipeline, Readable } from "node:stream";
+import { createGunzip } from "node:zlib";
+
+/** What a file that is given as a backup may be instead: the backup in gzip, which is unpacked, or something else. */
+
+export type Parts = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+/** Enough for the mark of a tar archive. */
+const HEAD_BYTES = 262;
+const GZIP = Buffer.from([0x1f, 0x8b, 0x08]);
+
+/** By the first bytes, read as Latin-1. */
+const OTHER_FILES: readonly (readonly [mark: string | RegExp, what: string])[] = [
+  ["\x28\xb5\x2f\xfd", "it is compressed with zstd. Unpack it with zstd -d"],
+  ["\xfd7zXZ", "it is compressed with xz. Unpack it with xz -d"],
+  ["BZh", "it is compressed with bzip2. Unpack it with bzip2 -d"],
+  ["\x1f\x8b\x08", "it is compressed with gzip twice. Unpack it once with gunzip"],
+  ["PK\x03\x04", "it is a zip archive. Extract the backup from it"],
+  [/^.{257}ustar/s, "it is a tar archive. Extract the backup from it"],
+  ["SQLite format 3", "it is a database. Make a backup of its directory with backup --data-dir"],
+  [
+    /^(\xff\xfe|\xfe\xff)/,
+    "it is UTF-16 text, which PowerShell's > writes. Make a new backup, and name its file",
+  ],
+  [/^(\xef\xbb\xbf)?\s*\[\s*[{\]]/, "it is a JSON list. Load an export of keys with kv import"],
+  [
+    /^\s*(\{\s*"|<[!a-z])/i,
+    "it is JSON or HTML, such as an error that curl saves without -f. Read it for the cause",
+  ],
+];
+
+/** The bytes of a backup, unpacked if they come in gzip. Iterate it once. It throws zlib's errors, whose codes begin with Z_. */
+export class BackupBytes implements AsyncIterable<Uint8Array> {
+  readonly #parts: Parts;
+  #head: Buffer = Buffer.alloc(0);
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** What the bytes are, and what to do with them, if their beginning is that of a known kind of file. */
+  get otherKind(): string | undefined {
+    const head = this.#head.toString("latin1");
+    if (head === "") return "it is empty";
+    return OTHER_FILES.find(([mark]) =>
+      typeof mark === "string" ? head.startsWith(mark) : mark.test(head),
+    )?.[1];
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
+    for await (const part of withLongHead(unpacked(withLongHead(this.#parts)))) {
+      if (this.#head.length === 0) this.#head = Buffer.from(part.subarray(0, HEAD_BYTES));
+      yield part;
+    }
+  }
+}
+
+async function* unpacked(parts: AsyncGenerator<Uint8Array, void>): AsyncGenerator<Uint8Array, void> {
+  try {
+    const { value: first } = await parts.next();
+    if (first === undefined) return;
+    const all = (async function* () {
+      yield first;
+      yield* parts;
+    })();
+    // The stream that `pipeline` returns throws the error of either side.
+    yield* GZIP.equals(first.subarray(0, GZIP.length))
+      ? pipeline(Readable.from(all, { objectMode: false }), createGunzip(), () => undefined)
+      : all;
+  } finally {
+    // Not awaited: a read of a pipe may be pending, and must not delay a refusal.
+    parts.return().catch(() => undefined);
+  }
+}
+
+/** The same bytes. The first part has HEAD_BYTES or more, unless it is the only one: a pipe may begin with a single byte. */
+async function* withLongHead(parts: Parts): AsyncGenerator<Uint8Array, void> {
+  let head: Uint8Array | null = new Uint8Array();
+  for await (const part of parts) {
+    if (head === null) yield part;
+    else head = Buffer.concat([head, part]);
+    if (head === null || head.length < HEAD_BYTES) continue;
+    yield head;
+    head = null;
+  }
+  if (head !== null && head.length > 0) yield head;
+}

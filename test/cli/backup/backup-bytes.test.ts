@@ -1,0 +1,69 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { gzipSync, zstdCompressSync } from "node:zlib";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
+import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
+import { startNode } from "../../../ec2-node/start-node.ts";
+
+const root = mkdtempSync(join(tmpdir(), "raft-lite-gzip-"));
+let backup: Buffer;
+
+beforeAll(async () => {
+  const node = await startNode({ id: "A", port: 0, dataDir: join(root, "A") });
+  for (const text of ["SET x=1", "SET y=2"]) await node.execute(text);
+  await node.stop();
+  await backUpDirectory(join(root, "plain"), join(root, "A"), { replace: false });
+  backup = readFileSync(join(root, "plain"));
+});
+afterAll(() => rmSync(root, { recursive: true }));
+
+const target = () => ({ directory: mkdtempSync(join(root, "N")), id: "N", address: "http://127.0.0.1:8000" });
+
+function saved(bytes: Uint8Array | string): string {
+  const file = join(root, "given");
+  writeFileSync(file, bytes);
+  return file;
+}
+
+test("a backup in gzip is restored, whatever its name", async () => {
+  const place = target();
+  expect(await restoreDirectory(saved(gzipSync(backup)), place)).toMatchObject({ keys: 2 });
+  await using node = await startNode({ id: "N", port: 0, dataDir: place.directory });
+  expect(await (await fetch(`${node.url}/v1/kv/y?raw`)).text()).toBe("2");
+});
+
+test("a backup in gzip is restored from a pipe that brings one byte at a time", async () => {
+  const stream = Readable.from([...gzipSync(backup)].map((byte) => Uint8Array.of(byte)));
+  expect(await restoreDirectory({ name: "standard input", stream }, target())).toMatchObject({ keys: 2 });
+});
+
+test.each<[string, () => Uint8Array | string, RegExp]>([
+  [
+    "gzip that is cut",
+    () => gzipSync(backup).subarray(0, -4),
+    /damaged: the end of its gzip data is missing/,
+  ],
+  [
+    "gzip with a wrong checksum",
+    () => gzipSync(backup).fill(0, gzipSync(backup).length - 8),
+    /gzip cannot unpack it/,
+  ],
+  ["gzip of a cut backup", () => gzipSync(backup.subarray(0, -4)), /damaged: its end is missing/],
+  ["gzip of a backup that failed", () => gzipSync(""), /no backup of Raft Lite: it is empty/],
+  ["gzip of gzip", () => gzipSync(gzipSync(backup)), /gzip twice/],
+  ["zstd", () => zstdCompressSync(backup), /compressed with zstd/],
+  ["tar in gzip", () => gzipSync(`${"monday".padEnd(257, "\0")}ustar`), /a tar archive/],
+  ["PowerShell's redirection", () => Buffer.from(`\ufeff${backup.toString("latin1")}`, "utf16le"), /UTF-16/],
+  ["an error that curl has saved", () => '{"code":"unauthorized"}', /curl saves without -f/],
+  ["an export of keys", () => '[\n\t{"key":"x"}]', /kv import/],
+  ["a node's database", () => "SQLite format 3\0", /backup --data-dir/],
+])("%s is refused for what it is", async (_, bytes, cause) => {
+  const place = target();
+  await expect(restoreDirectory(saved(bytes()), place)).rejects.toThrow(cause);
+  const stream = Readable.from([Buffer.from(bytes())]);
+  await expect(restoreDirectory({ name: "standard input", stream }, place)).rejects.toThrow(cause);
+  expect(readdirSync(place.directory)).toEqual([]);
+});
