@@ -1,6 +1,6 @@
 import { checkSuccessor, parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
 import { errorLine } from "../support/output.ts";
-import { readCredentialFile } from "../support/secrets.ts";
+import { checkBareSecrets, readCredentialFile } from "../support/secrets.ts";
 
 /** The file is read, not watched: a watch misses files that are replaced through a link, as Kubernetes does it. */
 const READ_EVERY_MS = 1000;
@@ -20,7 +20,13 @@ type CredentialFlag = keyof typeof DESCRIBE;
 /** The text of a node's file. Throws errors of one line. */
 export function readCredentials(flag: CredentialFlag, file: string): string {
   const text = readCredentialFile(flag, file);
-  DESCRIBE[flag](`${flag} ${file}`, text);
+  const source = `${flag} ${file}`;
+  // A token without a name stands alone on its line, as a secret does.
+  const bare =
+    flag === "--secret-file"
+      ? parseSecrets(source, text)
+      : parseTokens(source, text).flatMap(({ name, secret }) => (name === "" ? [secret] : []));
+  checkBareSecrets(source, bare);
   return text;
 }
 

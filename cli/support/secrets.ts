@@ -1,7 +1,11 @@
 import { readFileSync } from "node:fs";
 import { decodeText } from "../../shared/decode-text.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { parseSecrets, withoutBlanks } from "../../shared/http/access/credentials.ts";
+import { parseSecrets, punctuationProblem, withoutBlanks } from "../../shared/http/access/credentials.ts";
+
+/** As in a .env file. In base64 only = follows =. */
+const VARIABLE = /^[A-Z_]*(?:TOKEN|SECRET)=[^=]/i;
+const HEADING = /^(?:token|secret|password|key|value|name)s?:?$/i;
 
 /** RAFT_SECRET; null where it is not set. An empty one is refused, because the user who set it wanted a guarded cluster. */
 export function secretOf(environment: string | undefined): string | null {
@@ -18,12 +22,28 @@ export function readToken(file: string | undefined): string | null {
   if (file === undefined) return null;
   const secret = withoutBlanks(readCredentialFile("--token-file", file));
   // It is sent in an HTTP header.
-  if (/^[\x21-\x7e]{1,4096}$/.test(secret)) return secret;
+  if (/^[\x21-\x7e]{1,4096}$/.test(secret)) {
+    checkBareSecrets(`--token-file ${file}`, [secret]);
+    return secret;
+  }
   const message = `--token-file ${file} must be one line of at most 4096 visible ASCII characters without spaces: the token alone`;
   throw new RaftLiteError("secret-malformed", message);
 }
 
-/** The text of a file, without its last line end. Throws if there is none. */
+/** Throws if a file's lines, each of which is taken as a secret, hold more than secrets. Such a file looks right to its writer. */
+export function checkBareSecrets(source: string, lines: readonly string[]): void {
+  for (const line of lines) {
+    const problem =
+      punctuationProblem(line) ??
+      (VARIABLE.test(line) ? "has the name of a variable before the secret: write the secret alone" : null) ??
+      (lines.length > 1 && HEADING.test(line)
+        ? "has a heading, which would be a secret too: remove it"
+        : null);
+    if (problem !== null) throw new RaftLiteError("secret-malformed", `${source} ${problem}`);
+  }
+}
+
+/** The text of a file, without its last line end. Throws if there is none, or if its encoding leaves it in doubt. */
 export function readCredentialFile(flag: string, file: string): string {
   let bytes: Uint8Array;
   try {
@@ -34,8 +54,21 @@ export function readCredentialFile(flag: string, file: string): string {
       cause: error,
     });
   }
-  // Bytes that are not text are refused like any other malformed secret.
-  return withoutLineEnd(`${flag} ${file}`, decodeText(bytes) ?? "\0");
+  return withoutLineEnd(`${flag} ${file}`, decodeCredentials(`${flag} ${file}`, bytes));
+}
+
+/** A file does not name its code page. So other encodings than UTF-8 and marked UTF-16 are read only if comments alone differ. */
+function decodeCredentials(source: string, bytes: Uint8Array): string {
+  const decoded = decodeText(bytes);
+  const text = decoded ?? new TextDecoder().decode(bytes);
+  const refuse = (problem: string) =>
+    new RaftLiteError("secret-malformed", `${source} ${problem}: save the file in the encoding UTF-8`);
+  if (text.includes("\0")) throw refuse("is binary, or UTF-16 without a byte order mark");
+  if (decoded !== null) return text;
+  const at = text.split(/\r\n?|\n/).findIndex((line) => line.replace(/(^|\s)#.*/s, "").includes("\ufffd"));
+  if (at >= 0)
+    throw refuse(`has a character in line ${at + 1} that is in another encoding, such as Windows-1252`);
+  return text;
 }
 
 function withoutLineEnd(source: string, text: string): string {

@@ -26,6 +26,10 @@ export const ALL_RIGHTS: Rights = { name: "", hasAll: true, read: [""], write: [
 const WORD = /^[\x21-\x7e]+$/;
 /** A text with two words on a line is a list of tokens. */
 const LIST = /\S[ \t]+\S/;
+/** A line of that list as a spreadsheet saves it. Without a blank it would pass for one secret with all rights. */
+const TABLE_ROW = /[,;|:][ \t]*["']?(?:all["']?[,;|]*[ \t]*$|(?:read|write):)/m;
+/** Two fields, of which one looks like a generated secret. A password with punctuation hardly has so long a plain run. */
+const TWO_FIELDS = /(?:^|[,;])["']?[\w+/=-]{16,}["']?[,;]|[,;]["']?[\w+/=-]{16,}["']?$/;
 const RIGHT = /^(read|write):(.*)$/;
 /** Names are shorter than secrets. So a line that swaps the two is refused, and its secret is not logged as a name. */
 const LONGEST_NAME = 24;
@@ -42,11 +46,12 @@ export function parseSecrets(what: string, text: string): readonly [string, ...s
     .split(/\r?\n/)
     .map(withoutBlanks) as [string, ...string[]];
   if (text.trim() === "") throw bad(`the ${what} is empty: ${HOW}`);
+  // A comment, or the end of base64 that a tool has wrapped, would be a credential that can be guessed.
+  if (lines.length > 1 && lines.some((line) => line.startsWith("#")))
+    throw bad(`the ${what} may have no comment`);
   if (!lines.every((line) => WORD.test(line)))
     throw bad(`the ${what} must be one line of visible ASCII characters: ${HOW}`);
   if (lines.length === 1) return lines;
-  // A comment, or the end of base64 that a tool has wrapped, would be a credential that can be guessed.
-  if (lines.some((line) => line.startsWith("#"))) throw bad(`the ${what} may have no comment`);
   const isWrapped =
     /^(.{64}|.{76})$/.test(lines[0]) && /[G-Zg-z]/.test(lines[0]) && lines[1]!.length < SHORTEST_SECRET;
   if (lines.length > 2 || isWrapped || lines.every(({ length }) => length < SHORTEST_SECRET))
@@ -65,9 +70,20 @@ export function withoutBlanks(line: string): string {
   return word.length >= SHORTEST_SECRET || (line === `${word} ` && !/^%\w+%$/.test(word)) ? word : line;
 }
 
+/**
+ * What a shell, an editor or a spreadsheet has put around a secret, and what to do; null if nothing. It is never removed,
+ * because other nodes and clients may have taken it as a part of the secret.
+ */
+export function punctuationProblem(word: string): string | null {
+  if (/^[,;]|[,;]$/.test(word) || TWO_FIELDS.test(word))
+    return "has a comma or a semicolon beside the secret: write the secret alone";
+  return /^(["'`]).*\1$/.test(word) ? "has quotes around the secret: remove them" : null;
+}
+
 /** As `parseSecrets`, with all rights; or lines of `NAME SECRET RIGHT…`, and comments that begin with `#`. */
 export function parseTokens(what: string, text: string): readonly Token[] {
-  if (!LIST.test(text)) return parseSecrets(what, text).map((secret) => ({ ...ALL_RIGHTS, secret }));
+  if (!LIST.test(text) && !TABLE_ROW.test(text))
+    return parseSecrets(what, text).map((secret) => ({ ...ALL_RIGHTS, secret }));
   const tokens: Token[] = [];
   for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
     const words = line.replace(/(^|\s)#.*/s, "").match(/\S+/g);
@@ -83,12 +99,18 @@ export function parseTokens(what: string, text: string): readonly Token[] {
 }
 
 function parseLine(where: string, [name = "", secret = "", ...rights]: readonly string[]): Token {
+  if (/[,;|"']/.test(name) || TABLE_ROW.test(name))
+    throw bad(
+      `${where} must have spaces between name, secret and rights, and no commas, semicolons or quotes`,
+    );
   if (rights.length === 0 || RIGHT.test(secret))
     throw bad(`${where} must be a name, a secret and rights, e.g. "shop SECRET write:shop/ read:config/"`);
   if (!/^[\w.@-]+$/.test(name) || name.length > LONGEST_NAME)
     throw bad(`${where} must begin with a name of up to ${LONGEST_NAME} letters, digits and . _ - @`);
   if (!WORD.test(secret) || secret.length < SHORTEST_SECRET)
     throw bad(`${where} needs a secret of at least ${SHORTEST_SECRET} visible ASCII characters: ${HOW}`);
+  const problem = punctuationProblem(secret);
+  if (problem !== null) throw bad(`${where} ${problem}`);
   if (rights.length === 1 && rights[0] === "all") return { ...ALL_RIGHTS, name, secret };
   const read = rights.map((right, at) => prefixOf(`word ${at + 3} in ${where}`, right));
   const write = read.filter((_, at) => rights[at]!.startsWith("write"));
@@ -96,6 +118,10 @@ function parseLine(where: string, [name = "", secret = "", ...rights]: readonly 
 }
 
 function prefixOf(where: string, right: string): string {
+  if (/;|^(?:read:|write:)?["'\u2018-\u201f]|["\u201d]$/.test(right))
+    throw bad(
+      `${where} has a semicolon or quotes: remove them, or in a prefix write ; as %3B, " as %22 and ' as %27`,
+    );
   const prefix = RIGHT.exec(right)?.[2];
   if (!prefix) throw bad(`${where} must be read:PREFIX or write:PREFIX, with * for all keys; or "all" alone`);
   if (/\*.|,/.test(prefix))

@@ -1,7 +1,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, describe, expect, test } from "vitest";
+import { readCredentials } from "../../../cli/node/credential-files.ts";
 import { readToken } from "../../../cli/support/secrets.ts";
 import { parseSecrets, parseTokens } from "../../../shared/http/access/credentials.ts";
 
@@ -23,12 +24,79 @@ test.each([
   expect(read(bytes)).toBe("swordfish");
 });
 
-test.each([
-  ["two lines", Buffer.from("sword\nfish\n")],
-  ["no text", Buffer.from([0x73, 0xff, 0x00])],
-  ["UTF-16 without a mark", Buffer.from("swordfish", "utf16le")],
-])("%s: refused, and not shown", (_name, bytes) => {
-  expect(() => read(bytes)).toThrow(/^--token-file \S+ must be one line of at most 4096 visible ASCII/);
+test("two lines are refused, and not shown", () => {
+  expect(() => read(Buffer.from("sword\nfish\n"))).toThrow(
+    /^--token-file \S+ must be one line of at most 4096 visible ASCII/,
+  );
+});
+
+const SECRET = "7e".repeat(16);
+const OTHER = "9b".repeat(16);
+
+function saved(content: string | Uint8Array): string {
+  writeFileSync(join(directory, "saved"), content);
+  return join(directory, "saved");
+}
+
+function expectRefused(read: () => unknown, cause: RegExp): void {
+  expect(read).toThrow(cause);
+  expect(read).not.toThrow(SECRET);
+}
+
+describe.each<[string, (file: string) => unknown]>([
+  ["a client's token", readToken],
+  ["a node's token", (file) => readCredentials("--token-file", file)],
+  ["a node's secret", (file) => readCredentials("--secret-file", file)],
+])("%s", (_name, readFile) => {
+  test.each<[string | Uint8Array, RegExp]>([
+    [`"${SECRET}" \r\n`, /quotes/],
+    [`'${SECRET}'\n`, /quotes/],
+    [`${SECRET},\n`, /comma/],
+    [`${SECRET};;\r\n`, /semicolon/],
+    [`${SECRET},${OTHER}\n`, /comma/],
+    [`admin;${SECRET}\n`, /semicolon/],
+    [`admin,${SECRET},all\n`, /comma/],
+    [`"shop";"${SECRET}";"write:shop/"\r\n`, /semicolon/],
+    [`RAFT_TOKEN=${SECRET}\n`, /name of a variable/],
+    [`token\r\n${SECRET}\r\n`, /heading|one line/],
+    [Buffer.from(`\xe9${SECRET}`, "latin1"), /line 1 .* Windows-1252: save the file in the encoding UTF-8/],
+    [Buffer.from(SECRET, "utf16le"), /UTF-16 without a byte order mark/],
+    [Buffer.from([0x73, 0xff, 0x00]), /binary/],
+  ])("is not read from %j", (content, cause) => {
+    expectRefused(() => readFile(saved(content)), cause);
+  });
+
+  test.each([`k3,Q;"v9'Lp2+x7/Zr$4mW!a8&Tc`, "c2VjcmV0IHNlY3JldCBzZWNyZXQ="])("may be %s", (secret) => {
+    expect(readFile(saved(`${secret}\n`))).toBe(secret);
+  });
+});
+
+describe("a list of tokens", () => {
+  const readList = (content: string | Uint8Array) =>
+    parseTokens("list", readCredentials("--token-file", saved(content)));
+
+  test("in Windows-1252 is read if only comments have accents", () => {
+    const text = `# f\xfcr den Laden\r\nshop ${SECRET} write:shop/ # \x80\r\n`;
+    expect(readList(Buffer.from(text, "latin1"))).toMatchObject([{ secret: SECRET, write: ["shop/"] }]);
+  });
+
+  test.each<[string | Uint8Array, RegExp]>([
+    [Buffer.from(`# x\nshop ${SECRET} write:b\xfccher/\n`, "latin1"), /line 2 .* another encoding/],
+    [`admin,${SECRET},all\nshop,${OTHER},write:shop/\n`, /line 1 .* no commas/],
+    [`admin, ${SECRET}, all\n`, /line 1 .* no commas/],
+    [`admin|${SECRET}|all\n`, /line 1 .* spaces between/],
+    [`admin:${SECRET}:all\n`, /line 1 .* spaces between/],
+    [`admin "${SECRET}" all\n`, /line 1 .* quotes around/],
+    [`admin ${SECRET}; all\n`, /line 1 .* semicolon/],
+    [`shop ${SECRET} write:shop/;read:config/\n`, /word 3 .* semicolon/],
+    [`shop ${SECRET} write:"shop/"\n`, /word 3 .* quotes/],
+  ])("is not read from %j", (content, cause) => {
+    expectRefused(() => readList(content), cause);
+  });
+
+  test("with commas is no token in a Worker or a program either", () => {
+    expectRefused(() => parseTokens("RAFT_TOKEN", `shop,${SECRET},write:shop/`), /no commas/);
+  });
 });
 
 test("spaces around a node's secrets and tokens are no part of them", () => {

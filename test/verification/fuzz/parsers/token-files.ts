@@ -45,6 +45,6 @@ export function tokenFiles(random: Random): boolean {
 function lineOf({ name, secret, hasAll, read, write }: Token): string {
   if (hasAll) return name === "" ? secret : `${name} ${secret} all`;
   const right = (prefix: string) =>
-    `${write.includes(prefix) ? "write" : "read"}:${encodeURIComponent(prefix).replaceAll("*", "%2A")}*`;
+    `${write.includes(prefix) ? "write" : "read"}:${encodeURIComponent(prefix).replaceAll("*", "%2A").replaceAll("'", "%27")}*`;
   return [name, secret, ...read.map(right)].join(" ");
 }
