@@ -52,7 +52,7 @@ if (canRun()) {
   if (isStandIn) standIn(process.ppid);
   silenceKnownWarnings();
   nodeModule.enableCompileCache?.();
-  await (isRepository ? import("../cli/main.ts") : import("../dist/cli/main.js"));
+  await (isRepository ? import("../cli/main.ts").catch(explainMissing) : import("../dist/cli/main.js"));
 } else {
   const command = isStandIn ? undefined : isRepository ? findPinnedNode() : withSqlite();
   if (command === undefined) {
@@ -66,6 +66,15 @@ if (canRun()) {
   } else {
     runUnder(command);
   }
+}
+
+/** A checkout in which `npm ci` has not run. */
+function explainMissing(/** @type {NodeJS.ErrnoException} */ error) {
+  const name =
+    error.code === "ERR_MODULE_NOT_FOUND" ? /package '([^']+)'/.exec(error.message)?.[1] : undefined;
+  if (name === undefined) throw error;
+  console.error(`raft-lite: ${name} is not installed: in the checkout, run npm ci --include=dev`);
+  process.exitCode = 1;
 }
 
 /** The same process, from its beginning, with V8's flags; goes on without them where Node has no way to do that. */

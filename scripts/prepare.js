@@ -5,12 +5,15 @@ import { existsSync, realpathSync } from "node:fs";
  * after `npm ci` in a checkout, which needs the page alone; only there is INIT_CWD this directory.
  */
 const { INIT_CWD } = process.env;
+const isForAnother = INIT_CWD !== undefined && realpathSync(INIT_CWD) !== realpathSync(".");
+// First, because without the devDependencies there is no pinned Node either.
+if (isForAnother) await import("./require-build-tools.js");
 // Plain JavaScript, because on a machine without a pinned Node it runs under the user's own.
 if (!process.features.typescript) {
   console.error(
     `raft-lite needs Node 22.18 or newer. This is ${process.version}, and npm has brought none for ${process.platform}-${process.arch}: install one`,
   );
   process.exitCode = 1;
-} else if (INIT_CWD !== undefined && realpathSync(INIT_CWD) !== realpathSync(".")) await import("./build.ts");
+} else if (isForAnother) await import("./build.ts");
 else if (existsSync("node_modules/preact")) await import("./build-page.ts");
 else console.warn("The page is not built, because that needs the devDependencies. Nodes run without it.");

@@ -39,3 +39,21 @@ test("npm ci does not build a checkout, but a clone installed for another progra
   expect(prepare(clone)).toBe(false);
   expect(prepare(directory)).toBe(true);
 });
+
+test.for([
+  ["run", "prepare"],
+  ["pack", "--dry-run"],
+  ["start", "--", "--help"],
+])("without the devDependencies, as in a global install from git, npm %s says what to do", (words) => {
+  const bare = mkdtempSync(join(directory, "bare-"));
+  for (const file of ["package.json", "scripts", "bin", "cli", "shared"])
+    cpSync(file, join(bare, file), { recursive: true });
+  const env = { ...process.env, INIT_CWD: undefined };
+  const { status, stderr } = spawnSync("npm", ["--silent", "--prefix", bare, ...words], {
+    cwd: words[0] === "pack" ? bare : directory,
+    env,
+    encoding: "utf8",
+  });
+  expect(status).not.toBe(0);
+  expect(stderr).toMatch(/^raft-lite[^\n]*npm ci --include=dev[^\n]*\n$/);
+});
