@@ -7,6 +7,7 @@ import { cuttable } from "../shared/node/cuttable-transport.ts";
 import type { Timings } from "../shared/node/defaults.ts";
 import { RaftNode } from "../shared/node/node.ts";
 import type { EntryCounter, NodeEventSink, NodeTrace } from "../shared/node/observe/events.ts";
+import { NOT_A_MEMBER } from "../shared/node/peers/discovery/open-slots.ts";
 import type { ListedPeer } from "../shared/node/peers/discovery/peer-list.ts";
 import type { Clock } from "../shared/node/ports.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
@@ -18,6 +19,7 @@ import { BUSY_COMMANDS } from "./defaults.ts";
 import { withDirectory } from "./disk/data-directory.ts";
 import { diskSpace } from "./disk/disk-space.ts";
 import { openNodeStorage } from "./disk/storage.ts";
+import { hasAlwaysBeenAlone } from "./founded-alone.ts";
 import { createHost } from "./host.ts";
 import { nodeExchange, nodeHttpHost } from "./http/http-host.ts";
 import { PeerConnections } from "./http/peer-connections.ts";
@@ -89,6 +91,8 @@ export interface NodeParts {
   readonly onFatal: (error: unknown) => void;
   /** A node with `joins` is a member in its final role, since now or since an earlier start. */
   readonly onMember?: (() => void) | undefined;
+  /** The node has founded a cluster alone, and now lists other nodes or is listed by one. Called at most once. */
+  readonly onAlone?: (() => void) | undefined;
   /** An unexpected error in a route. The client has received a generic error response. */
   readonly onRequestError?: ((error: unknown) => void) | undefined;
 }
@@ -124,7 +128,16 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     undo.push(() => transport.close());
     const links = cuttable(transport, () => node.isCutOff);
     const host = createHost(links, () => diskSpace(storage, settings.quota));
-    const { stateMachine, onEvent, countEntries, alarm } = parts;
+    const { stateMachine, countEntries, alarm } = parts;
+    let { onAlone } = parts;
+    const checkAlone = (): void => {
+      if (onAlone !== undefined && hasAlwaysBeenAlone(storage.sql)) onAlone();
+      onAlone = undefined;
+    };
+    const onEvent: NodeEventSink = (event) => {
+      parts.onEvent(event);
+      if (event.trace.type === "refused" && event.trace.code === NOT_A_MEMBER) checkAlone();
+    };
     const recorder = createRecorder(settings, host.clock, onEvent);
     undo.push(() => recorder?.close());
     let url = "";
@@ -228,6 +241,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     }
     const trace = { type: "started", port, ...(clientPort !== null && { clientPort }) } as const;
     onEvent({ now: host.clock.now(), trace });
+    if (settings.peers.length > 0 && settings.joins === null) checkAlone();
 
     return {
       node,

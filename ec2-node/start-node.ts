@@ -1,3 +1,5 @@
+import { RaftLiteError } from "../shared/errors.ts";
+import type { NodeSettings } from "./run-node.ts";
 // For programs whose own `lib` has no Symbol.asyncDispose yet.
 /// <reference lib="esnext.disposable" preserve="true" />
 
@@ -114,6 +116,8 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
         alarm: alarm && ((node) => alarm(new EmbeddedNode(node, stateMachine))),
         onEvent: report,
         countEntries: onEvent ? undefined : (...counted) => lines?.count(...counted) ?? true,
+        onAlone: () =>
+          report({ now: systemClock.now(), trace: { type: "notice", message: aloneText(settings) } }),
         onFatal: options.onFatal ?? throwUncaught,
         onRequestError: options.onRequestError,
       },
@@ -121,8 +125,27 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
     return new HostedNode(running, stateMachine, atStop);
   } catch (error) {
     atStop();
-    throw error;
+    throw namingOptions(error);
   }
+}
+
+function aloneText({ id, dataDirectory }: NodeSettings): string {
+  return (
+    `${id} was first started without peers, so ${dataDirectory} holds a cluster of ${id} alone. To keep its data, start the ` +
+    "other nodes with empty directories and the option join. To discard its data and start afresh, remove that directory"
+  );
+}
+
+/** Errors of a start give their advice in flags of `raft-lite node`. A program has options in their place. */
+function namingOptions(error: unknown): unknown {
+  if (!(error instanceof RaftLiteError)) return error;
+  const message = error.message.replace(
+    /(?<=[ (])--(port|client-port|data-dir|host|id)\b/g,
+    (_, flag: string) => `the option ${flag.replace(/-(.)/, (_, letter: string) => letter.toUpperCase())}`,
+  );
+  if (error.stack !== undefined) error.stack = error.stack.replace(error.message, () => message);
+  error.message = message;
+  return error;
 }
 
 function throwUncaught(error: unknown): void {

@@ -15,6 +15,7 @@ import { printError } from "../support/output.ts";
 import { openStdout } from "../support/stdout.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { followFiles } from "./followed-files.ts";
+import { aloneLines, joinLine } from "./membership-advice.ts";
 import { nodeLine } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";
 import { isSupervised, onSupervisorGone, WIPED_EXIT_CODE } from "./supervision.ts";
@@ -92,6 +93,7 @@ export async function runNodeProcess(
   const notify = (message: string) => report({ type: "notice", message });
   const settings = { ...options, ...followFiles(options, report) };
 
+  const isByHand = !supervised && machine === undefined;
   let hasAdvised = options.joins?.replaces === options.id;
   /** `problem` ends with `--replace ID` where the directory was wiped or is an older copy. */
   const adviseOnMachine = (problem: string, isDamaged = false) => {
@@ -108,6 +110,11 @@ export async function runNodeProcess(
   const advise = ({ trace }: NodeEvent) => {
     if (trace.type !== "refused") return;
     adviseOnMachine(trace.message);
+    const toJoin = isByHand && !hasAdvised ? joinLine(trace, options, command) : null;
+    if (toJoin !== null) {
+      hasAdvised = true;
+      notify(toJoin);
+    }
     if (hasAdvised || !trace.message.endsWith(keepIdAdvice(options.id))) return;
     hasAdvised = true;
     const others = options.peers.map(({ address }) => address).join(",");
@@ -131,6 +138,7 @@ export async function runNodeProcess(
       countEntries: log.count.bind(log),
       onRequestError: complain,
       onMember: machine?.onMember,
+      onAlone: isByHand ? () => aloneLines(options).forEach(notify) : undefined,
       facts: { chaos: chaos?.actions ?? [], release: RELEASE },
       fetch: chaos?.routesOf.bind(chaos),
     }),

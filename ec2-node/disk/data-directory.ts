@@ -61,7 +61,7 @@ export function holderStamp(directory: string): bigint | null {
 }
 
 /** The process that has the directory open, if its file names one that is alive. */
-function holderOf(directory: string): number | null {
+export function holderOf(directory: string): number | null {
   try {
     const pid = Number.parseInt(readFileSync(join(directory, PID_FILE), "utf8"), 10);
     return pid > 0 && isAlive(pid) ? pid : null;

@@ -5,7 +5,8 @@ import { nodeHttpHost } from "./http-host.ts";
 
 type NodeHandler = (request: HttpRequest) => Promise<Response>;
 
-const NOT_BUILT = "The page is not built: run npm ci, and start the node again.";
+const NOT_BUILT =
+  "The page is not built: run npm ci --include=dev in the checkout, and start the node again.";
 
 /** The same handler, which also serves the pages. */
 export function withPage(handler: NodeHandler): NodeHandler {

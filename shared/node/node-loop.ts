@@ -61,6 +61,8 @@ export class NodeLoop {
   readonly #quietCaches: QuietCaches;
   #deadline = 0;
   #isTooOld = false;
+  /** At the end of the last turn. */
+  #wasOutside = false;
   #isLogAhead = false;
   readonly #discoveryDone = Promise.withResolvers<void>();
 
@@ -258,7 +260,10 @@ export class NodeLoop {
     this.clients.alarms?.poll(now);
     const work = raft.takeWork(this.peers.rpc.pipelinesTo);
     this.#deadline = work.deadline;
-    this.#workHandler.handle(work);
+    // A node outside its cluster sets no timer for the core. Its deadlines pass then, and that is no pause of the process.
+    this.#workHandler.handle(
+      this.#wasOutside ? { ...work, trace: work.trace.filter(({ type }) => type !== "late-wake") } : work,
+    );
   }
 
   /** Phase 3: sends the queued messages. It precedes the write, so that all nodes write in parallel (thesis 10.2.1). */
@@ -322,6 +327,7 @@ export class NodeLoop {
   #armTimer(): void {
     const { options } = this.context;
     const { rpc } = this.peers;
+    this.#wasOutside = this.isOutside;
     const at = Math.min(
       this.isQuiet ? Number.POSITIVE_INFINITY : this.#deadline,
       this.#persistAndSend.stallAt,

@@ -34,6 +34,11 @@ export function claimantAmong(listed: readonly ListedAddress[], configuration: C
   return null;
 }
 
+/** How the refusal begins at the node that finds no slot. The command line searches for it, and prints the line that joins. */
+export function outsideText(id: NodeId): string {
+  return `node ${id} is no member and takes no part`;
+}
+
 /** This node and its cluster. */
 interface OwnCluster {
   readonly id: NodeId;
@@ -51,7 +56,7 @@ export function slotRefusal(
     if (!other.noPlace || configuration !== null) return null;
     return refuse(
       NOT_A_MEMBER,
-      `node ${id} is no member and takes no part: the cluster of ${named(other, address)} is complete without it. Start it with --join to add it`,
+      `${outsideText(id)}: the cluster of ${named(other, address)} is complete without it. Start it with --join to add it`,
     );
   }
   if (other.clusterId !== null || configuration === null || other.joins !== undefined) return null;

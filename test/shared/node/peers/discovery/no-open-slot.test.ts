@@ -51,6 +51,15 @@ describe("a node that finds no place", () => {
     expect(D.turns).toBe(turns);
   });
 
+  test("does not take its rest for a pause of its process", async () => {
+    const { world, D } = await withOneMore();
+    await world.until(() => D.node.isOutside);
+    await world.run(20_000);
+    const command = D.execute("SET x=1");
+    await world.until(() => !command.isPending);
+    expect(D.eventsOf("late-wake")).toEqual([]);
+  });
+
   test("does not found another cluster with a second such node", async () => {
     const { world, D } = await withOneMore(["A", "E"]);
     const E = world.add("E", ["A", "D"]);

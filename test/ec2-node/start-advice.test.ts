@@ -1,0 +1,32 @@
+import { join } from "node:path";
+import { expect } from "vitest";
+import { startNode } from "../../ec2-node/start-node.ts";
+import { test } from "../support/process/sandbox-test.ts";
+
+test("startNode advises its own options, and no flags", async ({ sandbox }) => {
+  const dataDir = join(sandbox.directory, "A");
+  await using node = await startNode({ id: "A", port: 0, dataDir });
+  await expect(startNode({ id: "A", port: 0, dataDir })).rejects.toThrow(
+    /its own with the option dataDir\.$/,
+  );
+  const atSamePort = startNode({ id: "B", port: node.port, dataDir: join(sandbox.directory, "B") });
+  await expect(atSamePort).rejects.toThrow(/choose another with the option port$/);
+});
+
+test("startNode names the directory that was first started without peers", async ({ sandbox }) => {
+  const options = { id: "A", port: 0, dataDir: join(sandbox.directory, "A") };
+  const alone = await startNode(options);
+  await alone.execute("SET x=1");
+  await alone.stop();
+  const lines: string[] = [];
+  const [other] = await sandbox.ports(1);
+  const node = await startNode({
+    ...options,
+    peers: [`B=127.0.0.1:${other}`],
+    log: (line) => lines.push(line),
+  });
+  await node.stop();
+  expect(lines.join("\n")).toContain(
+    `first started without peers, so ${options.dataDir} holds a cluster of A alone`,
+  );
+});
