@@ -27,12 +27,8 @@ const { values: given } = parseArgs({
 const root = fileURLToPath(new URL("..", import.meta.url));
 const port = Number(given.port ?? 8787);
 const ip = String(given.ip ?? "127.0.0.1");
-if (port > 0 && (await isTaken(port, ip))) {
-  console.error(`port ${port} is in use: stop what listens there, or choose another with -- --port`);
-  process.exit(1);
-}
 const state = resolve(root, String(given["persist-to"] ?? ".wrangler/state"));
-takeStateOrExit();
+await takePlaceOrExit();
 
 /** Windows has none. There the processes that Node has started end with it, and so do theirs. */
 const hasGroups = process.platform !== "win32";
@@ -51,7 +47,9 @@ const child = spawn(
       ? []
       : ["--var", "RAFT_HEARTBEAT:100", "--var", "RAFT_ELECTION_TIMEOUT:500-1000"]),
     // With it the nodes also print the lab's lines for each command.
-    ...(words.some((word) => word.includes("RAFT_CHAOS:")) ? [] : ["--var", "RAFT_CHAOS:1"]),
+    ...(words.some((word) => word.includes("RAFT_CHAOS:"))
+      ? []
+      : ["--var", `RAFT_CHAOS:${process.env.RAFT_CHAOS?.trim() || 1}`]),
     ...words,
   ],
   {
@@ -137,18 +135,37 @@ function endGroup(): void {
   }
 }
 
-function takeStateOrExit(): void {
+async function takePlaceOrExit(): Promise<void> {
+  const isPortTaken = port > 0 && (await isTaken(port, ip));
+  let isStateTaken: boolean;
   try {
-    if (takeState(state)) return;
-    console.error(
-      `${state} is in use by another npm run dev: stop that one, or choose another with -- --persist-to DIR`,
-    );
+    isStateTaken = !takeState(state);
   } catch (error) {
-    console.error(
-      `${state} cannot be used (${(error as Error).message}): choose another with -- --persist-to DIR`,
-    );
+    const line = devLine({ "--persist-to": "DIR" });
+    console.error(`${state} cannot be used (${(error as Error).message}): choose another DIR with: ${line}`);
+    process.exit(1);
   }
+  if (!isPortTaken && !isStateTaken) return;
+  let free = port + 1;
+  while (isPortTaken && free < Math.min(port + 100, 65535) && (await isTaken(free, ip))) free++;
+  const line = devLine({
+    ...(isPortTaken && { "--port": String(free) }),
+    ...(isStateTaken && { "--persist-to": `${state}-${isPortTaken ? free : port}` }),
+  });
+  console.error(
+    isStateTaken
+      ? `${state} is in use by another npm run dev: stop that one, or start a second cluster with: ${line}`
+      : `port ${port} is in use: stop what listens there, or choose another with: ${line}`,
+  );
   process.exit(1);
+}
+
+/** This command with other values of some flags. npm passes on only what follows `--`; PowerShell drops that for npm.ps1. */
+function devLine(changes: Readonly<Record<string, string>>): string {
+  const isChanged = (word = "") => Object.hasOwn(changes, word);
+  const kept = words.filter((word, at) => !isChanged(word.split("=")[0]) && !isChanged(words[at - 1]));
+  const npm = process.platform === "win32" ? "npm.cmd" : "npm";
+  return [npm, "run", "dev", "--", ...kept, ...Object.entries(changes).flat()].map(quoted).join(" ");
 }
 
 async function greet(url: string): Promise<void> {

@@ -40,6 +40,6 @@ export function memberLog(name: string, { log }: Pick<Config, "log">): ObjectLog
 function withoutKey(event: NodeEvent): NodeEvent {
   const { now, trace } = event;
   if (trace.type !== "refused" || trace.code !== "forbidden" || trace.peer !== null) return event;
-  const message = `Permission denied: ${trace.address} may not do what it asked (RAFT_LOG=verbose shows what)`;
+  const message = `Permission denied: ${trace.address} may not do what it asked (RAFT_LOG = "verbose" under [vars] shows what)`;
   return { now, trace: { ...trace, message } };
 }

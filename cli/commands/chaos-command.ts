@@ -123,7 +123,8 @@ async function cause(ask: Ask, url: string, action: ChaosAction): Promise<void> 
 function noChaos(url: string): RaftLiteError {
   return new RaftLiteError(
     "no-chaos",
-    `${url} allows no faults: start it with RAFT_CHAOS=1, or by npm start`,
+    // wrangler does not pass its environment on to a Worker.
+    `${url} allows no faults: start it with RAFT_CHAOS=1 if it is a process. Start a Worker with: npx wrangler dev --var RAFT_CHAOS:1`,
   );
 }
 

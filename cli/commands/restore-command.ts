@@ -7,7 +7,7 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { openInputPipe } from "../backup/pipes.ts";
 import { exactLine } from "../node/node-line.ts";
 import { print } from "../support/output.ts";
-import { quoted } from "../support/shell-text.ts";
+import { quoted, whereItRuns } from "../support/shell-text.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { nodeCommand } from "./node-command.ts";
 
@@ -24,7 +24,7 @@ interface RestoreFlags {
 export function restoreCommand(): Command {
   return new Command("restore")
     .description("fill an empty data directory from a backup, for a new cluster with one member")
-    .argument("<file>", "what backup has written; - for standard input")
+    .argument("<file>", "what backup has written, also in gzip; - for standard input")
     .requiredOption("--data-dir <dir>", "the directory to fill: empty, or not there yet")
     .requiredOption("--id <id>", "name of the new member")
     .option("--port <port>", `port that the new member will listen on (default: ${DEFAULT_PORT})`)
@@ -78,7 +78,7 @@ function linesForStore(keys: number, flags: RestoreFlags, port: number, address:
   });
   const where = isLocal
     ? `on other machines, put this one's address for ${hostOf(address)}`
-    : "each on its machine";
+    : `each on its machine${whereItRuns()}`;
   return [
     `Restored ${keys} keys. Start the new cluster with: ${start}`,
     `Restore on this node only. Two more join it with empty directories (${where}):`,

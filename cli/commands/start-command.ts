@@ -2,13 +2,14 @@ import { Command } from "commander";
 import { DEFAULT_DATA_DIRECTORY, DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
 import { dropVariables } from "../node/node-variables.ts";
 import { ALLOW_ORIGIN_HELP, append, HOST_NAME_HELP } from "../node/process-settings.ts";
+import { forShell, refuseFlagsKeptByNpm, startLine } from "../start/start-line.ts";
 import type { StartFlags } from "../start/start-options.ts";
 import { readStartOptions } from "../start/start-options.ts";
 import { nodeCommand } from "./node-command.ts";
 
 /** `raft-lite start`: runs a cluster on this machine, each node in a process of its own. */
 export function startCommand(): Command {
-  return new Command("start")
+  const start: Command = new Command("start")
     .description("run a cluster on this machine; CTRL+C stops all of it")
     .option("--nodes <count>", "how many nodes, 1 to 9", String(DEFAULT_NODES))
     .option("--port <port>", "port of the first node; the others follow", String(DEFAULT_PORT))
@@ -26,10 +27,11 @@ export function startCommand(): Command {
     )
     .option("--verbose", "log every event and every entry")
     .action(async (flags: StartFlags) => {
-      const options = readStartOptions(flags);
+      const options = readStartOptions({ ...flags, dataDir: forShell(flags.dataDir) });
       dropVariables(nodeCommand(), "start");
       // Loaded now, so that the other commands start without a server.
       const { runStartProcess } = await import("../start/start-process.ts");
-      process.exitCode = await runStartProcess(options);
+      process.exitCode = await runStartProcess(options, (changes) => startLine(start, changes));
     });
+  return refuseFlagsKeptByNpm(start);
 }

@@ -7,8 +7,8 @@ import type { SSM } from "@aws-sdk/client-ssm";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { AwsClients } from "./clients.ts";
 import { awsCode, explain, isFailing, isThrottled, rawError, systemCode } from "./explain.ts";
-import type { ResourceNames } from "./names.ts";
-import { resourceNames } from "./names.ts";
+import type { Ec2Line, ResourceNames } from "./names.ts";
+import { ec2Line, resourceNames } from "./names.ts";
 import type { Pace } from "./pace.ts";
 import { requireRegion } from "./regions.ts";
 
@@ -56,11 +56,12 @@ export class Account {
   private constructor(clients: AwsClients, pace: Pace, cluster: string, id: string, caller: string) {
     this.clients = clients;
     this.region = clients.region;
-    this.ec2 = patient(clients.ec2, "ec2", this.region, pace);
-    this.iam = patient(clients.iam, "iam", this.region, pace);
-    this.s3 = patient(clients.s3, "s3", this.region, pace);
-    this.ssm = patient(clients.ssm, "ssm", this.region, pace);
-    this.quotas = patient(clients.quotas, "servicequotas", this.region, pace);
+    const place = { cluster, region: this.region };
+    this.ec2 = patient(clients.ec2, "ec2", place, pace);
+    this.iam = patient(clients.iam, "iam", place, pace);
+    this.s3 = patient(clients.s3, "s3", place, pace);
+    this.ssm = patient(clients.ssm, "ssm", place, pace);
+    this.quotas = patient(clients.quotas, "servicequotas", place, pace);
     this.pace = pace;
     this.cluster = cluster;
     this.id = id;
@@ -72,7 +73,7 @@ export class Account {
 
   /** Asks AWS for the owner of the credentials. Throws an error of one line where they are missing or refused. */
   static async open(clients: AwsClients, pace: Pace, cluster: string): Promise<Account> {
-    const sts = patient(clients.sts, "sts", clients.region, pace);
+    const sts = patient(clients.sts, "sts", { cluster, region: clients.region }, pace);
     const identity = await sts.getCallerIdentity().catch(async (error: unknown) => {
       if (error instanceof RaftLiteError && error.code === "region-unknown")
         await requireRegion(clients.region);
@@ -91,7 +92,7 @@ export class Account {
     } catch (error) {
       const action = error instanceof RaftLiteError ? error.details.action : undefined;
       if (subject === undefined || typeof action !== "string") throw error;
-      throw explain(rawError(error), { action, region: this.region, subject });
+      throw explain(rawError(error), { action, cluster: this.cluster, region: this.region, subject });
     }
   }
 
@@ -102,6 +103,9 @@ export class Account {
     };
     return this.call(() => request().catch(ignore), options);
   }
+
+  /** A command line for this cluster that the user can type. */
+  readonly commandLine: Ec2Line = (words) => ec2Line(words, this.cluster, this.region);
 
   /** A value for a `ClientToken` parameter: the same words give the same token, in this cluster alone. */
   token(...words: readonly (string | number)[]): string {
@@ -128,7 +132,7 @@ export const S3_ACTIONS: Readonly<Record<string, string>> = {
 function patient<Client extends { send: (command: never) => unknown }>(
   client: Client,
   service: string,
-  region: string,
+  place: Pick<Account, "cluster" | "region">,
   pace: Pace,
 ): Client {
   const send = async (command: object): Promise<unknown> => {
@@ -137,7 +141,7 @@ function patient<Client extends { send: (command: never) => unknown }>(
     } catch (error) {
       const operation = command.constructor.name.replace(/Command$/, "");
       const action = (service === "s3" && S3_ACTIONS[operation]) || operation;
-      throw explain(error, { region, action: `${service}:${action}` });
+      throw explain(error, { ...place, action: `${service}:${action}` });
     }
   };
   return Object.create(client, { send: { value: send } });

@@ -5,11 +5,12 @@ import { ServiceQuotas } from "@aws-sdk/client-service-quotas";
 import { SSM } from "@aws-sdk/client-ssm";
 import { STS } from "@aws-sdk/client-sts";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { findCredentials } from "./credentials.ts";
 
 export type AwsClients = Awaited<ReturnType<typeof openClients>>;
 
 /**
- * Clients with the credentials, the region and the endpoint that the SDK finds by itself: environment, `~/.aws`, single
+ * Clients with the credentials, the region and the endpoint that the AWS CLI would find: environment, `~/.aws`, single
  * sign-on, an instance's role. `region` overrides what the SDK finds. Throws a usage error where no region is set.
  */
 export async function openClients(region: string | undefined) {
@@ -20,6 +21,7 @@ export async function openClients(region: string | undefined) {
   }
   const settings = {
     ...(wanted && { region: wanted }),
+    credentials: findCredentials,
     maxAttempts: 4,
     requestHandler: { connectionTimeout: 10_000, requestTimeout: 60_000 },
   };
@@ -27,7 +29,11 @@ export async function openClients(region: string | undefined) {
   const ec2 = new EC2(settings);
   return {
     region: await ec2.config.region().catch(() => {
-      throw usageError("no region is set: give --region, such as --region us-east-1, or set AWS_REGION");
+      const profile = process.env.AWS_PROFILE;
+      const cause = profile ? ` (the profile ${profile} has none, or does not exist)` : "";
+      throw usageError(
+        `no region is set${cause}: give --region, such as --region us-east-1, or set AWS_REGION`,
+      );
     }),
     ec2,
     iam: new IAM(settings),

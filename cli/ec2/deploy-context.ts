@@ -4,7 +4,6 @@ import { applyStep } from "./apply/apply.ts";
 import type { ApplyContext } from "./apply/work.ts";
 import { discover } from "./discover.ts";
 import type { DeployedCluster, FoundResources } from "./model.ts";
-import { ec2Line } from "./names.ts";
 import { TaskDisplay } from "./progress.ts";
 import type { DeployStep } from "./steps.ts";
 import { stepText } from "./steps.ts";
@@ -104,7 +103,7 @@ export class DeployContext {
     const { cluster, region, id } = this.account;
     throw new RaftLiteError(
       "no-such-cluster",
-      `there is no cluster ${cluster} in ${region} (account ${id}): is it --name, --region or the credentials? \`raft-lite ec2 up\` makes one`,
+      `there is no cluster ${cluster} in ${region} (account ${id}): is it --name, --region or the credentials? \`${this.commandLine("up")}\` makes one`,
     );
   }
 
@@ -140,6 +139,6 @@ export class DeployContext {
 
   /** A command line for this cluster that the user can type. */
   commandLine(words: string): string {
-    return ec2Line(words, this.account.cluster, this.account.region);
+    return this.account.commandLine(words);
   }
 }

@@ -86,7 +86,7 @@ const NOTHING = { own: null, foreign: [] } as const;
 /** Null where there is none. Throws `record-unreadable`. */
 export async function findRecord(account: Account): Promise<ClusterRecord | null> {
   const text = await findParameter(account, { Name: account.names.record });
-  return text === undefined ? null : readRecord(text, account.names.record);
+  return text === undefined ? null : readRecord(text, account.names.record, account.commandLine);
 }
 
 /** The value of an SSM parameter; undefined where there is none. */

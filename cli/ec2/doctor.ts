@@ -112,7 +112,14 @@ async function checkInstanceType(
     return unknown(`${instanceType} (${architecture}); its zones are not looked at without a network`);
   }
   const offered = await zonesOffering(account, instanceType);
-  const placed = placeNodes({ nodes, subnets: network.subnets, offered, instanceType, kept: new Map() });
+  const placed = placeNodes({
+    nodes,
+    subnets: network.subnets,
+    offered,
+    instanceType,
+    kept: new Map(),
+    line: account.commandLine,
+  });
   const zones = [...new Set(placed.map(({ zone }) => zone))].join(", ");
   return ok(`${instanceType} (${architecture}) can be had in ${zones}`, { ...placed[0]!, instanceType });
 }

@@ -1,10 +1,13 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { printable } from "../../shared/printable.ts";
+import { NO_SOURCE } from "./credentials.ts";
+import { ec2Line } from "./names.ts";
 
 /** The request that failed, for a message that says what to do. */
 export interface ErrorContext {
   /** IAM's name for it: `ec2:RunInstances`. */
   readonly action: string;
+  readonly cluster: string;
   readonly region: string;
   /** What was requested: "a t3.small in us-east-1a for A". */
   readonly subject?: string | undefined;
@@ -66,13 +69,16 @@ export function explain(error: unknown, context: ErrorContext): RaftLiteError {
 }
 
 function explanation(error: unknown, context: ErrorContext): Explanation {
-  const { action, region, subject } = context;
+  const { action, cluster, region, subject } = context;
   const code = awsCode(error);
   const said = firstLine(error);
   if (code === "CredentialsProviderError" || code === "TokenProviderError") {
     if (/expired/i.test(said)) {
       return ["credentials-expired", `the session of your AWS credentials has expired: ${said}`];
     }
+    // What a credential_process has printed follows the first line.
+    const reason = printable((error as Error).message.trim().replace(/\s*\n\s*/g, ": "));
+    if (reason !== NO_SOURCE) return ["no-credentials", `cannot get AWS credentials: ${reason}`];
     return [
       "no-credentials",
       "no AWS credentials were found: set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or sign in with the AWS CLI",
@@ -91,7 +97,7 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
     return [
       "not-permitted",
       `not permitted: ${action}${alsoNeeded(error, action)}${subject === undefined ? "" : ` (${subject})`}: ` +
-        "allow it to the user or role of your credentials; `raft-lite ec2 doctor` prints a policy with all that is needed",
+        `allow it to the user or role of your credentials; \`${ec2Line("doctor", cluster, region)}\` prints a policy with all that is needed`,
     ];
   }
   const system = systemCode(error);
@@ -101,8 +107,8 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
       `cannot find AWS in ${region}: is that a region, and does this machine reach the network?`,
     ];
   }
-  const reason = UNREACHABLE[system] ?? UNREACHABLE[code];
-  if (reason !== undefined) return ["aws-unreachable", `cannot reach AWS in ${region}: ${reason}`];
+  const unreachable = UNREACHABLE[system] ?? UNREACHABLE[code];
+  if (unreachable !== undefined) return ["aws-unreachable", `cannot reach AWS in ${region}: ${unreachable}`];
   if (isThrottled(error)) {
     return ["aws-busy", `${action}: AWS is still too busy (${code}): run the same line again later`];
   }

@@ -1,5 +1,6 @@
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { commandLine } from "../support/shell-text.ts";
 
 /** On every resource of a cluster: the cluster's name. The tags are the state: no local file holds any. */
 export const CLUSTER_TAG = "raft-cluster";
@@ -58,10 +59,13 @@ export const CA_FILE = "/run/raft-lite/ca.pem";
 /** While this file is on an instance, its node replaces the member of its own id. In the unit's StateDirectory. */
 export const KEEP_ID_FILE = "/var/lib/raft-lite-requests/keep-id";
 
-/** A command line for a cluster that the user can type. */
-export function ec2Line(words: string, cluster: string, region: string): string {
+/** `ec2Line` for one cluster. */
+export type Ec2Line = (words: string) => string;
+
+/** A command line for a cluster that the user can type. Without its name and region, the line would act on another cluster. */
+export function ec2Line(words: string, cluster: string, region: string, program = commandLine([])): string {
   const name = cluster === DEFAULT_CLUSTER_NAME ? "" : ` --name ${cluster}`;
-  return `npx raft-lite ec2 ${words}${name} --region ${region}`;
+  return `${program} ec2 ${words}${name} --region ${region}`;
 }
 
 /** A bucket's name has at most 63 characters: `raft-lite-`, this name, 12 of the account, up to 14 of the region. */

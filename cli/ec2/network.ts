@@ -21,7 +21,7 @@ export async function findNetwork(account: Account, given: readonly string[]): P
   if (vpcId === undefined) {
     throw new RaftLiteError(
       "no-default-network",
-      `the account has no default VPC in ${account.region}: give subnets of three zones with --subnets, or make one with "aws ec2 create-default-vpc"`,
+      `the account has no default VPC in ${account.region}: give subnets of three zones with --subnets, or make one with "aws ec2 create-default-vpc --region ${account.region}"`,
     );
   }
   const subnets = await findSubnets(account, [
@@ -37,7 +37,7 @@ async function givenNetwork(account: Account, given: readonly string[]): Promise
   if (missing.length > 0) {
     throw new RaftLiteError(
       "subnet-unknown",
-      `there is no subnet ${missing.join(", ")} in ${account.region}: "aws ec2 describe-subnets" lists what there is`,
+      `there is no subnet ${missing.join(", ")} in ${account.region}: "aws ec2 describe-subnets --region ${account.region}" lists what there is`,
     );
   }
   const vpcs = new Set(subnets.map(({ VpcId = "" }) => VpcId));

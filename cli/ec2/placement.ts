@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { PlacedNode } from "./model.ts";
-import type { NodeName } from "./names.ts";
+import type { Ec2Line, NodeName } from "./names.ts";
 import { NODE_IDS } from "./names.ts";
 
 export interface SubnetChoice {
@@ -17,6 +17,7 @@ export interface PlacementRequest {
   readonly instanceType: string;
   /** The zones of existing data volumes. Their nodes are placed there, because a volume cannot move. */
   readonly kept: ReadonlyMap<NodeName, string>;
+  readonly line: Ec2Line;
 }
 
 export const FEWEST_ZONES = 3;
@@ -26,7 +27,14 @@ export const FEWEST_ZONES = 3;
  * the first by its id, and fills the zones in the order of their names. Throws an error of one line where there are
  * fewer than three zones.
  */
-export function placeNodes({ nodes, subnets, offered, instanceType, kept }: PlacementRequest): PlacedNode[] {
+export function placeNodes({
+  nodes,
+  subnets,
+  offered,
+  instanceType,
+  kept,
+  line,
+}: PlacementRequest): PlacedNode[] {
   const others = NODE_IDS.filter((id) => !kept.has(id));
   const ids = [...kept.keys(), ...others].slice(0, nodes).sort();
   const subnetOf = new Map<string, string>();
@@ -73,7 +81,7 @@ export function placeNodes({ nodes, subnets, offered, instanceType, kept }: Plac
     throw new RaftLiteError(
       "zone-crowded",
       `the data volumes that are kept would put a majority of the nodes into ${crowded}: delete them with ` +
-        "`raft-lite ec2 destroy --delete-data`, or choose another --name",
+        `\`${line("destroy --delete-data")}\`, or choose another --name`,
     );
   }
   return ids.map((id) => {

@@ -9,12 +9,11 @@ import type {
   PlacedNode,
   Rejoin,
 } from "./model.ts";
-import type { NodeName } from "./names.ts";
+import type { Ec2Line, NodeName } from "./names.ts";
 import { nameTaken, rankOf } from "./names.ts";
 import type { DeployPlan, DeployStep } from "./steps.ts";
 
 /** Makes a command line of the words after `ec2`. */
-type CommandLine = (words: string) => string;
 
 /** The state that `up` is to reach. */
 export interface Wanted {
@@ -26,7 +25,8 @@ export interface Wanted {
   /** This node gets a volume and an instance although its data is lost. Only `replace --keep-id` names one. */
   readonly rejoining?: NodeName | undefined;
   /** For the command lines in messages. */
-  readonly line?: CommandLine;
+  readonly line: Ec2Line;
+  readonly region: string;
 }
 
 /**
@@ -55,7 +55,10 @@ export function planUp(wanted: Wanted, found: FoundResources): DeployPlan {
   // Lost data is refused only when no step is left, because the other nodes may be needed for a majority.
   if (steps.length === 0 && rejoining === undefined)
     for (const node of lost) refuseLostData(node, found, line);
-  const notes = [...lost.map((node) => lostDataText(node, found, line)), ...notesOnCredentials(found)];
+  const notes = [
+    ...lost.map((node) => lostDataText(node, found, line)),
+    ...notesOnCredentials(wanted, found),
+  ];
   for (const rule of found.group?.rules ?? []) {
     if (rule.kind !== "other") continue;
     notes.push(`the security group has a rule that is not this program's: ${rule.text}`);
@@ -63,33 +66,36 @@ export function planUp(wanted: Wanted, found: FoundResources): DeployPlan {
   for (const { id, node, state } of found.instances) {
     if (state === "shutting-down" || (node !== null && instanceOf(found, node)?.id === id)) continue;
     notes.push(
-      `the instance ${id} carries the cluster's tag and is no node's: take the tags off it, or \`raft-lite ec2 destroy\` ends it too`,
+      `the instance ${id} carries the cluster's tag and is no node's: take the tags off it, or \`${line("destroy")}\` ends it too`,
     );
   }
   for (const { id, instanceType, node } of found.instances) {
     if (node === null || instanceType === record.instanceType) continue;
     notes.push(
-      `${node} (${id}) is a ${instanceType} and not a ${record.instanceType}: \`raft-lite ec2 replace ${node}\` changes it`,
+      `${node} (${id}) is a ${instanceType} and not a ${record.instanceType}: \`${line(`replace ${node}`)}\` changes it`,
     );
   }
   return { steps, notes, lost };
 }
 
 /** A secret and a profile can be made again under the same name, but running instances do not get the new ones. */
-function notesOnCredentials({ hasSecret, profile, instances }: FoundResources): string[] {
+function notesOnCredentials(
+  { line, region }: Wanted,
+  { hasSecret, profile, instances }: FoundResources,
+): string[] {
   if (instances.length === 0) return [];
   const notes: string[] = [];
   if (!hasSecret) {
     notes.push(
       "the cluster's secret is gone, and a new one is made: a node takes it when it restarts, and those that have not do not hear it; " +
-        `restart all at once: aws ec2 reboot-instances --instance-ids ${instances.map(({ id }) => id).join(" ")}`,
+        `restart all at once: aws ec2 reboot-instances --instance-ids ${instances.map(({ id }) => id).join(" ")} --region ${region}`,
     );
   }
   if (profile === null) {
     const nodes = instances.flatMap(({ node }) => node ?? []);
     notes.push(
       `the instance profile is gone, and a new one is made: ${nodes.join(", ")} still have the old one and may do nothing with it, ` +
-        "so give them new instances, one after the other: `raft-lite ec2 replace NODE`",
+        `so give them new instances, one after the other: \`${line("replace NODE")}\``,
     );
   }
   return notes;
@@ -195,24 +201,20 @@ export function rejoinOf({ record }: FoundResources, node: NodeName): Rejoin | u
 }
 
 /** For a node that `hasLostData`. */
-export function lostDataText(
-  node: NodeName,
-  found: FoundResources,
-  line: CommandLine = (words) => `raft-lite ec2 ${words}`,
-): string {
+export function lostDataText(node: NodeName, found: FoundResources, line: Ec2Line): string {
   const keepId = `\`${line(`replace ${node} --keep-id`)}\``;
   if (rejoinOf(found, node)?.stage === "asked") {
     return `${node} was to come back with an empty volume, and that is not finished: ${keepId} goes on with it`;
   }
   return (
     `the data volume of ${node} is gone, and the cluster refuses a node that comes back without its data: ` +
-    `as long as the others have a majority, \`raft-lite ec2 replace ${node}\` starts a new node in its place, ` +
+    `as long as the others have a majority, \`${line(`replace ${node}`)}\` starts a new node in its place, ` +
     `and ${keepId} brings it back with its id and addresses`
   );
 }
 
 /** Throws `data-volume-lost` for a node that has run and whose volume is gone. */
-export function refuseLostData(node: NodeName, found: FoundResources, line?: CommandLine): void {
+export function refuseLostData(node: NodeName, found: FoundResources, line: Ec2Line): void {
   if (hasLostData(node, found)) throw new RaftLiteError("data-volume-lost", lostDataText(node, found, line));
 }
 

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import { members, parseJson } from "../../shared/json.ts";
 import { count, flag, listOf, object, only, optional, orNull, text } from "../../shared/recording/shape.ts";
 import type { ClusterRecord } from "./model.ts";
+import type { Ec2Line } from "./names.ts";
 import { isNodeId } from "./names.ts";
 
 const bundle = object({
@@ -32,7 +33,7 @@ const isRecord = object({
 });
 
 /** Reads a cluster's record, which the SSM parameter `where` holds. Throws `record-unreadable`. */
-export function readRecord(json: string, where: string): ClusterRecord {
+export function readRecord(json: string, where: string, line: Ec2Line): ClusterRecord {
   const value = parseJson(json);
   if (isRecord(value)) return value as ClusterRecord;
   const { format } = members(value);
@@ -40,6 +41,6 @@ export function readRecord(json: string, where: string): ClusterRecord {
     "record-unreadable",
     typeof format === "number" && format !== 1
       ? `the SSM parameter ${where} is of another version of raft-lite (format ${format}): use that one`
-      : `the SSM parameter ${where} is not a cluster's record: was it changed by hand? Put it back from its history in SSM; or delete it, and \`raft-lite ec2 up\` and \`destroy\` go by the tags of what is there`,
+      : `the SSM parameter ${where} is not a cluster's record: was it changed by hand? Put it back from its history in SSM; or delete it, and \`${line("up")}\` and \`destroy\` go by the tags of what is there`,
   );
 }

@@ -17,7 +17,7 @@ export async function requireRegion(region: string): Promise<void> {
   const [meant] = names.filter((name) => distance(name) <= 3).sort((a, b) => distance(a) - distance(b));
   throw new RaftLiteError(
     "region-unknown",
-    `AWS has no region ${region}${meant === undefined ? ": aws ec2 describe-regions lists them" : `: did you mean ${meant}?`}`,
+    `AWS has no region ${region}${meant === undefined ? ": aws ec2 describe-regions --region us-east-1 lists them" : `: did you mean ${meant}?`}`,
   );
 }
 

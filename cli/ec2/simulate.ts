@@ -22,7 +22,11 @@ export async function simulateOperator(account: Account) {
     }
   } catch (error) {
     // An error is not waited for and repeated here, because a cluster does not depend on this answer.
-    return explain(error, { action: "iam:SimulatePrincipalPolicy", region: account.region }).message;
+    return explain(error, {
+      action: "iam:SimulatePrincipalPolicy",
+      cluster: account.cluster,
+      region: account.region,
+    }).message;
   }
   return { source, asked, denied: [...denied] };
 }

@@ -25,7 +25,11 @@ const DEFAULT_DATA_GB = 10;
  * Checks that the requested settings fit an existing cluster. Throws an error of one line for the first that does not: what
  * the first `up` has decided is changed by other commands, or not at all.
  */
-export function checkRequested(record: ClusterRecord, requested: RequestedCluster, cluster: string): void {
+export function checkRequested(
+  record: ClusterRecord,
+  requested: RequestedCluster,
+  { cluster, commandLine }: Account,
+): void {
   const refuse = (message: string): never => {
     throw new RaftLiteError("cluster-differs", `the cluster ${cluster} ${message}`);
   };
@@ -37,7 +41,7 @@ export function checkRequested(record: ClusterRecord, requested: RequestedCluste
   }
   if (instanceType !== undefined && instanceType !== record.instanceType) {
     refuse(
-      `runs on ${record.instanceType}: leave --instance-type away, or change one node after the other with \`raft-lite ec2 replace NODE --instance-type ${instanceType}\``,
+      `runs on ${record.instanceType}: leave --instance-type away, or change one node after the other with \`${commandLine(`replace NODE --instance-type ${instanceType}`)}\``,
     );
   }
   if (dataGb !== undefined && dataGb !== record.dataGb) {
@@ -78,7 +82,7 @@ export async function recordOfNew(
     throw new RaftLiteError(
       "data-volumes-kept",
       `an earlier cluster of this name has left the data volumes ${list}, and a cluster of ${nodes} nodes needs all of its own or none: ` +
-        "say --nodes as it was, delete them with `raft-lite ec2 destroy --delete-data`, or choose another --name",
+        `say --nodes as it was, delete them with \`${account.commandLine("destroy --delete-data")}\`, or choose another --name`,
     );
   }
   const instanceType = requested.instanceType ?? DEFAULT_INSTANCE_TYPE;
@@ -86,13 +90,20 @@ export async function recordOfNew(
     findNetwork(account, requested.subnets ?? []),
     zonesOffering(account, instanceType),
   ]);
-  const placed = placeNodes({ nodes, subnets: network.subnets, offered, instanceType, kept });
+  const placed = placeNodes({
+    nodes,
+    subnets: network.subnets,
+    offered,
+    instanceType,
+    kept,
+    line: account.commandLine,
+  });
   const keptGb = Math.max(...found.volumes.flatMap(({ node, sizeGb }) => (node === null ? [] : sizeGb)));
   if (kept.size > 0 && requested.dataGb !== undefined && requested.dataGb !== keptGb) {
     throw new RaftLiteError(
       "data-volumes-kept",
       `an earlier cluster of this name has left data volumes of ${keptGb} GB, which this one takes over: ` +
-        "leave --data-gb away, delete them with `raft-lite ec2 destroy --delete-data`, or choose another --name",
+        `leave --data-gb away, delete them with \`${account.commandLine("destroy --delete-data")}\`, or choose another --name`,
     );
   }
   return {

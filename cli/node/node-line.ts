@@ -1,21 +1,25 @@
 import type { Command } from "commander";
 import { commandLine } from "../support/shell-text.ts";
 
-/** Values of flags, by their long names. null: the flag is left out. */
-export type Changes = Readonly<Record<string, string | number | null>>;
+/** Values of flags, by their long names. true: a flag without a value. null: the flag is omitted. */
+export type Changes = Readonly<Record<string, string | number | true | null>>;
 
 /** The flags that say where a node is, and in which cluster. */
 const PLACE_FLAGS = "--port --client-port --advertise --trace --peers --join --replace --learner".split(" ");
 
 /** The line with which this `node` command was started, with these changes, to be pasted into a shell. */
 export function nodeLine(command: Command, changes: Changes): string {
-  const flags = command.options.flatMap((option) => {
+  return exactLine(command, changedFlags(command, changes));
+}
+
+/** The words of the flags that a command was given, with these changes. */
+export function changedFlags(command: Command, changes: Changes): string[] {
+  return command.options.flatMap((option) => {
     const [flag, name] = [option.long!, option.attributeName()];
     const given = command.getOptionValueSource(name) === "default" ? null : command.getOptionValue(name);
     const values: unknown[] = [(flag in changes ? changes[flag] : given) ?? []].flat();
     return values.flatMap((value) => (value === true ? [flag] : [flag, String(value)]));
   });
-  return exactLine(command, flags);
 }
 
 /** A line that runs `node` with these flags. It unsets the variables that would give the node another place. */

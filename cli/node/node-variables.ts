@@ -3,6 +3,7 @@ import { Command } from "commander";
 import { parseTimings } from "../../shared/config/timings.ts";
 import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
+import { commandLine } from "../support/shell-text.ts";
 import type { NodeFlags } from "./process-settings.ts";
 
 /** Flags that keep unauthorized callers out. */
@@ -112,7 +113,7 @@ export function dropVariables(node: Command, starter: string): void {
   for (const { long, envVar } of node.options) {
     if (process.env[envVar!] !== undefined && PROTECTIONS.includes(long!))
       throw usageError(
-        `${starter} does not read ${envVar}: run each node with \`raft-lite node\`, or unset it`,
+        `${starter} does not read ${envVar}: run each node with \`${commandLine(["node"])}\`, or unset it`,
       );
     delete process.env[envVar!];
   }

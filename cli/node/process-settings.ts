@@ -21,6 +21,7 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings, labTimings } from "../../shared/node/defaults.ts";
 import { bareName } from "../../shared/stray-guard.ts";
 import { secretOf } from "../support/secrets.ts";
+import { commandLine } from "../support/shell-text.ts";
 import { readCredentials } from "./credential-files.ts";
 
 export const ALLOW_ORIGIN_HELP = "other sites whose pages may ask the nodes: https://tools.example,...";
@@ -138,7 +139,9 @@ function readTlsFlags({ tlsCert, tlsKey, tlsCa, tlsOptional }: NodeFlags): TlsSe
     return { certFile: tlsCert, keyFile: tlsKey, caFile: tlsCa, optional: tlsOptional };
   }
   if ((tlsCert ?? tlsKey ?? tlsCa ?? tlsOptional) === undefined) return undefined;
-  throw usageError("TLS needs both --tls-cert and --tls-key; raft-lite certs makes them");
+  throw usageError(
+    `TLS needs both --tls-cert and --tls-key. To make them, see ${commandLine(["help", "certs"])}`,
+  );
 }
 
 /** The directory to record in: `own` unless given; null for the word `off`. (A directory of that name is `./off`.) */

@@ -4,6 +4,7 @@ import type { Joiner } from "../../ec2-node/restored/joiners.ts";
 import { emptyDirectoryFor, hostOf, isLoopback } from "../../ec2-node/restored/joiners.ts";
 import { RestoredStartError } from "../../ec2-node/restored/restored-start.ts";
 import { print } from "../support/output.ts";
+import { whereItRuns } from "../support/shell-text.ts";
 import type { Changes } from "./node-line.ts";
 import { nodeLine } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";
@@ -36,7 +37,7 @@ function restoredLines(command: Command, node: ProcessSettings, joiners: readonl
     "Start one restored node without --peers. If several nodes print these lines, follow those of one only:",
     alone,
     ...joiners.flatMap((joiner) => [
-      `Then on ${joiner.machine}, with an empty directory:`,
+      `Then on ${joiner.machine}${isLoopback(joiner.machine) ? "" : whereItRuns()}, with an empty directory:`,
       line(changesFor(joiner, command, node)),
     ]),
   ];

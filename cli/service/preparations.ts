@@ -42,26 +42,29 @@ function* obstacles(service: Service, account: UnixAccount): Generator<string, v
   if (!may(account, READ, script)) yield `user ${user} may not read ${script}`;
   for (const path of directories.filter((one) => existsSync(one))) {
     if (!may(account, WRITE, path))
-      yield `user ${user} may not write to ${path}: if it is this node's alone, run chown -R ${user}: ${quoted(path)}`;
+      yield `user ${user} may not write to ${path}: if it is this node's alone, run ${sudo()}chown -R ${user}: ${quoted(path)}`;
   }
 }
 
 function missingSteps({ user, files, directories }: Service, account: UnixAccount): string[] {
   const caller = process.getuid?.();
-  const sudo = caller === 0 ? "" : "sudo ";
   const steps: string[] = [];
   if (account.uid === undefined) {
-    steps.push(`${sudo}useradd --system --user-group --no-create-home --shell /sbin/nologin ${user}`);
+    steps.push(`${sudo()}useradd --system --user-group --no-create-home --shell /sbin/nologin ${user}`);
   }
   const group = account.groups[0] ?? user;
   for (const path of directories.filter((one) => !existsSync(one))) {
     const isOwn = caller === account.uid && may(account, WRITE, parentsOf(path)[0]!);
-    steps.push(`${isOwn ? "" : sudo}install -d -m 0700 -o ${user} -g ${group} ${quoted(path)}`);
+    steps.push(`${isOwn ? "" : sudo()}install -d -m 0700 -o ${user} -g ${group} ${quoted(path)}`);
   }
   for (const path of files.filter((one) => !existsSync(one) || !may(account, READ, one)).map(quoted)) {
-    steps.push(`${sudo}chgrp ${group} ${path} && ${sudo}chmod g+r ${path}`);
+    steps.push(`${sudo()}chgrp ${group} ${path} && ${sudo()}chmod g+r ${path}`);
   }
   return steps;
+}
+
+function sudo(): string {
+  return process.getuid?.() === 0 ? "" : "sudo ";
 }
 
 function idsOf(flag: "-u" | "-G", user: string): number[] {

@@ -4,12 +4,13 @@ import { pathProblem } from "../../ec2-node/disk/file-names.ts";
 import { makeDirectory } from "../../ec2-node/disk/make-directory.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { removalLine } from "../support/shell-text.ts";
+import type { StartLine } from "./start-line.ts";
 
 /**
  * Makes the directory of a local cluster, or checks that an existing one holds a cluster of `count` nodes: the number
  * of voters cannot change later. Throws errors of one line.
  */
-export function claimClusterDirectory(directory: string, count: number): void {
+export function claimClusterDirectory(directory: string, count: number, line: StartLine): void {
   const file = join(directory, "cluster.json");
   const problem = pathProblem(directory);
   if (problem !== null) throw unusable(directory, new Error(problem));
@@ -22,7 +23,7 @@ export function claimClusterDirectory(directory: string, count: number): void {
     if (found === count) return;
     throw new RaftLiteError(
       "other-cluster-size",
-      `${directory} holds a cluster of ${found}, not ${count}: start it with --nodes ${found}, ` +
+      `${directory} holds a cluster of ${found}, not ${count}: start it with \`${line({ "--nodes": found })}\`, ` +
         `take another --data-dir, or start afresh with ${removalLine(directory)}`,
     );
   }

@@ -4,8 +4,9 @@ import { firstWriteLines, quoted, removalLine } from "../support/shell-text.ts";
 import { openStdout } from "../support/stdout.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { claimClusterDirectory } from "./cluster-directory.ts";
-import { awaitFreePorts } from "./free-ports.ts";
+import { awaitFreePlace } from "./free-place.ts";
 import { LocalCluster } from "./local-cluster.ts";
+import type { StartLine } from "./start-line.ts";
 import type { StartOptions } from "./start-options.ts";
 import { startScreen } from "./start-screen.ts";
 
@@ -13,15 +14,14 @@ import { startScreen } from "./start-screen.ts";
 const STOP_WITHIN_MS = 2500;
 
 /** Runs a cluster on this machine until it is stopped. Resolves with the exit code. Throws when it cannot start. */
-export async function runStartProcess(options: StartOptions): Promise<number> {
-  const { host, nodes } = options;
-  const ports = nodes.map(({ port }) => port);
-  await awaitFreePorts(host, ports);
-  claimClusterDirectory(options.dataDirectory, nodes.length);
+export async function runStartProcess(options: StartOptions, line: StartLine): Promise<number> {
+  const { nodes } = options;
+  await awaitFreePlace(options, line);
+  claimClusterDirectory(options.dataDirectory, nodes.length, line);
 
   const stdout = openStdout();
   const output = new LineOutput(stdout, OUTPUT_BUFFER_BYTES, (lines) => `${lines} lines dropped`);
-  for (const line of introduction(options)) output.write(line);
+  for (const text of introduction(options)) output.write(text);
   const screen = startScreen(stdout, output, nodes);
   const cluster = new LocalCluster(options, screen);
   const kill = () => cluster.kill();

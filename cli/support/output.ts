@@ -9,7 +9,7 @@ export function errorLine(error: unknown): string {
   const missing = code === "ERR_MODULE_NOT_FOUND" ? /package '([^']+)'/.exec(error.message)?.[1] : undefined;
   // The package has all that its commands need. A checkout has some of it among its devDependencies.
   if (missing !== undefined)
-    return printable(`raft-lite: ${missing} is not installed: run npm ci without --omit=dev`);
+    return printable(`raft-lite: ${missing} is not installed: in the checkout, run npm ci --include=dev`);
   const known = code === undefined || error.message.includes(code) ? "" : ` (${code})`;
   return printable(`raft-lite: ${error.name}: ${error.message}${known}`);
 }

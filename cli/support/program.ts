@@ -4,6 +4,7 @@ import { isUsageError } from "../../shared/config/usage-error.ts";
 import { printable } from "../../shared/printable.ts";
 import { RELEASE } from "../../shared/release.ts";
 import { printError } from "./output.ts";
+import { commandLine } from "./shell-text.ts";
 import { joinPeerWords, withHyphens } from "./typed-words.ts";
 
 const WRONG_USAGE = 2;
@@ -32,6 +33,7 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
     .description("A replicated log and key-value store on Raft")
     .version(RELEASE)
     .helpCommand(true);
+  const typed = commandLine([]);
   let running = program;
   for (const command of commands) program.addCommand(command);
   for (const command of withSubcommands(program)) {
@@ -42,7 +44,7 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
       .usage(usageOf(command))
       .exitOverride()
       .configureOutput({ outputError: (text, write) => write(errorText(text)) })
-      .showHelpAfterError(usage(command));
+      .showHelpAfterError(usage(command, typed));
   }
   try {
     await program.parseAsync(joinPeerWords(withHyphens(argv)), { from: "user" });
@@ -51,7 +53,7 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : WRONG_USAGE;
     printError(error);
     if (!isUsageError(error)) return 1;
-    process.stderr.write(`${usage(running)}\n`);
+    process.stderr.write(`${usage(running, typed)}\n`);
     return WRONG_USAGE;
   }
 }
@@ -75,9 +77,10 @@ function usageOf(command: Command): string {
   return command.usage().replace("[options]", options.join(" "));
 }
 
-function usage(command: Command): string {
+/** `program`: the words by which the user runs this program. */
+function usage(command: Command, program: string): string {
   const name = nameOf(command);
-  return `Usage: ${name} ${command.usage()}\n(${name} --help explains it)`;
+  return `Usage: ${name} ${command.usage()}\n(${name.replace("raft-lite", () => program)} --help explains it)`;
 }
 
 /** `raft-lite ec2 up` */

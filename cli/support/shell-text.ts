@@ -3,6 +3,9 @@ import { delimiter, dirname, join, relative, win32 } from "node:path";
 
 /** Lines that users paste into a shell: a POSIX one, or on Windows cmd.exe and, where one text can serve both, PowerShell. */
 
+const NPX = "npx raft-lite";
+const BIN = join("bin", "raft-lite.js");
+
 /** A command line that runs this program with these arguments. */
 export function commandLine(args: readonly string[]): string {
   return [program(), ...args.map(quoted)].join(" ");
@@ -57,13 +60,43 @@ function inDoubleQuotes(text: string): string {
   return `"${text.replace(/(\\*)"/g, `$1$1${quote}`).replace(/\\+$/, "$&$&")}"`;
 }
 
-/** `npx raft-lite` where npx finds it without asking the registry, else Node with the file that is running. */
+/** The user's working directory. npm runs this package's scripts in the package's. */
+export function shellDirectory(): string {
+  return (isNpmStart() && process.env.INIT_CWD) || process.cwd();
+}
+
+/** Whether this process, or the `start` that runs it, was started by `npm start` in a checkout. */
+export function isNpmStart(): boolean {
+  return process.env.npm_lifecycle_event === "start" && process.env.npm_package_name === "raft-lite";
+}
+
+/** For the text above a line that is to be typed on another machine: where it runs there, if not in every directory. */
+export function whereItRuns(): string {
+  return program() === NPX ? ", in a checkout or a project that has the package" : "";
+}
+
+/** The shortest words that run the running file from the user's shell. npx is named only where it does not ask the registry. */
 function program(): string {
   // npx runs a link in its own cache, which may be gone when the line is pasted.
-  const file = realpathSync(process.argv[1] ?? "raft-lite");
-  const checkout = relative(file, join("bin", "raft-lite.js")) === "";
-  const installed = existsSync(join("node_modules", ".bin", "raft-lite"));
-  return checkout || installed ? "npx raft-lite" : `${node()} ${quoted(file)}`;
+  const file = realPath(process.argv[1] ?? "raft-lite");
+  if (isOnPath(file)) return "raft-lite";
+  const local = [BIN, join("node_modules", "raft-lite", BIN)].map((path) => join(shellDirectory(), path));
+  return local.some((path) => realPath(path) === file) ? NPX : `${node()} ${quoted(file)}`;
+}
+
+/** Whether the user's shell finds this file as `raft-lite`, as it does after a global install. */
+function isOnPath(file: string): boolean {
+  // npm and npx add directories named node_modules/.bin, for their child alone.
+  const searched = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.includes("node_modules"));
+  const found = searched.find((directory) => existsSync(join(directory, "raft-lite")));
+  if (found === undefined) return false;
+  // On Windows npm makes no link, but scripts beside its node_modules.
+  const target = process.platform === "win32" ? join("node_modules", "raft-lite", BIN) : "raft-lite";
+  return realPath(join(found, target)) === file;
+}
+
+function realPath(path: string): string {
+  return existsSync(path) ? realpathSync(path) : path;
 }
 
 /** PowerShell takes a line that begins with a quote for a text, as with "C:\Program Files\nodejs\node.exe". */

@@ -30,3 +30,20 @@ test("the operating docs say `raft-lite`, except where they warn of npx", () => 
   const operating = pages.map(({ file }) => file).filter((file) => file.startsWith("docs/operating/"));
   expect(operating).toEqual(["docs/operating/install.md"]);
 });
+
+/** Without comments. */
+function codeOf(file: string): string {
+  return readFileSync(join(root, file), "utf8").replace(/\/\*\*.*?\*\/|^\s*\/\/.*?$/gms, "");
+}
+
+test("only shell-text.ts, which checks that npx finds the command, puts npx before it in a message", () => {
+  const sources = filesWithNpx(["{bin,cli,ec2-node,page,shared,sim,worker}/**/*.{ts,tsx,js}"]);
+  expect(sources.map(({ file }) => file).filter((file) => NPX.test(codeOf(file)))).toEqual([
+    "cli/support/shell-text.ts",
+  ]);
+});
+
+test("no message of `ec2` writes a command by hand, which would lack the cluster's name and region", () => {
+  const sources = globSync("cli/ec2/**/*.ts", { cwd: root });
+  expect(sources.filter((file) => /raft-lite ec2 |aws ec2 (?!.*--region)/.test(codeOf(file)))).toEqual([]);
+});

@@ -43,7 +43,9 @@ test.each(["--port N", "--port=N"])("a port in use is said in one line: %s", asy
   server.close();
   expect(said).toEqual({
     ...{ code: 1, signal: null, stdout: "" },
-    stderr: `port ${port} is in use: stop what listens there, or choose another with -- --port\n`,
+    stderr: expect.stringMatching(
+      `^port ${port} is in use: .* with: npm run dev -- --persist-to '${directory}' --port \\d+\n$`,
+    ),
   });
 });
 

@@ -100,7 +100,7 @@ export async function uploadBundle(work: ApplyContext, { bundle }: StepOf<"uploa
     throw new RaftLiteError(
       "bundle-missing",
       `the cluster runs the bundle ${bundleText(bundle)}, which is no longer in its bucket, and this is ${bundleText(own)}: ` +
-        "`raft-lite ec2 update` brings all nodes to this one",
+        `\`${account.commandLine("update")}\` brings all nodes to this one`,
     );
   }
   const object = {

@@ -42,7 +42,7 @@ export async function runInstance(work: ApplyContext, { node }: StepOf<"run-inst
   }
   throw new RaftLiteError(
     "launch-failed",
-    `AWS ended ${LAUNCHES} instances of ${node} right after their start: "aws ec2 describe-instances" shows the reason of each`,
+    `AWS ended ${LAUNCHES} instances of ${node} right after their start: "aws ec2 describe-instances --region ${work.account.region}" shows the reason of each`,
   );
 }
 
@@ -169,7 +169,7 @@ export async function waitForInstance(
     if (State?.Name !== "terminated") return State?.Name;
     throw new RaftLiteError(
       "instance-ended",
-      `the instance ${id} was ended (${printable(StateReason?.Message ?? "AWS gives no reason")}): run \`raft-lite ec2 up\` again`,
+      `the instance ${id} was ended (${printable(StateReason?.Message ?? "AWS gives no reason")}): run \`${account.commandLine("up")}\` again`,
     );
   };
   const isWanted = (state?: InstanceStateName): boolean => state !== undefined && states.includes(state);

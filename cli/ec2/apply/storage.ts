@@ -65,7 +65,7 @@ export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-
   if (volume === null || instance === null) {
     throw new RaftLiteError(
       "node-incomplete",
-      `${node} has no instance or no data volume: run \`raft-lite ec2 up\``,
+      `${node} has no instance or no data volume: run \`${account.commandLine("up")}\``,
     );
   }
   const untilReady = () => waitForInstance(account, instance.id, ["running", "stopped"]);

@@ -30,7 +30,8 @@ function thisInstance(environment: NodeJS.ProcessEnv): ManagedMachine | undefine
   if (!cluster || !id || !region) return undefined;
   return {
     keepsId: existsSync(KEEP_ID_FILE),
-    keepIdLine: ec2Line(`replace ${id} --keep-id`, cluster, region),
+    // It is typed on the operator's machine, where the command is installed.
+    keepIdLine: ec2Line(`replace ${id} --keep-id`, cluster, region, "raft-lite"),
     onMember() {
       if (!existsSync(KEEP_ID_FILE)) return;
       unlinkSync(KEEP_ID_FILE);

@@ -48,7 +48,7 @@ async function readNode(
   const prefix = options.node === undefined ? `${id}  ` : "";
   const instance = instanceOf(cluster, id);
   if (instance === null) {
-    throw new RaftLiteError("node-incomplete", `${id} has no instance: run \`raft-lite ec2 up\``);
+    throw new RaftLiteError("node-incomplete", `${id} has no instance: run \`${context.commandLine("up")}\``);
   }
   let from = `-n ${lines}`;
   do {

@@ -46,7 +46,7 @@ export async function rejoin(
     return finish(context, options, found.record, node, []);
   }
   await requirePossible(context, found, health, node, options.force || last?.stage === "asked");
-  if (!options.force) refuseSecondReplacement(node, found);
+  if (!options.force) refuseSecondReplacement(context, node, found);
   const asked: Asked = last?.stage === "asked" ? last : newRequest(found, node);
   const typed = await withInstanceType(context, found.record, node, options.instanceType);
   const record = withRejoin({ ...typed, isFounded: true }, node, asked);

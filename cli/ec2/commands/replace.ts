@@ -34,7 +34,7 @@ export function replace(options: ReplaceOptions, tools: Tools): Promise<number> 
     const typed = await withInstanceType(context, found.record, node, options.instanceType);
     const health = await showHealth(context, found);
     checkOthers(context, health, node, options.force ?? false);
-    if (!options.force) refuseSecondReplacement(node, found);
+    if (!options.force) refuseSecondReplacement(context, node, found);
     if (options.newNode || hasLostData(node, found)) {
       const change = await withNewNode(context, { ...found, record: typed }, node);
       return startInPlaceOf(context, options, found, change, node);

@@ -34,7 +34,14 @@ export function stepsFor(
   rejoining?: NodeName,
 ): DeployStep[] {
   const { steps } = planUp(
-    { record, clientCidrs: null, rolePolicy: instancePolicy(account), rejoining },
+    {
+      record,
+      clientCidrs: null,
+      rolePolicy: instancePolicy(account),
+      rejoining,
+      region: account.region,
+      line: account.commandLine,
+    },
     found,
   );
   return steps.filter((step) => !("node" in step) || nodes.some((node) => node === step.node));
@@ -64,7 +71,11 @@ export async function withInstanceType(
 }
 
 /** Two replacements at once, perhaps by two users, could leave no majority. */
-export function refuseSecondReplacement(node: NodeName, { interfaces, record }: DeployedCluster): void {
+export function refuseSecondReplacement(
+  context: DeployContext,
+  node: NodeName,
+  { interfaces, record }: DeployedCluster,
+): void {
   const marked = interfaces.filter(({ replaced }) => replaced !== null).map((one) => one.node);
   const other = record.nodes.find(
     ({ id, rejoin }) => id !== node && (marked.includes(id) || rejoin?.stage === "asked"),
@@ -73,6 +84,6 @@ export function refuseSecondReplacement(node: NodeName, { interfaces, record }: 
   const words = `replace ${other.id}${other.rejoin?.stage === "asked" ? " --keep-id" : ""}`;
   throw new RaftLiteError(
     "replacement-under-way",
-    `${other.id} is being replaced: wait for it, go on with \`raft-lite ec2 ${words}\` if that was interrupted, or say --force`,
+    `${other.id} is being replaced: wait for it, go on with \`${context.commandLine(words)}\` if that was interrupted, or say --force`,
   );
 }

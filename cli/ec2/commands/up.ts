@@ -61,7 +61,8 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
         record,
         clientCidrs,
         rolePolicy: instancePolicy(account),
-        line: (words) => context.commandLine(words),
+        region: account.region,
+        line: account.commandLine,
       },
       found,
     );
@@ -129,7 +130,7 @@ async function decideRecord(
   const { record } = found;
   const bundle = { sha256: local.sha256, version: local.version };
   if (record === null) return recordOfNew(account, requested, found, bundle, tools.wallTime());
-  checkRequested(record, requested, account.cluster);
+  checkRequested(record, requested, account);
   if (requested.nodes !== undefined && requested.nodes > record.nodes.length) {
     return withMoreNodes(context, { ...found, record }, requested.nodes);
   }
@@ -167,7 +168,7 @@ async function finish(
   if (record === null) {
     throw new RaftLiteError(
       "record-missing",
-      "the cluster's record is gone: another run of `raft-lite ec2 destroy` is deleting the cluster",
+      "the cluster's record is gone: another run of `destroy` is deleting the cluster",
     );
   }
   const cluster: DeployedCluster = { ...found, record };
@@ -178,8 +179,7 @@ async function finish(
   context.say("");
   if (record.hasTls) context.say(`${context.commandLine("ca")} > ca.pem`);
   const caFile = record.hasTls ? "ca.pem" : undefined;
-  for (const line of firstWriteLines(`${nodes[0]?.url}`, { caFile, raftLite: "npx raft-lite" }))
-    context.say(line);
+  for (const line of firstWriteLines(`${nodes[0]?.url}`, { caFile })) context.say(line);
   context.say(
     ready === null
       ? `Not waited for: \`${context.commandLine("status")}\` says when the nodes have found a leader.`

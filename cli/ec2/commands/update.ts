@@ -46,7 +46,7 @@ export function update(options: UpdateOptions, tools: Tools): Promise<number> {
       return 0;
     }
     const order = leaderLast(outdated, await showHealth(context, found));
-    requireInstances(order, found);
+    requireInstances(context, order, found);
     context.say(
       `${bundleText(wanted.bundle)} for ${order.join(", then ")}` +
         `${order.length > 1 ? "; the leader hands over before it stops" : ""}:`,
@@ -117,10 +117,13 @@ function leaderLast(nodes: readonly NodeName[], { nodes: health, view }: Cluster
   return nodes.toSorted((a, b) => rank(a) - rank(b));
 }
 
-function requireInstances(nodes: readonly NodeName[], found: DeployedCluster): void {
+function requireInstances(context: DeployContext, nodes: readonly NodeName[], found: DeployedCluster): void {
   const id = nodes.find((one) => instanceOf(found, one)?.state !== "running");
   if (id === undefined) return;
-  throw new RaftLiteError("node-incomplete", `${id} has no running instance: run \`raft-lite ec2 up\` first`);
+  throw new RaftLiteError(
+    "node-incomplete",
+    `${id} has no running instance: run \`${context.commandLine("up")}\` first`,
+  );
 }
 
 async function updateNode(

@@ -71,7 +71,7 @@ describe("what is made again under its old name, and is another to those that ha
     const { code, stdout } = await d.up();
     expect(code).toBe(0);
     expect(stdout).toMatch(
-      /note: the cluster's secret is gone.* restart all at once: aws ec2 reboot-instances --instance-ids i-\w+ i-\w+ i-\w+\n/,
+      /note: the cluster's secret is gone.* restart all at once: aws ec2 reboot-instances --instance-ids i-\w+ i-\w+ i-\w+ --region us-east-1\n/,
     );
   });
 
@@ -99,7 +99,9 @@ describe("the record", () => {
     d.cloud.ssm.parameters.get(RECORD)!.value = "{}";
     const { error } = await d.destroy();
     expect((error as RaftLiteError).code).toBe("record-unreadable");
-    expect(error?.message).toMatch(/or delete it, and `raft-lite ec2 up` and `destroy` go by the tags/);
+    expect(error?.message).toMatch(
+      /or delete it, and `.* ec2 up --region us-east-1` and `destroy` go by the tags/,
+    );
     d.cloud.ssm.parameters.delete(RECORD);
     const instances = d.cloud.ec2.instances.all.size;
     expect((await d.up()).code).toBe(0);

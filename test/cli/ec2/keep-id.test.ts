@@ -1,12 +1,13 @@
 import { describe, expect, test } from "vitest";
 import { ec2Command } from "../../../cli/commands/ec2-command.ts";
 import { REPLACED_TAG } from "../../../cli/ec2/names.ts";
+import { commandLine } from "../../../cli/support/shell-text.ts";
 import type { Deployment } from "./support/deployment.ts";
 import { bundleOf } from "./support/deployment.ts";
 import { instanceOf, launchOf, onCloud, running } from "./support/on-cloud.ts";
 
 const KEEP = { keepId: true };
-const LINE = "`npx raft-lite ec2 replace B --keep-id --region ";
+const LINE = `\`${commandLine(["ec2", "replace", "B", "--keep-id", "--region"])} `;
 
 const dropVolume = (d: Deployment, id: string) => d.cloud.ec2.volumes.all.delete(launchOf(d, id).volumeId);
 const end = (d: Deployment, id: string) =>

@@ -18,7 +18,7 @@ describe("a node whose data is lost", () => {
     const refused = (await d.up()).error as RaftLiteError;
     expect(refused).toMatchObject({
       code: "data-volume-lost",
-      message: expect.stringMatching(/`raft-lite ec2 replace B`/),
+      message: expect.stringMatching(/ ec2 replace B --region us-east-1`/),
     });
     const { code, stdout } = await d.replace("B");
     expect(code).toBe(0);

@@ -10,6 +10,7 @@ const request = (more: Partial<PlacementRequest>): PlacementRequest => ({
   offered: new Set(["1a", "1b", "1c", "1d"]),
   instanceType: "t3.small",
   kept: new Map(),
+  line: (words) => `raft-lite ec2 ${words}`,
   ...more,
 });
 

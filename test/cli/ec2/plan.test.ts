@@ -7,6 +7,7 @@ import { stepText } from "../../../cli/ec2/steps.ts";
 
 const IDS = ["A", "B", "C"] as const;
 const BUNDLE = { sha256: "b".repeat(64), version: "1.0.0" };
+const PLACE = { region: "us-east-1", line: (words: string) => `raft-lite ec2 ${words}` };
 const POLICY = '{"policy":"of the role"}';
 
 const RECORD: ClusterRecord = {
@@ -92,7 +93,7 @@ function up(
   more: { record?: ClusterRecord; clientCidrs?: readonly string[] } = {},
 ): string[] {
   const { record = RECORD, clientCidrs = null } = more;
-  return planUp({ record, clientCidrs, rolePolicy: POLICY }, found).steps.map(short);
+  return planUp({ record, clientCidrs, rolePolicy: POLICY, ...PLACE }, found).steps.map(short);
 }
 
 /** `create-volume B` */
@@ -244,7 +245,7 @@ describe("up", () => {
     const copy = { ...WHOLE.instances[1]!, id: "i-copy" };
     const found = { ...WHOLE, instances: [copy, ...WHOLE.instances] };
     expect(up(found)).toEqual([]);
-    expect(planUp({ record: RECORD, clientCidrs: null, rolePolicy: POLICY }, found).notes).toEqual([
+    expect(planUp({ record: RECORD, clientCidrs: null, rolePolicy: POLICY, ...PLACE }, found).notes).toEqual([
       "the instance i-copy carries the cluster's tag and is no node's: take the tags off it, or `raft-lite ec2 destroy` ends it too",
     ]);
     expect(planReplace("B", found)).toEqual([
@@ -262,7 +263,10 @@ describe("up", () => {
       },
       instances: instance("B", { instanceType: "t3.micro" }),
     };
-    const { steps, notes } = planUp({ record: RECORD, clientCidrs: null, rolePolicy: POLICY }, found);
+    const { steps, notes } = planUp(
+      { record: RECORD, clientCidrs: null, rolePolicy: POLICY, ...PLACE },
+      found,
+    );
     expect(steps).toEqual([]);
     expect(notes).toEqual([
       "the security group has a rule that is not this program's: tcp 22-22 from 0.0.0.0/0",
@@ -341,7 +345,7 @@ describe("destroy", () => {
 test("every step has its words", () => {
   const names = resourceNames("lab", "123456789012", "us-east-1");
   const steps = [
-    ...planUp({ record: RECORD, clientCidrs: ["0.0.0.0/0"], rolePolicy: POLICY }, NOTHING).steps,
+    ...planUp({ record: RECORD, clientCidrs: ["0.0.0.0/0"], rolePolicy: POLICY, ...PLACE }, NOTHING).steps,
     ...planDestroy(WHOLE, true),
     ...planReplace("A", WHOLE),
   ];

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { NO_SOURCE } from "../../../cli/ec2/credentials.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { Deployment, Run } from "./support/deployment.ts";
 import { inventory, untagged } from "./support/inventory.ts";
@@ -20,7 +21,8 @@ const refused = (
   service: "ec2" | "iam" | "s3" | "ssm" | "sts",
   operation: string,
   code: string,
-): void => d.cloud.misbehaviour.refuse(service, operation, { code, message: `${code}, as AWS words it` });
+  message = `${code}, as AWS words it`,
+): void => d.cloud.misbehaviour.refuse(service, operation, { code, message });
 
 const REFUSALS: readonly Refusal[] = [
   {
@@ -37,7 +39,7 @@ const REFUSALS: readonly Refusal[] = [
   },
   {
     name: "no credentials at all",
-    arrange: (d) => refused(d, "sts", "GetCallerIdentity", "CredentialsProviderError"),
+    arrange: (d) => refused(d, "sts", "GetCallerIdentity", "CredentialsProviderError", NO_SOURCE),
     code: "no-credentials",
     says: [/no AWS credentials were found/, /AWS_ACCESS_KEY_ID/],
   },

@@ -5,7 +5,8 @@ import { tmpdir } from "node:os";
 import { join, sep } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { claimClusterDirectory } from "../../../cli/start/cluster-directory.ts";
-import { awaitFreePorts } from "../../../cli/start/free-ports.ts";
+import { awaitFreePlace } from "../../../cli/start/free-place.ts";
+import type { StartLine } from "../../../cli/start/start-line.ts";
 import type { StartFlags } from "../../../cli/start/start-options.ts";
 import { readStartOptions } from "../../../cli/start/start-options.ts";
 import { quoted } from "../../../cli/support/shell-text.ts";
@@ -18,6 +19,8 @@ const temporary = mkdtempSync(join(tmpdir(), "raft-lite-start-"));
 afterAll(() => rmSync(temporary, { recursive: true }));
 
 const flags: StartFlags = { nodes: "3", port: "8000", dataDir: ".raft-lite", host: "127.0.0.1" };
+
+const line: StartLine = (changes) => ["start", ...Object.entries(changes).flat()].join(" ");
 
 describe("start", () => {
   test("runs A, B and C, each with the others as its peers", () => {
@@ -88,47 +91,50 @@ describe("start", () => {
 describe("the directory of a local cluster", () => {
   test("belongs to as many nodes as it was made for", () => {
     const directory = join(temporary, "three");
-    claimClusterDirectory(directory, 3);
-    claimClusterDirectory(directory, 3);
-    expect(() => claimClusterDirectory(directory, 5)).toThrow(
-      /holds a cluster of 3, not 5: start it with --nodes 3, .*(rm -r|rmdir)/,
+    claimClusterDirectory(directory, 3, line);
+    claimClusterDirectory(directory, 3, line);
+    expect(() => claimClusterDirectory(directory, 5, line)).toThrow(
+      /holds a cluster of 3, not 5: start it with `start --nodes 3`, .*(rm -r|rmdir)/,
     );
     expect(JSON.parse(readFileSync(join(directory, "cluster.json"), "utf8"))).toEqual({ nodes: 3 });
   });
 
   test("is not guessed at when its note is damaged", () => {
     const directory = join(temporary, "damaged");
-    claimClusterDirectory(directory, 3);
+    claimClusterDirectory(directory, 3, line);
     for (const text of ["", "{", "{}", "null", '{"nodes":"3"}']) {
       writeFileSync(join(directory, "cluster.json"), text);
-      expect(() => claimClusterDirectory(directory, 3), text).toThrow(/does not say how many nodes/);
+      expect(() => claimClusterDirectory(directory, 3, line), text).toThrow(/does not say how many nodes/);
     }
   });
 
   test("that cannot be used is named in one line", () => {
     const file = join(temporary, "file");
     writeFileSync(file, "");
-    expect(() => claimClusterDirectory(file, 3)).toThrow(/cannot use .*file .*--data-dir/);
-    expect(() => claimClusterDirectory(join(file, "below"), 3)).toThrow(/cannot use .*ENOTDIR/);
+    expect(() => claimClusterDirectory(file, 3, line)).toThrow(/cannot use .*file .*--data-dir/);
+    expect(() => claimClusterDirectory(join(file, "below"), 3, line)).toThrow(/cannot use .*ENOTDIR/);
     if (process.platform === "linux") {
-      expect(() => claimClusterDirectory("/proc/raft-lite/x", 3)).toThrow(/ENOENT/);
+      expect(() => claimClusterDirectory("/proc/raft-lite/x", 3, line)).toThrow(/ENOENT/);
     }
   });
 
   test.skipIf(IS_WINDOWS || process.getuid?.() === 0)("is refused to a user who may not write there", () => {
     const locked = mkdtempSync(join(temporary, "locked-"));
     chmodSync(locked, 0o500);
-    expect(() => claimClusterDirectory(join(locked, "c"), 3)).toThrow(/EACCES/);
+    expect(() => claimClusterDirectory(join(locked, "c"), 3, line)).toThrow(/EACCES/);
   });
 });
 
 describe("a port in use", () => {
+  const at = (port: number) =>
+    readStartOptions({ ...flags, nodes: "1", port: String(port), dataDir: temporary });
+
   test("is waited for", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => server.once("listening", resolve));
     const { port } = server.address() as AddressInfo;
     setTimeout(() => server.close(), 150);
-    await awaitFreePorts("127.0.0.1", [port]);
+    await awaitFreePlace(at(port), line);
     expect(server.listening).toBe(false);
   });
 
@@ -136,7 +142,7 @@ describe("a port in use", () => {
     const server = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => server.once("listening", resolve));
     const { port } = server.address() as AddressInfo;
-    await expect(awaitFreePorts("127.0.0.1", [port])).rejects.toThrow(`port ${port} is in use`);
+    await expect(awaitFreePlace(at(port), line)).rejects.toThrow(`port ${port} is in use`);
     server.close();
   });
 });

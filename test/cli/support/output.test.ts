@@ -9,5 +9,7 @@ test("a missing dependency is named, with the way to install it", () => {
   const { stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], {
     encoding: "utf8",
   });
-  expect(stderr).toContain("raft-lite: @absent/library is not installed: run npm ci without --omit=dev\n");
+  expect(stderr).toContain(
+    "raft-lite: @absent/library is not installed: in the checkout, run npm ci --include=dev\n",
+  );
 });

@@ -22,7 +22,7 @@ const lowerKeys = (id: string) => ({ accessKeyId: id, secretAccessKey: "x", sess
 const ROLE = "arn:aws:iam::123456789012:role/operator";
 const PROFILE = "aws_access_key_id = profile\naws_secret_access_key = x";
 
-interface CredentialSource {
+export interface CredentialSource {
   /** The lines of the default profile in ~/.aws/config. */
   readonly config?: string;
   /** By their paths below the home directory. */

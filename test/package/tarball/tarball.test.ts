@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
 import { afterAll, beforeAll, describe, expect } from "vitest";
+import { RELEASE } from "../../../shared/release.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
@@ -48,6 +49,23 @@ describe("its command line", () => {
   test("has no command without a use in command-uses.ts", async ({ sandbox }) => {
     const used = new Set([...QUICK_USES, ...LAB_USES, EC2_USE].flatMap(({ commands }) => commands));
     expect((await open(sandbox).commands()).sort()).toEqual([...used].sort());
+  });
+
+  test("is put on a server as the operating docs say, and names itself `raft-lite` there", ({ sandbox }) => {
+    const prefix = sandbox.folder("global");
+    const env = project.environment(project.runtime(PINNED));
+    Object.assign(env, {
+      PATH: `${join(prefix, "bin")}:${env.PATH}`,
+      ...{ npm_config_prefix: prefix, npm_config_prefer_offline: "true", npm_config_audit: "false" },
+    });
+    const shell = (script: string) => run("sh", ["-ec", script], sandbox.directory, env);
+    copyFileSync(project.tarball, join(sandbox.directory, "raft-lite.tgz"));
+    const install = blocksOf("docs/operating/install.md", "sh")[1]!.replace("sudo ", "");
+    expect(shell(install).trim().split("\n").at(-1)).toBe(RELEASE);
+    expect(shell("raft-lite restore 2>&1 || true")).toContain("\n(raft-lite restore --help explains it)");
+    expect(shell("raft-lite service --id A 2>/dev/null")).toContain(
+      `${prefix}/lib/node_modules/raft-lite/bin/`,
+    );
   });
 
   testQuickUses(open);

@@ -9,10 +9,20 @@ import { until } from "../../support/process/until.ts";
 /** `npm run dev` around wrangler: one line for what is wrong, and nothing left behind. */
 
 const NODES = /^Nodes: .*\/A /;
+const OFFLINE = {
+  npm_config_offline: "true",
+  npm_config_update_notifier: "false",
+  WRANGLER_SEND_METRICS: "false",
+  WRANGLER_HIDE_BANNER: "true",
+  CLOUDFLARE_CF_FETCH_ENABLED: "false",
+};
 
-function dev(sandbox: Sandbox, port: number, state: string): Running {
+function dev(sandbox: Sandbox, port: number, state: string, env: NodeJS.ProcessEnv = {}): Running {
   const words = ["--port", String(port), "--persist-to", state];
-  return sandbox.run(`dev ${port}`, PINNED_NODE, ["scripts/dev.ts", ...words], { cwd: CHECKOUT });
+  return sandbox.run(`dev ${port}`, PINNED_NODE, ["scripts/dev.ts", ...words], {
+    cwd: CHECKOUT,
+    env: { ...process.env, ...env },
+  });
 }
 
 /** Processes that a sandbox has started, or that these have started in turn: all of them carry its name. */
@@ -28,22 +38,38 @@ function pidsOf(sandbox: Sandbox): number[] {
   });
 }
 
-test("a port or a state that is in use is said in one line", async ({ sandbox }) => {
-  const [taken, first, second] = (await sandbox.ports(3)) as [number, number, number];
+/** Types what follows `with: ` in the only line of a command that has failed. */
+async function followAdvice(sandbox: Sandbox, refused: Running, flags = ""): Promise<Running> {
+  expect(await refused.ended()).toMatchObject({ code: 1 });
+  expect(refused.lines).toHaveLength(1);
+  const line = `${refused.lines[0]!.split("with: ")[1]} ${flags}`;
+  const env = { ...process.env, ...OFFLINE };
+  return sandbox.run(line, "sh", ["-c", line], { cwd: CHECKOUT, env });
+}
+
+test("a port or a state that is in use is said in one line, with a command that works", async ({
+  sandbox,
+}) => {
+  const [taken] = (await sandbox.ports(3)) as [number];
   const server = createServer().listen(taken, "127.0.0.1");
   sandbox.atEnd(() => server.close());
-  const state = sandbox.folder("state");
-  const onTakenPort = dev(sandbox, taken, state);
-  expect(await onTakenPort.ended()).toMatchObject({ code: 1 });
-  expect(onTakenPort.lines).toEqual([
-    expect.stringMatching(new RegExp(`^port ${taken} is in use: .*-- --port$`)),
-  ]);
+  const state = sandbox.folder("my state");
+  await (await followAdvice(sandbox, dev(sandbox, taken, state))).line(NODES);
+  const second = dev(sandbox, taken + 1, state);
+  await second.line(/state is in use/);
+  await (await followAdvice(sandbox, second)).line(NODES);
+});
 
-  const running = dev(sandbox, first, state);
-  await running.line(NODES);
-  const onTakenState = dev(sandbox, second, state);
-  expect(await onTakenState.ended()).toMatchObject({ code: 1 });
-  expect(onTakenState.lines).toEqual([expect.stringMatching(/state is in use .*-- --persist-to DIR$/)]);
+test("RAFT_CHAOS=0 forbids faults, and `chaos` prints the line that allows them under wrangler", async ({
+  sandbox,
+}) => {
+  const [first, second] = (await sandbox.ports(2)) as [number, number];
+  const cut = (port: number) =>
+    sandbox.raftLite("chaos", ["chaos", "cut", "B", "--url", `127.0.0.1:${port}`]);
+  await dev(sandbox, first, sandbox.folder("first"), { RAFT_CHAOS: "0" }).line(NODES);
+  const place = `--ip 127.0.0.1 --port ${second} --inspector-port 0 --persist-to '${sandbox.folder("second")}'`;
+  await (await followAdvice(sandbox, cut(first), place)).line(/Ready on/);
+  await until("the fault", async () => (await cut(second).ended()).code === 0);
 });
 
 describe.skipIf(!existsSync("/proc/self/environ"))("however it ends", () => {

@@ -226,7 +226,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     await write(others, "SET kept=2");
     await cluster.converged();
 
-    const line = `npx raft-lite ec2 replace ${node.id} --keep-id --name lab --region us-east-1`;
+    const line = `raft-lite ec2 replace ${node.id} --keep-id --name lab --region us-east-1`;
     const advised = () => node.lines.filter((said) => said.endsWith(line)).length;
     const startAfter = async (script: string) => {
       await node.host.insist("sh", "-ec", `systemctl stop raft-lite; cd ${data}; ${script}`);

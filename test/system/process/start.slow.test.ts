@@ -163,8 +163,9 @@ describe.concurrent("start", () => {
     await three.ended(STOPPED_WITHIN_MS);
     const one = sandbox.raftLite("start", ["start", ...words, "--nodes", "1"]);
     expect(await one.ended()).toEqual({ code: 1, signal: null });
-    expect(one.stderr).toBe(
-      `raft-lite: ${directory} holds a cluster of 3, not 1: start it with --nodes 3, take another --data-dir, ` +
+    // remedies.slow.test.ts runs the line.
+    expect(one.stderr.replace(/`.* start --nodes 3 .*`/, "LINE")).toBe(
+      `raft-lite: ${directory} holds a cluster of 3, not 1: start it with LINE, take another --data-dir, ` +
         `or start afresh with rm -r '${directory}'\n`,
     );
   });

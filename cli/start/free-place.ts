@@ -1,0 +1,88 @@
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { holderOf } from "../../ec2-node/disk/data-directory.ts";
+import { lockDirectory } from "../../ec2-node/disk/directory-lock.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { listenError } from "./free-ports.ts";
+import type { StartLine } from "./start-line.ts";
+import type { StartOptions } from "./start-options.ts";
+
+/** Nodes whose `start` was killed stop by themselves within two seconds, and hold their ports and directories until then. */
+const WAIT_MS = 2200;
+const RETRY_MS = 100;
+/** How many other first ports are tried for the advice. */
+const MAX_TRIES = 100;
+const LAST_PORT = 65535;
+
+/**
+ * Resolves when the nodes' ports and directories are free. If one stays taken, throws `port-in-use` or `directory-in-use`
+ * with a line that starts the cluster elsewhere.
+ */
+export async function awaitFreePlace(options: StartOptions, line: StartLine): Promise<void> {
+  const { host, nodes, dataDirectory } = options;
+  const deadline = performance.now() + WAIT_MS;
+  for (;;) {
+    const port = await firstTaken(host, nodes[0]!.port, nodes.length);
+    const isRunning = nodes.some(({ id }) => isInUse(join(dataDirectory, id)));
+    if (port === null && !isRunning) return;
+    if (performance.now() > deadline) throw await refusal(options, line, port, isRunning);
+    await sleep(RETRY_MS);
+  }
+}
+
+async function refusal(
+  options: StartOptions,
+  line: StartLine,
+  port: number | null,
+  isRunning: boolean,
+): Promise<RaftLiteError> {
+  const { dataDirectory } = options;
+  const other = line({
+    ...(port !== null && { "--port": await otherFirstPort(options) }),
+    ...(isRunning && { "--data-dir": unusedName(dataDirectory) }),
+  });
+  if (!isRunning)
+    return new RaftLiteError(
+      "port-in-use",
+      `port ${port} is in use: stop what listens there, or choose another first port with: ${other}`,
+    );
+  const running = `a node already runs on ${dataDirectory}: stop it, or start a second cluster with: ${other}`;
+  return port === null
+    ? new RaftLiteError("directory-in-use", running)
+    : new RaftLiteError("port-in-use", `port ${port} is in use, and ${running}`);
+}
+
+/** After any other failure than a taken port, the node itself reports the failure. */
+async function firstTaken(host: string, first: number, count: number): Promise<number | null> {
+  for (let port = first; port < first + count; port++)
+    if ((await listenError(host, port))?.code === "EADDRINUSE") return port;
+  return null;
+}
+
+async function otherFirstPort({ host, nodes }: StartOptions): Promise<number | string> {
+  const count = nodes.length;
+  for (let tries = 1; tries <= MAX_TRIES; tries++) {
+    const first = nodes[0]!.port + tries * 10;
+    if (first + count - 1 <= LAST_PORT && (await firstTaken(host, first, count)) === null) return first;
+  }
+  return "PORT";
+}
+
+function isInUse(directory: string): boolean {
+  if (holderOf(directory) === null) return false;
+  // After a crash another process may have got the stored id. Only the lock is certain.
+  try {
+    lockDirectory(directory)();
+    return false;
+  } catch (error) {
+    return error instanceof RaftLiteError && error.code === "directory-in-use";
+  }
+}
+
+function unusedName(directory: string): string {
+  const base = directory.replace(/[/\\]+$/, "");
+  let number = 2;
+  while (existsSync(`${base}-${number}`)) number++;
+  return `${base}-${number}`;
+}

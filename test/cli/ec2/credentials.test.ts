@@ -1,0 +1,85 @@
+import { expect, vi } from "vitest";
+import { Account } from "../../../cli/ec2/account.ts";
+import { openClients } from "../../../cli/ec2/clients.ts";
+import type { CredentialSource } from "../../package/tarball/aws-sign-in.ts";
+import { CREDENTIAL_SOURCES, signIn } from "../../package/tarball/aws-sign-in.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+/** The real SDK, with a home directory of its own and a mock of AWS on loopback. */
+
+const ROLE = "role_arn = arn:aws:iam::123456789012:role/operator";
+const WORK = "[profile work]\naws_access_key_id = work\naws_secret_access_key = x";
+
+/** Resolves with the access key that has signed, or with the error's message. */
+async function outcome(sandbox: Sandbox, source: CredentialSource): Promise<string> {
+  const { env, callers } = await signIn(sandbox, source);
+  for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) vi.stubEnv(name, undefined);
+  const own = { HOME: sandbox.directory, AWS_EC2_METADATA_DISABLED: "true", ...env };
+  for (const [name, value] of Object.entries(own)) vi.stubEnv(name, value);
+  const open = async () =>
+    Account.open(await openClients(undefined), { now: () => 0, sleep: async () => {} }, "lab");
+  return open().then(
+    () => callers.join(),
+    (error: Error) => error.message,
+  );
+}
+
+test.for<[string, CredentialSource, string]>([
+  [
+    "keys in the environment win over AWS_PROFILE",
+    {
+      config: WORK,
+      env: () => ({ AWS_PROFILE: "work", AWS_ACCESS_KEY_ID: "own", AWS_SECRET_ACCESS_KEY: "x" }),
+    },
+    "own",
+  ],
+  ["AWS_PROFILE alone", { config: WORK, env: () => ({ AWS_PROFILE: "work" }) }, "work"],
+  [
+    "a profile with only a region leaves them to the container",
+    {
+      config: "[profile work]\nregion = us-east-1",
+      env: (mock) => ({ AWS_PROFILE: "work", ...CREDENTIAL_SOURCES.container!.env!(mock) }),
+    },
+    "container",
+  ],
+])("credentials: %s", async ([, source, signer], { sandbox }) => {
+  expect(await outcome(sandbox, source)).toBe(signer);
+});
+
+test.for<[string, CredentialSource, RegExp]>([
+  ["none", {}, /^no AWS credentials were found/],
+  [
+    "a misspelt profile",
+    { config: WORK, env: () => ({ AWS_PROFILE: "wrok" }) },
+    /^cannot get AWS cred.*\[wrok\]/,
+  ],
+  [
+    "a misspelt profile, which was to give the region",
+    { env: () => ({ AWS_PROFILE: "wrok", AWS_REGION: undefined }) },
+    /the profile wrok has none, or does not exist/,
+  ],
+  ["half of the keys", { env: () => ({ AWS_ACCESS_KEY_ID: "own" }) }, /AWS_SECRET_ACCESS_KEY is not/],
+  [
+    "a process that fails, beside a source that would work",
+    {
+      config: `credential_process = node -e "console.error('vault', 'sealed'); process.exit(1)"`,
+      env: CREDENTIAL_SOURCES.container!.env!,
+    },
+    /^cannot get AWS credentials: .*vault sealed$/,
+  ],
+  ["a role whose source is missing", { config: `${ROLE}\nsource_profile = gone` }, /\bgone\b/],
+  ["a role with MFA", { config: `${ROLE}\nsource_profile = work\nmfa_serial = 1\n${WORK}` }, /multi-factor/],
+  [
+    "single sign-on without a session",
+    { config: CREDENTIAL_SOURCES["sso-renewed"]!.config! },
+    /aws sso login/,
+  ],
+  [
+    "a web identity without its file",
+    { env: CREDENTIAL_SOURCES.AssumeRoleWithWebIdentity!.env! },
+    /ENOENT.*token/,
+  ],
+])("the reason is given: %s", async ([, source, reason], { sandbox }) => {
+  expect(await outcome(sandbox, source)).toMatch(reason);
+});

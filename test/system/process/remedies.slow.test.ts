@@ -1,0 +1,207 @@
+import { existsSync, symlinkSync } from "node:fs";
+import { createServer } from "node:net";
+import { delimiter, dirname, join } from "node:path";
+import { describe, expect } from "vitest";
+import type { Cluster } from "../../support/process/cluster.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
+import type { Running } from "../../support/process/running.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+
+/** Each test provokes a message, takes the remedy from its text, and types that into a shell. */
+
+const TERMINAL: NodeJS.ProcessEnv = {
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm_|INIT_CWD)/i.test(name))),
+  npm_config_update_notifier: "false",
+  // A wrong `npx` must fail, and not ask the registry.
+  npm_config_offline: "true",
+};
+
+function type(sandbox: Sandbox, line: string, cwd = sandbox.directory, env: NodeJS.ProcessEnv = {}): Running {
+  return sandbox.run(line, "sh", ["-c", line], { cwd, env: { ...TERMINAL, ...env } });
+}
+
+/** The first group of the first line that matches. */
+async function printed(running: Running, pattern: RegExp): Promise<string> {
+  return pattern.exec(await running.line(pattern))![1]!;
+}
+
+async function succeeds(running: Running): Promise<string> {
+  expect((await running.ended()).code, running.transcript()).toBe(0);
+  return running.stdout;
+}
+
+async function interrupt(running: Running): Promise<void> {
+  running.signalGroup("SIGINT");
+  await running.ended();
+}
+
+describe("npm start", () => {
+  /** `start` proposes a port ten further on. */
+  async function place(sandbox: Sandbox): Promise<{ port: number; directory: string; flags: string }> {
+    const [port] = (await sandbox.ports(11)) as [number];
+    const directory = join(sandbox.directory, "my state");
+    return { port, directory, flags: `--nodes 1 --port ${port} --data-dir '${directory}'` };
+  }
+
+  test("at a port in use", async ({ sandbox }) => {
+    const { port, directory, flags } = await place(sandbox);
+    const server = createServer().listen(port, "127.0.0.1");
+    sandbox.atEnd(() => server.close());
+    const line = await printed(
+      type(sandbox, `npm start -- ${flags}`, CHECKOUT),
+      /is in use: .* with: (npm .*)/,
+    );
+    await type(sandbox, line, CHECKOUT).line(`[Node A] Started on port ${port + 10}`);
+    expect(existsSync(join(directory, "A"))).toBe(true);
+  });
+
+  test("a second time, and then with another number of nodes", async ({ sandbox }) => {
+    const { port, flags } = await place(sandbox);
+    const first = type(sandbox, `npm start -- ${flags}`, CHECKOUT);
+    await first.line(/Became Leader/);
+    const second = await printed(
+      type(sandbox, `npm start -- ${flags}`, CHECKOUT),
+      /second cluster with: (.*)/,
+    );
+    await type(sandbox, second, CHECKOUT).line(`[Node A] Started on port ${port + 10}`);
+    await interrupt(first);
+    const larger = type(sandbox, `npm start -- ${flags} --nodes 3`, CHECKOUT);
+    await type(sandbox, await printed(larger, /start it with `(.*?)`/), CHECKOUT).line(/Became Leader/);
+  });
+
+  test.for(["--port PORT", "--port=PORT"])("with %s before the --", async (flag, { sandbox }) => {
+    const { port, directory } = await place(sandbox);
+    const typed = `npm start ${flag.replace("PORT", String(port))} -- --nodes 1 --data-dir '${directory}'`;
+    const line = await printed(type(sandbox, typed, CHECKOUT), /npm has kept --port for itself\. Run: (.*)/);
+    await type(sandbox, line, CHECKOUT).line(`[Node A] Started on port ${port}`);
+  });
+
+  test("with several flags before the --", async ({ sandbox }) => {
+    const refused = type(sandbox, "npm start --nodes 0 --port 0", CHECKOUT);
+    await refused.line(/kept --nodes and --port for itself: type the same flags behind npm start --$/);
+  });
+
+  test("from another directory, and afresh", async ({ sandbox }) => {
+    const { port } = await place(sandbox);
+    const relativeToCheckout = `${"../".repeat(CHECKOUT.split("/").length)}${sandbox.directory.slice(1)}/state`;
+    const deep = sandbox.folder("a/".repeat(CHECKOUT.split("/").length + 1));
+    const flags = `--nodes 1 --port ${port} --data-dir '${relativeToCheckout}'`;
+    const running = type(sandbox, `npm --prefix '${CHECKOUT}' start -- ${flags}`, deep);
+    await running.line(/Became Leader/);
+    await interrupt(running);
+    await succeeds(type(sandbox, await printed(running, /^Afresh: +CTRL\+C, then (.*)/), deep));
+    expect(existsSync(join(sandbox.directory, "state"))).toBe(false);
+  });
+});
+
+describe("after a start without --peers", () => {
+  const TO_DISCARD = /To discard the data .* and run: (rm -r .*)/;
+
+  /** These nodes have each founded a cluster of their own, and are stopped. */
+  async function withForgotten(sandbox: Sandbox, ids: string): Promise<Cluster> {
+    const cluster = await sandbox.cluster("ABC");
+    for (const id of ids) {
+      const alone = sandbox.node({ id, port: cluster.node(id).port, words: [] });
+      await alone.start().line(/Became Leader/);
+      await alone.insist("SET alone=1");
+      await alone.stop();
+    }
+    return cluster;
+  }
+
+  async function startAfresh(sandbox: Sandbox, node: ProcessNode): Promise<void> {
+    const line = await printed(node.process, TO_DISCARD);
+    await node.stop();
+    await succeeds(type(sandbox, line));
+    node.start();
+  }
+
+  async function expectOneCluster(cluster: Cluster): Promise<void> {
+    await cluster.untilVoters(cluster.nodes);
+    await cluster.node("A").insist("SET x=1");
+    expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=1"]);
+  }
+
+  test.for(["A", "ABC"])("%s starts afresh, with the right line", async (ids, { sandbox }) => {
+    const cluster = await withForgotten(sandbox, ids);
+    cluster.start();
+    for (const id of ids) await startAfresh(sandbox, cluster.node(id));
+    await expectOneCluster(cluster);
+  });
+
+  test("A starts afresh, after the others have formed the cluster", async ({ sandbox }) => {
+    const cluster = await withForgotten(sandbox, "A");
+    for (const id of "BC") cluster.node(id).start();
+    await cluster.node("B").insist("GET x");
+    cluster.node("A").start();
+    await startAfresh(sandbox, cluster.node("A"));
+    await expectOneCluster(cluster);
+    for (const id of "BC") expect(cluster.node(id).lines.join("\n")).not.toMatch(TO_DISCARD);
+  });
+
+  test("A keeps its data, and B joins it", async ({ sandbox }) => {
+    const cluster = await sandbox.cluster("ABC");
+    const [a, b] = [sandbox.node({ id: "A", port: cluster.node("A").port, words: [] }), cluster.node("B")];
+    await a.start().line(/Became Leader/);
+    await a.insist("SET alone=1");
+    const line = await printed(b.start(), /To add B to that cluster, stop this process and run: (.*)/);
+    await a.process.line(TO_DISCARD);
+    await b.stop();
+    const joined = type(sandbox, line);
+    await joined.line(/Has joined the cluster as a voter/);
+    expect(await b.get("alone")).toBe("1");
+
+    // A has another member now, so a peer list is no reason to remove its data.
+    await a.stop();
+    await cluster
+      .node("A")
+      .start()
+      .line(/Started on port/);
+    await cluster.node("A").insist("SET x=1");
+    expect(cluster.node("A").lines.join("\n")).not.toMatch(TO_DISCARD);
+  });
+});
+
+describe("the command in a printed line", () => {
+  const HELP = /^\((.*--help) explains it\)$/;
+
+  test("in the checkout is npx", async ({ sandbox }) => {
+    const line = await printed(type(sandbox, "npx raft-lite restore", CHECKOUT), HELP);
+    expect(line).toBe("npx raft-lite restore --help");
+    expect(await succeeds(type(sandbox, line, CHECKOUT))).toMatch(/^Usage: raft-lite restore/);
+  });
+
+  test("after a global install is its name", async ({ sandbox }) => {
+    const bin = sandbox.folder("bin");
+    symlinkSync(join(CHECKOUT, "bin/raft-lite.js"), join(bin, "raft-lite"));
+    const env = { PATH: [bin, dirname(PINNED_NODE), process.env.PATH].join(delimiter) };
+    const line = await printed(type(sandbox, "raft-lite restore", sandbox.directory, env), HELP);
+    expect(line).toBe("raft-lite restore --help");
+  });
+
+  test("elsewhere is its file", async ({ sandbox }) => {
+    const refused = sandbox.raftLite("node", ["node", "--id", "A", "--tls-cert", "node.pem"]);
+    const line = await printed(refused, /To make them, see (.*)/);
+    expect(line).not.toContain("npx");
+    expect(await succeeds(type(sandbox, line))).toMatch(/^Usage: raft-lite certs/);
+  });
+});
+
+test("a process without faults gets them by the variable", async ({ sandbox }) => {
+  const [port] = (await sandbox.ports(1)) as [number];
+  const cut = () => sandbox.raftLite("chaos", ["chaos", "cut", "A", "--url", `127.0.0.1:${port}`]);
+  const plain = sandbox.node({ id: "A", port, words: [] });
+  await plain.start().line(/Became Leader/);
+  const [name, value] = (await printed(cut(), /allows no faults: start it with (\S+)/)).split("=");
+  await plain.stop();
+  await sandbox
+    .node({ id: "A", port, words: [], env: { [name!]: value } })
+    .start()
+    .line(/Became Leader/);
+  const done = cut();
+  await succeeds(done);
+  expect(await succeeds(type(sandbox, await printed(done, /^To end it: (.*)/)))).toBe(
+    "A is connected again\n",
+  );
+});
