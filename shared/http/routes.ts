@@ -15,12 +15,13 @@ import type { HttpContext, LockContext, RouteContext, RouteHandler, StoreReader 
 import { servesLocks } from "./context.ts";
 import type { HandlerOptions } from "./handler-options.ts";
 import { KV_BATCH_PATH, KV_PATH } from "./kv/key-path.ts";
-import { keySearchRoute } from "./kv/key-search-route.ts";
+import { keyListRoute, keySearchRoute, oneKeyRoute } from "./kv/key-search-route.ts";
 import { kvReadRoute } from "./kv/read-route.ts";
 import { kvBatchRoute, kvDeleteRoute, kvPutRoute } from "./kv/write-routes.ts";
 import { locksRoute } from "./observe/locks-route.ts";
 import { metricsRoute } from "./observe/metrics-route.ts";
-import { observeRoute } from "./observe/observe-route.ts";
+import { observeRoute, relayed } from "./observe/observe-route.ts";
+import { lockListRoute, sessionListRoute } from "./observe/seen-locks.ts";
 import { healthRoute, leaderRoute, peersRoute, statusRoute } from "./observe/status-routes.ts";
 import { exchangeRoute, singleRoute, snapshotRoute } from "./raft-routes.ts";
 
@@ -52,6 +53,8 @@ export function routeTable(
   // A port for clients refuses every method alike, so that each caller gets the reason, also for an upgrade request.
   const peer = (handler: RouteHandler, ...paths: string[]) =>
     paths.map((path) => route([clientsOnly ? "ALL" : "POST"], path, "peer", handler));
+  const ofAnyMember = (path: string, handler: RouteHandler) =>
+    route(GET_AND_HEAD, path, "any-token", relayed(context, facts, path, handler));
   return [
     route(GET_AND_HEAD, "/status", "any-token", statusRoute(context)),
     ...(withStore ? storeRoutes(withStore) : []),
@@ -61,8 +64,16 @@ export function routeTable(
     route(GET_AND_HEAD, "/v1/status/peers", "any-token", peersRoute(context)),
     route(GET_AND_HEAD, "/v1/members", "any-token", membersRoute(context)),
     route(["DELETE"], "/v1/members/:id", "all", removeMemberRoute(context)),
-    route(GET_AND_HEAD, "/v1/observe", "any-token", observeRoute(context, store, facts)),
-    ...(withStore ? [route(GET_AND_HEAD, "/v1/observe/keys", "any-token", keySearchRoute(withStore))] : []),
+    ofAnyMember("/v1/observe", observeRoute(context, store, facts)),
+    ...(withStore
+      ? [
+          route(GET_AND_HEAD, "/v1/observe/keys", "any-token", keySearchRoute(withStore)),
+          route(GET_AND_HEAD, "/v1/observe/list", "any-token", keyListRoute(withStore)),
+          route(GET_AND_HEAD, "/v1/observe/key", "named-keys", oneKeyRoute(withStore)),
+          ofAnyMember("/v1/observe/locks", lockListRoute(withStore)),
+          ofAnyMember("/v1/observe/sessions", sessionListRoute(withStore)),
+        ]
+      : []),
     // Load balancers and Prometheus carry no tokens of ours, and neither route shows clients' data.
     route(GET_AND_HEAD, "/health", "public", healthRoute(context, certificateEndsAt)),
     route(GET_AND_HEAD, "/metrics", "public", metricsRoute(context, store, certificateEndsAt)),

@@ -6,14 +6,10 @@ import { webHost } from "../../shared/http/host.ts";
 import { PAGE_HTML } from "../../shared/http/page-html.ts";
 import { RecentEvents } from "../../shared/node/observe/recent-events.ts";
 import { LEVEL_WITH_LOCKS } from "../../shared/raft/level.ts";
-import { SESSION_SCHEMA } from "../../shared/storage/entry.ts";
-import { encodeSessionCommand } from "../../shared/store/locks/session-command.ts";
-import { encodeTransaction, TRANSACTION_SCHEMA } from "../../shared/store/locks/transaction.ts";
-import { step } from "../../sim/workloads/locks/operation.ts";
 import { fakeNode } from "../shared/http/support.ts";
 import { cluster } from "../shared/node/support/world.ts";
 import { Bench, put } from "../shared/store/support.ts";
-import { observe } from "./support.ts";
+import { lockKeys, observe } from "./support.ts";
 
 test("the page has less than 60 kB compressed", () => {
   expect(gzipSync(PAGE_HTML).length).toBeLessThan(60_000);
@@ -105,25 +101,12 @@ test.each([
 
 test("a limited token sees its lock behind hundreds of others, and nothing of those", async () => {
   const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
-  const lock = (keys: readonly string[]) => {
-    const id = crypto.randomUUID();
-    const session = {
-      id,
-      name: "",
-      node: "",
-      owner: "",
-      ttl: "",
-      ttlMs: 0,
-      lockDelayMs: 0,
-      behavior: "release",
-    } as const;
-    bench.execute({ schema: SESSION_SCHEMA, bytes: encodeSessionCommand({ type: "create", session }) });
-    const steps = keys.map((key) => step("lock", key, { session: id }));
-    bench.execute({ schema: TRANSACTION_SCHEMA, bytes: encodeTransaction(steps) });
-  };
   for (let group = 0; group < 5; group++)
-    lock(Array.from({ length: 100 }, (_, at) => `other/${group}/${at}`));
-  lock(["shop/job"]);
+    lockKeys(
+      bench,
+      Array.from({ length: 100 }, (_, at) => `other/${group}/${at}`),
+    );
+  lockKeys(bench, ["shop/job"]);
   const secret = "s".repeat(32);
   const node = fakeNode({ status: () => ({ ...fakeNode().status(0), state: "Leader" }) });
   const handler = createHandler(node, bench.store, { token: `shop ${secret} write:shop/` });

@@ -1,66 +1,156 @@
-import { showValue } from "../../store/commands/results.ts";
 import { checkKey } from "../../store/keys.ts";
+import type { StoredValue } from "../../store/stored-key.ts";
 import type { Access } from "../access/access.ts";
+import { checkedKey, unchecked } from "../access/checks.ts";
 import type { HttpContext, RouteHandler, StoreReader } from "../context.ts";
-import { idleSteps, jsonArrayBody } from "../json-array.ts";
-import type { KeySearchItem } from "../observe/observe-reply.ts";
-import { parameter } from "../parameters.ts";
-import { freshReply, jsonText } from "../reply.ts";
+import { idleSteps } from "../json-array.ts";
+import type { KeyPreview, KeySearchItem, ListEnd, SeenFolder } from "../observe/observe-reply.ts";
+import { listReply, PAGE_ITEMS } from "../observe/page-list.ts";
+import { flag, parameter } from "../parameters.ts";
+import { readableNames } from "./key-names.ts";
 import { readMeter } from "./value-reads.ts";
 
-const MOST_FOUND = 50;
-/** The most keys scanned for a substring match. Prefix matches are found among any number of keys. */
-const MOST_SEARCHED = 10_000;
-const MOST_VALUE_BYTES = 8192;
+/** The routes from which the page reads keys, as this node has applied them. They wake no quiet cluster. */
+
+/** One request scans this many keys for a substring match. Prefix matches are found among any number of keys. */
+const MAX_SCANNED = 10_000;
+const MAX_SEARCH_VALUE_BYTES = 8192;
+const PREVIEW_BYTES = 1024;
 /** A value may have a megabyte, so others get a turn after a few. */
 const STEPS_PER_VALUE = 32;
+/** A search has two passes. Its cursor is the mark of a pass, followed by a key. */
+const PREFIX_PASS = "1";
+const SUBSTRING_PASS = "2";
 
-/** GET /v1/observe/keys?search=TEXT: a few keys with their values, as this node has applied them. It wakes no quiet cluster. */
-export function keySearchRoute({ store, host, pacer }: HttpContext): RouteHandler {
-  return async (request) => {
+interface Scanned {
+  readonly name: string;
+  readonly kind: "key" | "folder" | "no-match";
+  /** With this `after` a list goes on behind the name. */
+  readonly cursor: string;
+}
+
+/** GET /v1/observe/keys?search=TEXT: the first keys that match, with their values if those are short. */
+export function keySearchRoute(context: HttpContext): RouteHandler {
+  const { store } = context;
+  const textOf = (value: Uint8Array) => (value.length > MAX_SEARCH_VALUE_BYTES ? null : text(value));
+  return (request) => {
     const search = parameter(request, "search") ?? "";
     checkKey(search, true);
-    await pacer.turn();
-    return freshReply(host, jsonArrayBody(previews(store, search, request.access), pacer) ?? "[]");
+    const scanned = matches(store, request.access, search, "");
+    return listReply(
+      context,
+      page(store, scanned, textOf, (): KeySearchItem => "more"),
+    );
   };
 }
 
-function* previews(store: StoreReader, search: string, access: Access): Generator<string | null, void> {
-  let found = 0;
-  let searched = 0;
-  for (const key of candidates(store, search, access)) {
-    if (++searched > MOST_SEARCHED || (key !== null && ++found > MOST_FOUND)) {
-      yield jsonText("more" satisfies KeySearchItem);
-      return;
+/** GET /v1/observe/list: a page of the keys and folders in `?folder`, or of the keys that match `?search`. */
+export function keyListRoute(context: HttpContext): RouteHandler {
+  const { store } = context;
+  return (request) => {
+    const [folder = "", search = "", after = ""] = ["folder", "search", "after"].map((name) =>
+      parameter(request, name),
+    );
+    for (const key of [folder, search, search === "" ? after : after.slice(1)]) checkKey(key, true);
+    const { access } = request;
+    const scanned =
+      search === "" ? inFolder(store, access, folder, after) : matches(store, access, search, after);
+    return listReply(
+      context,
+      page(store, scanned, beginning, (next): ListEnd => ({ next })),
+    );
+  };
+}
+
+/** GET /v1/observe/key?key=KEY: a list of that key, or an empty one. A browser cannot put the key `..` into a path. */
+export function oneKeyRoute(context: HttpContext): RouteHandler {
+  return (request) => {
+    const key = checkedKey(request, "read", unchecked(parameter(request, "key") ?? ""));
+    checkKey(key, false);
+    return listReply(context, preview(context.store, key, flag(request, "whole") ? text : beginning));
+  };
+}
+
+function* page<End>(
+  store: StoreReader,
+  scanned: Iterable<Scanned | null>,
+  textOf: (value: Uint8Array) => string | null,
+  end: (cursor: string) => End,
+): Generator<KeyPreview | SeenFolder | End | null, void> {
+  let [found, count, cursor] = [0, 0, ""];
+  for (const step of scanned) {
+    if (step !== null) {
+      if (++count > MAX_SCANNED || (step.kind !== "no-match" && ++found > PAGE_ITEMS))
+        return yield end(cursor);
+      cursor = step.cursor;
     }
-    const stepsRead = readMeter(store);
-    const stored = key === null ? null : store.get(key);
-    if (key === null || stored === null) {
-      yield null;
-      continue;
-    }
-    const { value, flags, exactFlags, modifyRevision: modifyIndex } = stored;
-    const shown = value.length > MOST_VALUE_BYTES ? null : showValue(value);
-    const text = typeof shown === "string" ? shown : null;
-    const preview: KeySearchItem = { key, value: text, bytes: value.length, flags, exactFlags, modifyIndex };
-    const steps = STEPS_PER_VALUE + stepsRead();
-    yield jsonText(preview);
-    yield* idleSteps(steps);
+    if (step?.kind === "key") yield* preview(store, step.name, textOf);
+    else yield step?.kind === "folder" ? { folder: step.name } : null;
   }
 }
 
-/** First the keys that begin with `search`, then those that hold it in any letter case; null for each other key. */
-function* candidates(store: StoreReader, search: string, { rights }: Access): Generator<string | null, void> {
-  const all = [...new Set(rights.read)].sort();
-  const readable = all.filter((prefix) => !all.some((other) => other !== prefix && prefix.startsWith(other)));
-  for (const prefix of readable) {
-    if (search.startsWith(prefix)) yield* store.scanKeys(search);
-    else if (prefix.startsWith(search)) yield* store.scanKeys(prefix);
+function* preview(
+  store: StoreReader,
+  key: string,
+  textOf: (value: Uint8Array) => string | null,
+): Generator<KeyPreview | null, void> {
+  const stepsRead = readMeter(store);
+  const stored = store.get(key);
+  const steps = STEPS_PER_VALUE + stepsRead();
+  if (stored !== null) {
+    const { value, flags, exactFlags, modifyRevision: modifyIndex } = stored;
+    const lock = lockOf(store, stored);
+    yield { key, value: textOf(value), bytes: value.length, flags, exactFlags, modifyIndex, lock };
+  }
+  yield* idleSteps(steps);
+}
+
+function lockOf(store: StoreReader, { session }: StoredValue): KeyPreview["lock"] {
+  return session === undefined ? undefined : { session, holder: store.sessions?.get(session)?.name ?? "" };
+}
+
+function* inFolder(
+  store: StoreReader,
+  access: Access,
+  folder: string,
+  after: string,
+): Generator<Scanned | null, void> {
+  for (const name of readableNames(store, access, folder, "/", after))
+    yield name === null
+      ? null
+      : { name, kind: name.includes("/", folder.length) ? "folder" : "key", cursor: name };
+}
+
+/** First the keys that begin with `search`, then those that contain it in any letter case. */
+function* matches(
+  store: StoreReader,
+  access: Access,
+  search: string,
+  after: string,
+): Generator<Scanned | null, void> {
+  const isSecondPass = after.startsWith(SUBSTRING_PASS);
+  if (!isSecondPass) {
+    for (const name of readableNames(store, access, search, "", after.slice(1)))
+      yield name === null ? null : { name, kind: "key", cursor: PREFIX_PASS + name };
   }
   if (search === "") return;
   const lower = search.toLowerCase();
-  for (const prefix of readable) {
-    for (const key of store.scanKeys(prefix))
-      yield !key.startsWith(search) && key.toLowerCase().includes(lower) ? key : null;
+  const isMatch = (key: string) => !key.startsWith(search) && key.toLowerCase().includes(lower);
+  for (const name of readableNames(store, access, "", "", isSecondPass ? after.slice(1) : ""))
+    yield name === null
+      ? null
+      : { name, kind: isMatch(name) ? "key" : "no-match", cursor: SUBSTRING_PASS + name };
+}
+
+/** null: the bytes are not UTF-8. `isCut`: they may end within a character. */
+function text(bytes: Uint8Array, isCut = false): string | null {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isCut });
+  } catch {
+    return null;
   }
+}
+
+function beginning(value: Uint8Array): string | null {
+  return text(value.subarray(0, PREVIEW_BYTES), value.length > PREVIEW_BYTES);
 }

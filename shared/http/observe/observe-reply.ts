@@ -2,7 +2,7 @@ import type { ChaosAction } from "../../chaos.ts";
 import type { NodeStatus } from "../../node/api.ts";
 import type { Observation } from "../../node/observe/observation.ts";
 
-/** The responses of the routes that feed the page (observe-route.ts, key-search-route.ts). */
+/** The responses of the routes that feed the page (observe-route.ts, seen-locks.ts, key-search-route.ts). */
 
 /** What only the host of a node knows. */
 export interface HostFacts {
@@ -20,6 +20,8 @@ export interface ObserveReply extends NodeStatus, HostFacts {
   readonly logMark?: string;
   /** Index of the last change of a key. Absent where the state machine is not the key-value store. */
   readonly keysIndex?: number;
+  /** Index of the last entry that created or ended a session. Absent before 0.4, like the routes with pages. */
+  readonly sessionsIndex?: number;
   /** At the leader, when there are any. */
   readonly locks?: SeenLocks;
 }
@@ -40,16 +42,38 @@ export interface SeenLock {
   readonly leftMs: number | "unlimited" | null;
 }
 
+export interface SeenSession {
+  readonly id: string;
+  readonly name: string;
+  /** As the client wrote it; empty if there is none. */
+  readonly ttl: string;
+  readonly lockDelayMs: number;
+  readonly behavior: "release" | "delete";
+  readonly leftMs: SeenLock["leftMs"];
+}
+
+/** The last item of GET /v1/observe/list, locks and sessions if the list goes on. `next` is the `?after` of the next page. */
+export interface ListEnd {
+  readonly next: string;
+}
+
+/** An item of GET /v1/observe/list, beside keys. Its name ends with a slash. */
+export interface SeenFolder {
+  readonly folder: string;
+}
+
 /** An item of GET /v1/observe/keys. The list ends with `"more"` if not all keys were scanned. */
 export type KeySearchItem = KeyPreview | "more";
 
 export interface KeyPreview {
   readonly key: string;
-  /** null: it is long, or not UTF-8. */
+  /** null: it is not UTF-8, or too long for /v1/observe/keys. The other routes give its beginning, unless `?whole`. */
   readonly value: string | null;
   readonly bytes: number;
   readonly flags: number;
   /** In place of `flags` above 2^53-1: their decimal digits. */
   readonly exactFlags?: string | undefined;
   readonly modifyIndex: number;
+  /** The session that holds the key's lock, and its name. */
+  readonly lock?: { readonly session: string; readonly holder: string } | undefined;
 }

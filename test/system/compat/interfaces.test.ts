@@ -59,6 +59,10 @@ describe.each([
       "status/leader",
       "observe",
       "observe/keys",
+      "observe/list?after=a",
+      "observe/key?key=a/b",
+      "observe/locks",
+      "observe/sessions",
     ];
     for (const path of ["/status", "/health", "/metrics", ...reads.map((read) => `/v1/${read}`)])
       expect(await ask(path), path).toMatch(/^200 /);

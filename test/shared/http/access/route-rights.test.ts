@@ -44,6 +44,7 @@ const BODIES: Record<string, unknown> = {
 /** The query of a route's requests. A route whose query names a key needs one here, with the key "private". */
 const QUERIES: Record<string, string> = {
   "/v1/txn": "?stale",
+  "/v1/observe/key": "?key=private",
 };
 
 /** The routes that need no more than a token. The test fails for a new one, so that a reviewer sees it here. */
@@ -61,6 +62,9 @@ const OPEN: Partial<Record<Right, readonly string[]>> = {
     "/v1/locks",
     "/v1/observe",
     "/v1/observe/keys",
+    "/v1/observe/list",
+    "/v1/observe/locks",
+    "/v1/observe/sessions",
   ],
 };
 

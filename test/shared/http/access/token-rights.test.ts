@@ -104,7 +104,11 @@ test("a token for app/ reads and writes nothing else, by any route", async () =>
 test("the status, the page and the list of sessions show it nothing of others", async () => {
   const { world, admin, app, foreign } = await open();
   for (const caller of [admin, app]) Object.assign(caller, { machine: world.leader });
-  const keys = ["", "pri", "IVA"].map((search) => `observe/keys?search=${search}`);
+  const keys = ["", "pri", "IVA"].flatMap((search) => [
+    `observe/keys?search=${search}`,
+    `observe/list?search=${search}`,
+  ]);
+  keys.push("observe/locks", "observe/sessions");
   for (const path of ["../status?log=all", "observe", ...keys, "session/list", `session/info/${foreign}`]) {
     expect((await admin.get(path)).text, path).toMatch(PRIVATE);
     expect(await app.get(path), path).toMatchObject({

@@ -1,0 +1,52 @@
+import { compareBytes, encodeKey } from "../../store/keys.ts";
+import { nameOf } from "../../store/lists/key-list.ts";
+import type { Access } from "../access/access.ts";
+import type { StoreReader } from "../context.ts";
+
+/**
+ * The names under `prefix` that the caller may read and that sort after `after`, in the order of their bytes. A name is a
+ * key, or its beginning up to the next `separator`. Yields null after a step that has brought no name.
+ */
+export function* readableNames(
+  store: StoreReader,
+  { rights }: Access,
+  prefix: string,
+  separator: string,
+  after: string,
+): Generator<string | null, void> {
+  const all = [...new Set(rights.read)].sort(compare);
+  let last = after;
+  for (const right of all) {
+    if (all.some((other) => other !== right && right.startsWith(other))) continue;
+    const scope = right.startsWith(prefix) ? right : prefix;
+    const isWithin = after !== "" && after.startsWith(scope);
+    if (!scope.startsWith(right) || (!isWithin && compare(after, scope) > 0)) continue;
+    const isOneName = separator !== "" && scope.includes(separator, prefix.length);
+    for (const found of namesUnder(store, scope, separator, isWithin ? after : null)) {
+      const name = found === null ? last : nameOf(found, prefix, separator);
+      yield name === last ? null : name;
+      last = name;
+      if (isOneName && found !== null) break;
+    }
+  }
+}
+
+function* namesUnder(
+  store: StoreReader,
+  prefix: string,
+  separator: string,
+  after: string | null,
+): Generator<string | null, void> {
+  const list = store.openList?.(prefix);
+  try {
+    if (list !== undefined) return yield* list.names(separator, after);
+    for (const key of store.scanKeys(prefix))
+      yield after === null || compare(nameOf(key, prefix, separator), after) > 0 ? key : null;
+  } finally {
+    list?.close();
+  }
+}
+
+function compare(a: string, b: string): number {
+  return compareBytes(encodeKey(a, true), encodeKey(b, true));
+}
