@@ -1,5 +1,5 @@
 import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
-import type { LogLine } from "../shared/node/api.ts";
+import type { LogLine, PeerStatus } from "../shared/node/api.ts";
 
 /** A node as the page knows it. */
 export interface SeenNode {
@@ -39,6 +39,11 @@ export function roleOf(node: SeenNode): string {
 /** Once the cluster is founded, listed nodes that have never joined do not count. */
 export function votersOf({ raft }: ObserveReply): number {
   return raft.clusterSize - (raft.commitIndex > 0 ? raft.peers.filter(({ id }) => id === null).length : 0);
+}
+
+/** For a peer that it has not heard, a leader before 0.4 reports the length of its own log as the lag. */
+export function knownLag({ matchIndex, lag }: PeerStatus): number | null {
+  return matchIndex ? lag : null;
 }
 
 /** The index that its next command would get. */

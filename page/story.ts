@@ -1,6 +1,7 @@
 import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
 import type { NumberedEvent } from "../shared/node/observe/recent-events.ts";
+import { printable } from "../shared/printable.ts";
 import { CANDIDACIES, REFUSALS, STEPS_DOWN } from "./event-words.ts";
 import { linesOf, logEnd, votersOf } from "./seen-node.ts";
 import type { Sentence, TimelineEvent } from "./shown.ts";
@@ -12,10 +13,21 @@ const SAME_WRITES_MS = 1500;
 /** Clocks that differ by less are taken as they are: the time that an answer travels would put events out of order. */
 const SAME_CLOCK_MS = 1000;
 
+/** A part of one candidacy. */
+interface ElectionStep {
+  /** `effect`: a node follows the winner, or a write is committed. */
+  readonly kind: "request" | "vote" | "victory" | "effect";
+  readonly candidate: string | null;
+  /** Of a victory: the other nodes whose votes made it. */
+  readonly voters?: readonly string[];
+}
+
+type Happening = TimelineEvent & { readonly step?: ElectionStep | undefined };
+
 /** What happened in the cluster, in sentences: from the nodes' events, and from how their logs change. */
 export class Story {
   /** The newest first. */
-  happenings: TimelineEvent[] = [];
+  happenings: Happening[] = [];
   #count = 0;
   /** The highest commit index that was seen. */
   #commitIndex: number | null = null;
@@ -42,7 +54,8 @@ export class Story {
       if (event.type === "links" && event.isCutOff && before?.state === "Leader")
         this.#loss = { term: before.term, time };
       const sentence = sentenceOf(event, before, report);
-      if (sentence !== null) this.#addEvent(time, "term" in event ? event.term : 0, sentence, report.node);
+      if (sentence !== null)
+        this.#addEvent(time, "term" in event ? event.term : 0, sentence, report.node, stepOf(event, report));
       if (event.type === "leader") this.#election = { key: this.#count, term: event.term, time };
       this.#timeChange();
     }
@@ -111,17 +124,49 @@ export class Story {
     const lines = linesOf(report, report.commitIndex + 1 - count, report.commitIndex + 1);
     const voters = votersOf(report);
     const what = `${named(lines, count)} ${count === 1 ? "is" : "are"} committed:`;
-    this.#addEvent(now, report.term, [
-      what,
-      `on the disks of at least ${majorityOf(voters)} of ${voters} nodes, for good.`,
-    ]);
+    const why = `on the disks of at least ${majorityOf(voters)} of ${voters} nodes, for good.`;
+    this.#addEvent(now, report.term, [what, why], undefined, { kind: "effect", candidate: report.leader });
     this.#writes = { key: this.#count, count };
   }
 
-  #addEvent(time: number, term: number, sentence: Sentence, node?: string): void {
-    const all = [{ key: ++this.#count, time, term, sentence, node }, ...this.happenings];
-    this.happenings = all.sort((a, b) => b.time - a.time).slice(0, MOST_HAPPENINGS);
+  #addEvent(time: number, term: number, sentence: Sentence, node?: string, step?: ElectionStep): void {
+    const all = [{ key: ++this.#count, time, term, sentence, node, step }, ...this.happenings];
+    this.happenings = all
+      .map((one) => (one.term === term ? { ...one, time: causalTime(one, all) } : one))
+      .sort((a, b) => b.time - a.time)
+      .slice(0, MOST_HAPPENINGS);
   }
+}
+
+function stepOf(event: NumberedEvent, report: ObserveReply): ElectionStep | undefined {
+  if (event.type === "candidate") return { kind: "request", candidate: report.node };
+  if (event.type === "leader")
+    return { kind: "victory", candidate: report.node, voters: votersIn(event.term, report) };
+  if (event.type === "follows") return { kind: "effect", candidate: event.leader };
+  return event.type === "vote-granted" ? { kind: "vote", candidate: event.to } : undefined;
+}
+
+/** Empty if the node has gone on to a later term. */
+function votersIn(term: number, report: ObserveReply): readonly string[] {
+  return term === report.term ? (report.observed?.votes ?? []) : [];
+}
+
+/**
+ * An election takes milliseconds, and the nodes' clocks differ by more. So an event's time is moved until the order is that
+ * of the causes: the request, the votes, the victory, its effects. Fractions of a millisecond break ties.
+ */
+function causalTime({ time, term, node, step }: Happening, all: readonly Happening[]): number {
+  if (step === undefined) return time;
+  const find = (kind: ElectionStep["kind"]) =>
+    all.find((one) => one.term === term && one.step?.kind === kind && one.step.candidate === step.candidate);
+  const victory = find("victory");
+  const wonAt = victory?.time ?? Number.POSITIVE_INFINITY;
+  if (step.kind === "effect") return victory ? Math.max(time, wonAt + 0.25) : time;
+  if (step.kind !== "vote") return step.kind === "request" ? Math.min(time, wonAt - 0.5) : time;
+  const voters = victory?.step?.voters ?? [];
+  // A node that was paused may vote long after the others have decided.
+  if (voters.length > 0 && !voters.includes(node!) && time - wonAt > SAME_CLOCK_MS) return time;
+  return Math.min(Math.max(time, (find("request")?.time ?? 0) + 0.25), wonAt - 0.25);
 }
 
 function corrected(time: number, skew: number): number {
@@ -155,7 +200,7 @@ function sentenceOf(
     case "candidate":
       return [`${node} asks for votes`, `for term ${event.term}: ${CANDIDACIES[event.cause]}`];
     case "leader": {
-      const votes = event.term === report.term ? (report.observed?.votes ?? []) : [];
+      const votes = votersIn(event.term, report);
       const why =
         votes.length === 0
           ? "It has the votes of a majority."
@@ -192,7 +237,9 @@ function sentenceOf(
       return before?.state === "Leader" ? ["The members change.", `The voters are ${listed(ids)}.`] : null;
     }
     default:
-      return UNTOLD.includes(event.type) ? null : [`${node}:`, event.text.replace(/^\[.*?\] /, "")];
+      return UNTOLD.includes(event.type)
+        ? null
+        : [`${node}:`, printable(event.text.replace(/^\[.*?\] /, ""))];
   }
 }
 

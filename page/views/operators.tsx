@@ -3,7 +3,7 @@ import type { ObserveReply } from "../../shared/http/observe/observe-reply.ts";
 import type { PeerStatus } from "../../shared/node/api.ts";
 import { sizeText } from "../../shared/size-text.ts";
 import type { LiveNode, SeenNode } from "../seen-node.ts";
-import { isLive } from "../seen-node.ts";
+import { isLive, knownLag } from "../seen-node.ts";
 import { duration } from "../words.ts";
 
 /** `own`: what the node says, while it answers. `peer`: what the leader says of it. */
@@ -13,7 +13,7 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
   Address: (own, peer) => own?.raft.address ?? peer?.address,
   Member: (own) => own?.observed && (own.observed.learners.includes(own.node) ? "learner" : "voter"),
   "Last heard": (_, peer) => (typeof peer?.contactMs === "number" ? duration(peer.contactMs) : null),
-  Lag: (_, peer) => peer?.lag,
+  Lag: (_, peer) => peer && knownLag(peer),
   "On disk": (own) => own?.raft.durableIndex,
   Applied: (own) => own?.raft.appliedIndex,
   "Sync: median, longest": (own) => {

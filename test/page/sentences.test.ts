@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { homeOf, urlOf } from "../../page/addresses.ts";
 import { messagesBetween } from "../../page/messages.ts";
 import type { SeenNode } from "../../page/seen-node.ts";
+import { knownLag } from "../../page/seen-node.ts";
 import { situationOf } from "../../page/situation.ts";
 import { Story } from "../../page/story.ts";
 import type { ObserveReply } from "../../shared/http/observe/observe-reply.ts";
@@ -88,6 +89,44 @@ test("a leader that is cut off takes a write before it steps down, however late 
   expect(situationOf(await Promise.all(world.machines.map(seen)))!.headline.text).toContain(
     `${old.id} can neither be elected nor commit`,
   );
+});
+
+test.each([-900, -1, 0, 1, 900])(
+  "an election is told in the order of its causes when the winner's clock is off by %i ms",
+  async (offsetMs) => {
+    const world = await cluster();
+    const left = world.followers;
+    const before = await Promise.all(left.map((machine) => observe(machine)));
+    world.leader.crash();
+    await world.answer(left[0]!.execute("SET x=5"));
+    const after = await Promise.all(left.map((machine, at) => observe(machine, since(before[at]!))));
+    // All of it happens within one millisecond.
+    const now = after[0]!.observed!.time;
+    const reports = after.map((report) => {
+      const time = now + (report.state === "Leader" ? offsetMs : 0);
+      const events = report.observed!.events.map((event) => ({ ...event, time }));
+      return { ...report, observed: { ...report.observed!, time, events } };
+    });
+    for (const order of [
+      [0, 1],
+      [1, 0],
+    ]) {
+      const story = new Story();
+      story.takeReport(null, { ...before[0]!, observed: { ...before[0]!.observed!, events: [] } }, now);
+      for (const at of order) story.takeReport(before[at]!, reports[at]!, now);
+      expect(story.happenings.map(({ sentence: [what] }) => what).join()).toMatch(
+        /is committed.*leads term.*votes for.*asks for votes/,
+      );
+      const times = story.happenings.map(({ time }) => time);
+      expect(times).toEqual(times.toSorted((a, b) => b - a));
+    }
+  },
+);
+
+test("a peer that the leader has not heard has no lag, also where an earlier release reports one", () => {
+  const peer = { id: "B", address: "", contactMs: null };
+  expect(knownLag({ ...peer, matchIndex: 0, lag: 102 })).toBeNull();
+  expect(knownLag({ ...peer, matchIndex: 100, lag: 2 })).toBe(2);
 });
 
 test("votes and entries become messages", async () => {
