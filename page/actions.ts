@@ -1,7 +1,8 @@
 import type { ChaosAction } from "../shared/chaos.ts";
 import type { KeyPreview } from "../shared/http/observe/observe-reply.ts";
+import { printable } from "../shared/printable.ts";
 import type { PageResponse } from "./requests.ts";
-import { get, post, sleep } from "./requests.ts";
+import { get, post, sleep, upload } from "./requests.ts";
 import type { SeenNode } from "./seen-node.ts";
 import type { Watcher } from "./watcher.ts";
 import { shortened } from "./words.ts";
@@ -19,6 +20,10 @@ const NO_NODE = "No node answers, so nothing was sent.";
 /** While the first node of a crashed cluster starts, no port answers. The start of a second one waits for it. */
 const START_WAIT_MS = 20_000;
 const START_AGAIN_MS = 300;
+/** The limit of a request's body. */
+const MAX_VALUE_BYTES = 1_048_576;
+/** JSON takes up to six bytes for one. */
+const MAX_BATCH_VALUE_BYTES = 128 * 1024;
 
 export async function sendCommand(node: SeenNode | undefined, cmd: string, timeout = "5s"): Promise<string> {
   if (node === undefined) return NO_NODE;
@@ -56,37 +61,41 @@ export async function causeFault(
   }
 }
 
-/** Changes a key, or with null deletes it, only if it is still as it was read. */
+/** Changes a key, or with null deletes it, only if it is still as it was read. An absent key has the index 0. */
 export async function changeKey(
   node: SeenNode | undefined,
-  read: KeyPreview,
+  read: Pick<KeyPreview, "key" | "flags" | "exactFlags" | "modifyIndex">,
   value: string | null,
 ): Promise<string | null> {
   if (node === undefined) return NO_NODE;
   const { key, flags, exactFlags = String(flags), modifyIndex: cas } = read;
-  const operation =
-    value === null
-      ? { delete: key, cas }
-      : { put: key, value: withLineEnds(read.value ?? "", value), flags: exactFlags, cas };
+  const refused = value === null ? "Not deleted" : "Not saved";
+  const bytes = new Blob([value ?? ""]).size;
+  if (bytes > MAX_VALUE_BYTES)
+    return `${refused}: the value has ${bytes.toLocaleString("en")} bytes, and the limit is ${MAX_VALUE_BYTES.toLocaleString("en")}.`;
+  const operation = value === null ? { delete: key, cas } : { put: key, value, flags: exactFlags, cas };
   // The node wants a number, and JavaScript's would round 64 bits.
-  const body = JSON.stringify({ ops: [operation] }).replace(/,"flags":"(\d+)"/, ',"flags":$1');
-  const answer = await post<{ results: { ok: boolean }[] }>(`${node.url}/v1/kv`, body);
+  const batch = JSON.stringify({ ops: [operation] }).replace(/,"flags":"(\d+)"/, ',"flags":$1');
+  // A batch takes every key, but its JSON counts against the limit. A path takes every value, but not the keys . and ..
+  const answer =
+    value !== null && bytes > MAX_BATCH_VALUE_BYTES && !/^\.\.?$/.test(key)
+      ? await upload<boolean>(
+          `${node.url}/v1/kv/${encodeURIComponent(key)}?cas=${cas}&flags=${exactFlags}`,
+          value,
+        )
+      : await post<{ results: { ok: boolean }[] }>(`${node.url}/v1/kv`, batch);
   if (!answer.ok) return failureText(answer);
-  return answer.body.results[0]?.ok
-    ? null
-    : "Not saved: the key has changed since you opened it. Open it again to see its new value.";
-}
-
-/** A text box turns CR LF into LF. A value that had only CR LF keeps it. */
-function withLineEnds(read: string, edited: string): string {
-  return read.includes("\r\n") && !/(^|[^\r])\n/.test(read) ? edited.replace(/\r?\n/g, "\r\n") : edited;
+  if (typeof answer.body === "boolean" ? answer.body : answer.body.results[0]?.ok) return null;
+  return cas === 0
+    ? `${refused}: this key exists already.`
+    : `${refused}: the key has changed since you opened it. Open it again to see its new value.`;
 }
 
 function failureText({ status, problem }: Extract<PageResponse<unknown>, { ok: false }>): string {
   const lacksMajority = problem.code === "timeout" || problem.code === "no-leader";
   const cause = lacksMajority
     ? "No majority answered in time."
-    : `${(problem.detail ?? "no answer came").replace(/^./, (first) => first.toUpperCase())}.`;
+    : `${printable(problem.detail ?? "no answer came").replace(/^./, (first) => first.toUpperCase())}.`;
   const isCertain = problem.outcome === "none" || (status >= 400 && status < 500);
   return isCertain
     ? `${cause} It was not carried out, so it is safe to send again.`

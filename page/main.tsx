@@ -11,6 +11,7 @@ const watcher = new Watcher(homeOf(location.href), () => {
   if (!isDue) setTimeout(draw, GATHER_MS);
   isDue = true;
 });
+addEventListener("hashchange", draw);
 draw();
 
 function draw(): void {

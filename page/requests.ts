@@ -1,3 +1,5 @@
+import { TabTimer } from "./tab-timer.ts";
+
 /** What a node says when it refuses a request (RFC 9457). */
 export interface Problem {
   readonly code?: string;
@@ -17,6 +19,7 @@ export type PageResponse<Body> =
 const READ_TIMEOUT_MS = 2000;
 /** Longer than a node gives a command, because its own answer says more. */
 const WRITE_TIMEOUT_MS = 8000;
+const UPLOAD_TIMEOUT_MS = 60_000;
 const TOKEN_KEY = "raft-lite-token";
 
 let token = withStorage((storage) => storage.getItem(TOKEN_KEY));
@@ -41,16 +44,20 @@ function withStorage<Result>(use: (storage: Storage) => Result): Result | null {
 }
 
 export function get<Body>(url: string, timeoutMs = READ_TIMEOUT_MS): Promise<PageResponse<Body>> {
-  return ask(url, { signal: AbortSignal.timeout(timeoutMs) });
+  return ask(url, {}, timeoutMs);
 }
 
 /** `body`: a value, or its JSON. */
 export function post<Body>(url: string, body: object | string = {}): Promise<PageResponse<Body>> {
-  return ask(url, {
-    method: "POST",
-    body: typeof body === "string" ? body : JSON.stringify(body),
-    signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
-  });
+  return ask(
+    url,
+    { method: "POST", body: typeof body === "string" ? body : JSON.stringify(body) },
+    WRITE_TIMEOUT_MS,
+  );
+}
+
+export function upload<Body>(url: string, body: string): Promise<PageResponse<Body>> {
+  return ask(url, { method: "PUT", body }, UPLOAD_TIMEOUT_MS);
 }
 
 export function sleep(ms: number): Promise<void> {
@@ -58,10 +65,13 @@ export function sleep(ms: number): Promise<void> {
 }
 
 /** Never rejects. */
-async function ask<Body>(url: string, init: RequestInit): Promise<PageResponse<Body>> {
+async function ask<Body>(url: string, init: RequestInit, timeoutMs: number): Promise<PageResponse<Body>> {
+  const aborter = new AbortController();
+  const timer = new TabTimer(timeoutMs, () => aborter.abort());
   try {
     const reply = await fetch(url, {
       ...init,
+      signal: aborter.signal,
       headers: token === null ? {} : { authorization: `Bearer ${token}` },
     });
     const body: unknown = await reply.json();
@@ -70,5 +80,7 @@ async function ask<Body>(url: string, init: RequestInit): Promise<PageResponse<B
       : { ok: false, status: reply.status, problem: body ?? {} };
   } catch {
     return { ok: false, status: 0, problem: {} };
+  } finally {
+    timer.stop();
   }
 }

@@ -8,6 +8,7 @@ import { get, setToken, sleep } from "./requests.ts";
 import type { LiveNode, SeenNode } from "./seen-node.ts";
 import { byKnowledge, isCutOff } from "./seen-node.ts";
 import { Story } from "./story.ts";
+import { TabTimer } from "./tab-timer.ts";
 
 /** A change is to be seen within half a second. */
 const POLL_EVERY_MS = 200;
@@ -49,6 +50,11 @@ export class Watcher {
       .sort((a, b) => delay(a) - delay(b));
   }
 
+  /** The nodes that can take a write, the best first. A write creates an empty group. */
+  get receivers(): SeenNode[] {
+    return this.isEmptyGroup ? this.nodes : this.reached;
+  }
+
   /** The page shows a group that has never been written. */
   get isEmptyGroup(): boolean {
     return this.homeProblem?.code === "no-group";
@@ -74,7 +80,7 @@ export class Watcher {
   async #findCluster(): Promise<void> {
     let base = this.#home;
     let ports: string[] = [];
-    for (await this.#pause(0); ; await this.#pause(QUIET_EVERY_MS)) {
+    for (await this.pause(0); ; await this.pause(QUIET_EVERY_MS)) {
       const answer = await get<ObserveReply>(`${base}/v1/observe?timeout=${FIND_MS}ms`, FIND_MS + 1000);
       if (answer.ok) {
         this.#first = answer.body;
@@ -122,21 +128,24 @@ export class Watcher {
   async #follow(node: SeenNode): Promise<void> {
     let after = 0;
     let tookMs = 0;
-    await this.#pause(0);
+    let isRepeated: boolean = false;
+    await this.pause(0);
     while (this.nodes.includes(node)) {
       const run = node.report?.observed?.run ?? "";
-      const askedAt = Date.now();
-      const late = setTimeout(
-        () => {
-          node.isLate = true;
-          this.#onChange();
-        },
-        LATE_MS + 2 * tookMs,
-      );
+      const timer = new TabTimer(LATE_MS + 2 * tookMs, () => {
+        node.isLate = true;
+        this.#onChange();
+      });
       const answer = await this.#ask(node, `run=${run}&after=${after}&logMark=${node.report?.logMark ?? ""}`);
-      clearTimeout(late);
+      const { runMs, wasPaused } = timer.stop();
+      // A sleeping laptop breaks its connections, and an old answer would look like a wrong clock. So the page asks once more.
+      isRepeated = wasPaused && !isRepeated;
+      if (isRepeated) {
+        await this.pause(0);
+        continue;
+      }
       node.isLate = false;
-      tookMs = Date.now() - askedAt;
+      tookMs = runMs;
       this.messages = this.messages.filter(({ sentAt }) => Date.now() - sentAt < MESSAGE_MS);
       if (answer.ok) {
         const { observed } = answer.body;
@@ -145,7 +154,7 @@ export class Watcher {
       } else if (answer.status === 401) this.needsToken = true;
       else await this.#takeSilence(node, answer.problem);
       this.#onChange();
-      await this.#pause(node.report?.raft.quiet ? QUIET_EVERY_MS : POLL_EVERY_MS);
+      await this.pause(node.report?.raft.quiet ? QUIET_EVERY_MS : POLL_EVERY_MS);
     }
   }
 
@@ -227,7 +236,7 @@ export class Watcher {
   }
 
   /** A hidden page does not poll, because on the edge every request is billed. */
-  async #pause(ms: number): Promise<void> {
+  async pause(ms: number): Promise<void> {
     await sleep(ms);
     while (document.hidden || document.visibilityState === "hidden" || this.needsToken)
       await sleep(POLL_EVERY_MS);

@@ -1,3 +1,5 @@
+import { printable } from "../shared/printable.ts";
+
 /** `A, B and C` */
 export function listed(names: readonly string[]): string {
   return new Intl.ListFormat("en-GB").format(names);
@@ -17,9 +19,10 @@ export function clockTime(time: number): string {
   });
 }
 
+/** A client's text in at most `length` characters, with its control characters as escapes. */
 export function shortened(text: string, length: number): string {
-  const characters = [...text];
-  return characters.length > length ? `${characters.slice(0, length - 1).join("")}…` : text;
+  const characters = [...printable(text.slice(0, 2 * length + 1))];
+  return (characters.length > length ? [...characters.slice(0, length - 1), "…"] : characters).join("");
 }
 
 export function majorityOf(voters: number): number {

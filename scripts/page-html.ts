@@ -14,7 +14,7 @@ const PAGES = {
   cluster: {
     title: "Raft Lite",
     input: "page/main.tsx",
-    styles: STYLES,
+    styles: [...STYLES, "keys"],
     connects: "*",
     instead: " GET /status tells the same as JSON.",
   },

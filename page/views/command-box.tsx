@@ -26,8 +26,7 @@ export function CommandBox({
     if (newest.current === answer) setReply(text);
   };
   const send = (command: string, target: string) => {
-    const receivers = watcher.isEmptyGroup ? watcher.nodes : watcher.reached;
-    const node = receivers.find(({ id }) => target === "" || id === target);
+    const node = watcher.receivers.find(({ id }) => target === "" || id === target);
     void show(
       node || target === ""
         ? sendCommand(node, command)

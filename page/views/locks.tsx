@@ -1,49 +1,127 @@
-import type { VNode } from "preact";
-import type { SeenLock, SeenLocks } from "../../shared/http/observe/observe-reply.ts";
-import { shortened } from "../words.ts";
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { SeenLock, SeenLocks, SeenSession } from "../../shared/http/observe/observe-reply.ts";
+import { LOCK_KEYS, RECEIPT_KEYS } from "../../shared/own-keys.ts";
+import { keyText } from "../keys/escapes.ts";
+import { hrefOf } from "../keys/place.ts";
+import type { Watcher } from "../watcher.ts";
+import { duration, shortened } from "../words.ts";
+import { ListNote, Pager } from "./list-end.tsx";
+import { useList } from "./use-list.ts";
 
-/** Keys of the client: the second key of each lock (shared/client/held-lock.ts), and the receipts of updates. */
-const SECOND_KEY = /^\.raft-lite\/locks\//;
-const RECEIPT = /^\.raft-lite\/receipts\//;
-
+/** The first few locks, for the cluster's tab. */
 export function Locks({ locks }: { readonly locks: SeenLocks }): VNode | null {
-  const named = locks.shown
-    .filter(({ key }) => !RECEIPT.test(key))
-    .map((lock) => ({ ...lock, key: lock.key.replace(SECOND_KEY, "") }));
-  const rows = new Map(named.map((lock) => [`${lock.session} ${lock.key}`, lock]));
-  if (rows.size === 0) return null;
+  const rows = byName(locks.shown);
+  if (rows.length === 0) return null;
   return (
-    <section class="locks" aria-labelledby="locks">
-      <h2 id="locks">Locks</h2>
-      <table>
-        <thead>
-          <tr>
-            <th>Lock</th>
-            <th>Holder</th>
-            <th>Until</th>
-          </tr>
-        </thead>
-        <tbody>
-          {[...rows].map(([id, lock]) => (
-            <tr key={id}>
-              <td>
-                <code>{shortened(lock.key, 80)}</code>
-              </td>
-              <td title={`Session ${lock.session}`}>
-                {lock.isDelayed && "lost by "}
-                {lock.holder || `session ${lock.session.slice(0, 8)}`}
-              </td>
-              <td>{untilText(lock)}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      {locks.hasMore && <p class="note">There are more locks.</p>}
+    <TableSection
+      title="Locks"
+      columns={["Lock", "Holder", "Until"]}
+      rows={rows.map((lock) => [lockName(lock), holderText(lock), untilText(lock)])}
+    >
+      {locks.hasMore && <p class="note">There are more locks in the tab Keys.</p>}
+    </TableSection>
+  );
+}
+
+export function AllLocks({ watcher }: { readonly watcher: Watcher }): VNode {
+  const [after, setAfter] = useState("");
+  const list = useList<SeenLock>(watcher, { route: "locks", parameters: { after } });
+  const rows = byName(list.items).map((lock) => [
+    lockName(lock),
+    holderText(lock),
+    untilText(lock),
+    <code key="session">{lock.session}</code>,
+  ]);
+  return (
+    <TableSection title="Locks" columns={["Lock", "Holder", "Until", "Session"]} rows={rows}>
+      <ListNote list={list} empty={after === "" ? "No key is locked." : "There are no more locks."} />
+      <Pager noun="locks" after={after} next={list.next} onTurn={setAfter} />
+    </TableSection>
+  );
+}
+
+export function Sessions({ watcher }: { readonly watcher: Watcher }): VNode {
+  const [after, setAfter] = useState("");
+  const list = useList<SeenSession>(watcher, { route: "sessions", parameters: { after } });
+  const rows = list.items.map(({ id, name, ttl, leftMs, lockDelayMs, behavior }) => [
+    <code key="id">{id}</code>,
+    shortened(name, 80) || "–",
+    leftMs === "unlimited" ? "it is destroyed" : untilText({ leftMs, isDelayed: false }),
+    shortened(ttl, 20) || "–",
+    duration(lockDelayMs),
+    behavior,
+  ]);
+  const columns = ["Session", "Name", "Until", "TTL", "Lock-delay", "Behavior"];
+  return (
+    <TableSection title="Sessions" columns={columns} rows={rows}>
+      <ListNote list={list} empty={after === "" ? "There are no sessions." : "There are no more sessions."} />
+      <Pager noun="sessions" after={after} next={list.next} onTurn={setAfter} />
+    </TableSection>
+  );
+}
+
+interface TableSectionProps {
+  readonly title: string;
+  readonly columns: readonly string[];
+  readonly rows: readonly (readonly ComponentChildren[])[];
+  readonly children: ComponentChildren;
+}
+
+function TableSection({ title, columns, rows, children }: TableSectionProps): VNode {
+  return (
+    <section class="locks" aria-labelledby={title}>
+      <h2 id={title}>{title}</h2>
+      {rows.length > 0 && (
+        <div class="wide">
+          <table>
+            <thead>
+              <tr>
+                {columns.map((name) => (
+                  <th key={name}>{name}</th>
+                ))}
+              </tr>
+            </thead>
+            <tbody>
+              {rows.map((cells, row) => (
+                <tr key={row}>
+                  {cells.map((cell, column) => (
+                    <td key={column}>{cell}</td>
+                  ))}
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+      {children}
     </section>
   );
 }
 
-function untilText({ leftMs, isDelayed }: SeenLock): string {
+/** The client has a second key for each lock (shared/client/lock-keys.ts), and locks the receipts of its updates. */
+function byName(locks: readonly SeenLock[]): SeenLock[] {
+  const named = locks
+    .filter(({ key }) => !key.startsWith(RECEIPT_KEYS))
+    .map((lock) =>
+      lock.key.startsWith(LOCK_KEYS) ? { ...lock, key: lock.key.slice(LOCK_KEYS.length) } : lock,
+    );
+  return [...new Map(named.map((lock) => [`${lock.session} ${lock.key}`, lock])).values()];
+}
+
+function lockName({ key }: SeenLock): VNode {
+  return (
+    <a href={hrefOf({ key })}>
+      <code>{keyText(key)}</code>
+    </a>
+  );
+}
+
+function holderText({ holder, session, isDelayed }: SeenLock): string {
+  return `${isDelayed ? "lost by " : ""}${shortened(holder, 80) || `session ${session.slice(0, 8)}`}`;
+}
+
+function untilText({ leftMs, isDelayed }: Pick<SeenLock, "leftMs" | "isDelayed">): string {
   if (leftMs === "unlimited") return "it is released";
   if (leftMs === null) return "–";
   const seconds = Math.ceil(leftMs / 1000);

@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
+import { printable } from "../../shared/printable.ts";
 import type { ShownNode, ShownState } from "../shown.ts";
 import { NodeBadge } from "./badge.tsx";
 import { termClass } from "./term-class.ts";
@@ -124,11 +125,11 @@ function Log({
           <li
             key={at}
             class={termClass(term)}
-            title={cmd}
+            title={printable(cmd)}
             data-committed={index <= commitIndex}
             data-bar={index === commitIndex}
           >
-            <code>{cmd}</code>{" "}
+            <code>{printable(cmd)}</code>{" "}
             <small>
               <span>#{index}</span>
               <span class="dot"> · </span>

@@ -1,11 +1,15 @@
 import type { VNode } from "preact";
+import { useRef } from "preact/hooks";
 import { homeOf } from "../addresses.ts";
+import type { Place } from "../keys/place.ts";
+import { CLUSTER_HREF, hrefOf, placeOf } from "../keys/place.ts";
 import { shownNode, situationOf } from "../situation.ts";
 import type { Watcher } from "../watcher.ts";
 import { clockTime } from "../words.ts";
 import { CommandBox } from "./command-box.tsx";
 import { Headline } from "./headline.tsx";
 import { Keys } from "./keys.tsx";
+import { KeysTab } from "./keys-tab.tsx";
 import { LiveFaults } from "./live-faults.tsx";
 import { LiveMessages } from "./live-messages.tsx";
 import { Locks } from "./locks.tsx";
@@ -15,16 +19,41 @@ import { Operators } from "./operators.tsx";
 import { Picture } from "./picture.tsx";
 import { Primer } from "./primer.tsx";
 import { StoryList } from "./story-list.tsx";
+import { Tabs } from "./tabs.tsx";
 import { TopLine } from "./top-line.tsx";
 
 export function Page({ watcher }: { readonly watcher: Watcher }): VNode {
+  // A program's own state machine has no keys.
+  const reports = watcher.nodes.flatMap(({ report }) => report ?? []);
+  const hasKeys = reports.length === 0 || reports.some(({ keysIndex }) => keysIndex !== undefined);
+  const place = hasKeys ? placeOf(location.hash) : null;
+  const lastPlace = useRef<Partial<Place>>({});
+  if (place !== null) lastPlace.current = place;
+  const tabs = [
+    { name: "Cluster", href: CLUSTER_HREF },
+    ...(hasKeys ? [{ name: "Keys", href: hrefOf(place === null ? lastPlace.current : {}) }] : []),
+  ];
+  const selected = place === null ? "Cluster" : "Keys";
   return (
     <>
       <TopLine>
-        <span aria-current="page">Cluster</span>
+        <Tabs tabs={tabs} selected={selected} />
         <a href={`${homeOf(location.href)}/sim`}>Simulator</a>
       </TopLine>
-      <main>{watcher.needsToken ? <TokenForm watcher={watcher} /> : <Cluster watcher={watcher} />}</main>
+      <main>
+        {watcher.needsToken ? (
+          <TokenForm watcher={watcher} />
+        ) : (
+          <div
+            id="panel"
+            role="tabpanel"
+            aria-labelledby={`tab-${selected}`}
+            class={place === null ? "cluster-tab" : "keys-tab"}
+          >
+            {place === null ? <Cluster watcher={watcher} /> : <KeysTab watcher={watcher} place={place} />}
+          </div>
+        )}
+      </main>
     </>
   );
 }

@@ -1,5 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { causeFault, changeKey } from "../../page/actions.ts";
+import { causeFault } from "../../page/actions.ts";
+import type { FoundList } from "../../page/keys/follow-list.ts";
+import { followList } from "../../page/keys/follow-list.ts";
 import { shownNode } from "../../page/situation.ts";
 import { Watcher } from "../../page/watcher.ts";
 import { STATUS } from "../shared/http/support.ts";
@@ -98,8 +100,61 @@ test("a node that was reached only through another one is asked directly once th
   expect(watcher.nodes[1]).toMatchObject({ contact: "up", isRelayed: false });
 });
 
-test.each(["\r\n", "\n"])("an edit keeps the line end %j", async (end) => {
-  const read = { key: "k", value: `a${end}b`, bytes: 4, flags: 0, modifyIndex: 7 };
-  await changeKey((await watch()).nodes[0], read, "a\nc");
-  expect(posts).toMatchObject([{ body: { ops: [{ value: `a${end}c`, cas: 7 }] } }]);
+test("a pause of the tab is no loss of a node, also if it breaks the connections", async () => {
+  const watcher = await watch();
+  vi.stubGlobal("fetch", async () => {
+    await new Promise((resolve) => setTimeout(resolve, 20));
+    vi.stubGlobal("fetch", answer);
+    vi.setSystemTime(Date.now() + 60_000);
+    throw new Error("the network was suspended");
+  });
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(watcher.story.happenings).toEqual([]);
+});
+
+test("a node that fails is down also in a tab that pauses during every request", async () => {
+  const watcher = await watch();
+  ports.B = "closed";
+  vi.stubGlobal("fetch", (url: string, init: RequestInit) => {
+    vi.setSystemTime(Date.now() + 1000);
+    return answer(url, init);
+  });
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(watcher.nodes.map(({ contact }) => contact)).toEqual(["up", "crashed", "up"]);
+});
+
+test("a list is read from a node that has its route, and again only after a change", async () => {
+  const asked: string[] = [];
+  let keysIndex = 1;
+  vi.stubGlobal("fetch", async (url: string, init: RequestInit) => {
+    const json = (body: unknown) => ({ ok: true, json: async () => body });
+    const { origin, pathname, searchParams } = new URL(url);
+    // A runs an earlier release.
+    const indexes = { keysIndex, ...(origin !== addressOf("A") && { sessionsIndex: 0 }) };
+    if (pathname === "/v1/observe") return json({ ...(await (await answer(url, init)).json()), ...indexes });
+    asked.push(origin);
+    return json(searchParams.has("after") ? [{ key: "b" }] : [{ key: "a" }, { next: "2a" }]);
+  });
+  const lists: FoundList<unknown>[] = [];
+  const stop = followList(await watch(), { route: "list", parameters: { search: "x" } }, (list) =>
+    lists.push(list),
+  );
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(lists).toMatchObject([
+    { items: [{ key: "a" }], isComplete: false },
+    { items: [{ key: "a" }, { key: "b" }], isComplete: true, next: null },
+  ]);
+  expect(asked).toEqual([addressOf("B"), addressOf("B")]);
+
+  vi.stubGlobal("document", { hidden: true });
+  keysIndex++;
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(asked).toHaveLength(2);
+  vi.stubGlobal("document", { hidden: false });
+  await vi.advanceTimersByTimeAsync(500);
+  expect(asked).toHaveLength(4);
+  stop();
+  keysIndex++;
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(asked).toHaveLength(4);
 });

@@ -87,6 +87,19 @@ export class ClusterPage {
     return this.page.getByRole("button", { name }).click();
   }
 
+  tab(name: string): Promise<void> {
+    return this.page.getByRole("tab", { name }).click();
+  }
+
+  /** Presses Delete, and answers the browser's question. Returns the question. */
+  async delete(answer: "accept" | "dismiss"): Promise<string> {
+    const pressed = this.press("Delete");
+    const dialog = await this.page.waitForEvent("dialog");
+    await dialog[answer]();
+    await pressed;
+    return dialog.message();
+  }
+
   async send(command: string): Promise<void> {
     await this.page.getByRole("textbox", { name: "Command" }).fill(command);
     await this.press("Send");

@@ -25,17 +25,21 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   await seen.region(KEYS).filter({ hasNotText: markup }).waitFor();
 
   const value = seen.page.getByLabel("Value of x");
-  await seen.press("Edit x");
-  await value.fill("too late");
   const client = createClient({ nodes: [url] });
   await using lock = await client.lock("x", { holder: "replica-2", ttlMs: 60_000 });
   const flags = 2n ** 64n - 3n;
   await client.put("x", "of another", { flags });
-  await seen.shows(/Until\s*x\s*replica-2\s*\d+ s from now, unless renewed$/, "Locks");
   await seen.shows("of another", KEYS);
+  await seen.shows(/Until\s*x\s*replica-2\s*\d+ s from now, unless renewed$/, "Locks");
+  await seen.press("Edit x");
+  await value.fill("too late");
+  await seen.shows(/Session\s*x\s*replica-2\s*\d+ s from now, unless renewed[\da-f-]{36}$/, "Locks");
+  await seen.shows(new RegExp(`${lock.session}replica-2\\d+ s from now`), "Sessions");
+  await client.put("x", "of a third", { flags });
+  await seen.shows(/The key was changed after you opened it.*of a third/, KEYS);
   await seen.press("Save");
   await seen.shows("Not saved", KEYS);
-  await seen.press("Edit x");
+  await seen.press("Read it again");
   await value.fill("mine");
   await seen.press("Save");
   await value.waitFor({ state: "detached" });
@@ -43,11 +47,17 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   expect([saved?.text(), saved?.exactFlags, saved?.session]).toEqual(["mine", flags, lock.session]);
   await seen.shows("mine", KEYS);
   await seen.press("Edit x");
-  await seen.press("Delete");
+  expect(await seen.delete("dismiss")).toContain(`lock that is held by replica-2, session ${lock.session}`);
+  await seen.press("Cancel");
+  expect((await client.get("x"))?.session).toBe(lock.session);
+  await seen.press("Edit x");
+  await seen.delete("accept");
   await until("the holder has lost its lock", () => lock.lost.aborted);
   await lock.release();
-  await seen.region("Locks").waitFor({ state: "detached" });
+  await seen.shows("No key is locked.", "Locks");
   await seen.shows("No key matches", KEYS);
+  await seen.tab("Cluster");
+  await seen.region("Locks").waitFor({ state: "detached" });
 
   await seen.page.getByText("For operators").click();
   await seen.shows(/voter.*\d\.\d, \d+\.\d ms.*B of /);

@@ -51,6 +51,20 @@ describe.skipIf(CHROMIUM === null)("the page of a group", () => {
     keptToItself(seen, [edge.url]);
   });
 
+  test("creates the group with a key in the tab Keys", async ({ sandbox }) => {
+    const [edge, browser] = await Promise.all([openEdge(sandbox), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, `${edge.url}/g/a%20room/#/keys`);
+    await seen.shows(/This group is empty.*No keys yet.*No key is locked/);
+    await seen.press("New key");
+    await seen.page.getByRole("textbox", { name: "Key" }).fill("app/colour");
+    await seen.page.getByRole("textbox", { name: "Value" }).fill("red");
+    await seen.press("Save");
+    await seen.page.getByRole("link", { name: "app/colour" }).click();
+    await seen.page.reload();
+    expect(await seen.page.getByLabel("Value of app/colour").inputValue()).toBe("red");
+    keptToItself(seen, [edge.url]);
+  });
+
   test.for(["/g/room/B/", "/g/A"])(
     "at %s follows a first write from elsewhere",
     async (path, { sandbox }) => {

@@ -1,5 +1,6 @@
 import { describe, expect } from "vitest";
 import { ClusterPage } from "../../support/process/cluster-page.ts";
+import { editsEveryKind } from "../../support/process/keys-script.ts";
 import { crashes, keptToItself, partition, writesAndEdits } from "../../support/process/page-script.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -13,6 +14,14 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     await writesAndEdits(seen, `${edge.url}/A`);
     await partition(seen, sandbox, edge.url);
     await crashes(seen);
+    keptToItself(seen, [edge.url]);
+  });
+
+  test("edits keys of every kind on Durable Objects", async ({ sandbox }) => {
+    const [edge, browser] = await Promise.all([MiniflareEdge.open(sandbox), openBrowser(sandbox)]);
+    await edge.cluster.node("A").insist("GET x");
+    const seen = await ClusterPage.open(browser, edge.url);
+    await editsEveryKind(seen, `${edge.url}/A`);
     keptToItself(seen, [edge.url]);
   });
 
@@ -54,6 +63,10 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     await seen.page.reload();
     await seen.shows("leads a sleeping cluster.");
     await seen.shows("red", "Keys and values");
+    await seen.tab("Keys");
+    await seen.press("Edit colour");
+    expect(await seen.page.getByLabel("Value of colour").inputValue()).toBe("red");
+    await seen.shows("There are no sessions.", "Sessions");
     await seen.page.evaluate(`
       window.asked = window.ended = 0;
       window.fetch = new Proxy(fetch, {

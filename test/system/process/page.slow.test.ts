@@ -36,6 +36,34 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     }
   });
 
+  test("takes a pause of its own tab for no failure", async ({ sandbox }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    await seen.leader();
+    // The tab is busy for longer than the timeout of a poll that it has just sent.
+    await seen.page.evaluate(`new Promise((resolve) => {
+      const original = fetch;
+      window.fetch = (...call) => {
+        window.fetch = original;
+        queueMicrotask(() => {
+          const end = Date.now() + 2500;
+          while (Date.now() < end);
+          resolve();
+        });
+        return original(...call);
+      };
+    })`);
+    // The laptop is closed while a write is under way.
+    await seen.page.clock.install();
+    await seen.page.route("**/command?*", async (route) => {
+      await seen.page.clock.fastForward(60_000);
+      await route.continue();
+    });
+    await seen.send("SET x=5");
+    await seen.shows("committed SET x=5");
+    expect(await seen.region("What happened").innerText()).not.toMatch(/stops answering|answers again/);
+  });
+
   test("says that a cluster is nearly full, and then that it refuses writes", async ({ sandbox }) => {
     const cluster = await sandbox.cluster("ABC", ["--quota", "4MB"]);
     cluster.start();
@@ -82,6 +110,11 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     await seen.shows("longlong", "Keys and values");
     expect(await seen.page.evaluate("document.documentElement.scrollWidth")).toBe(360);
     expect(await seen.page.getByRole("button", { name: /Crash|Cut off|partition/ }).count()).toBe(0);
+    const session = { method: "PUT", body: '{"TTL":"1h"}' };
+    await call(`${cluster.node("A").url}/v1/session/create?token=sesame`, session);
+    await seen.tab("Keys");
+    await seen.shows("longlong", "Keys and values");
+    await seen.shows("min from now", "Sessions");
     const refused = sandbox.raftLite("chaos", [
       "chaos",
       "cut",

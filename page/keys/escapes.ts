@@ -1,0 +1,59 @@
+import { printable } from "../../shared/printable.ts";
+
+/** Characters that cannot be seen in a key, or that look like a space. Emoji contain some of them. */
+const INVISIBLE =
+  /^ | $|[^\P{Zs} ]|(?<![\p{Extended_Pictographic}\p{Emoji_Modifier}]\ufe0f?)\p{Default_Ignorable_Code_Point}/gu;
+const ESCAPE = /\\(?:[nrt]|u[\da-fA-F]{4})/;
+const BYTE_ORDER_MARK = "\ufeff";
+
+/** A key as the page shows it. Different keys give different texts: where a text has an escape, backslashes are doubled. */
+export function keyText(key: string): string {
+  const escaped = (text: string) => printable(text).replace(INVISIBLE, unicodeEscapes);
+  return ESCAPE.test(escaped(key)) ? escaped(key.replaceAll("\\", "\\\\")) : key;
+}
+
+function unicodeEscapes(character: string): string {
+  return character.replace(/[\s\S]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+/** A text for a text box, and how to restore what the box would hide or change. A box turns CR and CR LF into LF. */
+export interface Editable {
+  readonly text: string;
+  /** It began with a byte order mark. */
+  readonly hasMark: boolean;
+  /** All its lines ended with CR LF. */
+  readonly hasCrLf: boolean;
+  /** Its other control characters are escapes, and its backslashes are doubled. */
+  readonly hasEscapes: boolean;
+}
+
+export function editableValue(value: string): Editable {
+  const hasMark = value.startsWith(BYTE_ORDER_MARK);
+  const hasCrLf = value.includes("\r\n") && !/(?<!\r)\n/.test(value);
+  const lines = (hasCrLf ? value.replaceAll("\r\n", "\n") : value).slice(Number(hasMark));
+  return { ...withEscapes(lines, /[^\n\t]+/g), hasMark, hasCrLf };
+}
+
+export function editableKey(key: string): Editable {
+  return { ...withEscapes(key, /.+/gs), hasMark: false, hasCrLf: false };
+}
+
+function withEscapes(plain: string, parts: RegExp): Pick<Editable, "text" | "hasEscapes"> {
+  const escaped = (text: string) => text.replace(parts, printable);
+  const hasEscapes = escaped(plain) !== plain;
+  return { text: hasEscapes ? escaped(plain.replaceAll("\\", "\\\\")) : plain, hasEscapes };
+}
+
+/** What the text in a box stands for. Returns an error with a sentence for the user if the text cannot be stored. */
+export function restored({ hasMark, hasCrLf, hasEscapes }: Editable, text: string): string | Error {
+  let value = hasCrLf ? text.replaceAll("\n", "\r\n") : text;
+  if (hasEscapes) {
+    const valid = new RegExp(`${ESCAPE.source}|\\\\\\\\`, "g");
+    const [stray] = /\\.?/u.exec(value.replace(valid, " ")) ?? [];
+    if (stray !== undefined)
+      return new Error(`${stray.trim()} is not an escape. Write \\\\ for a backslash.`);
+    value = value.replace(valid, (found) => JSON.parse(`"${found}"`) as string);
+  }
+  if (/\p{Surrogate}/u.test(value)) return new Error("UTF-8 cannot store half of a surrogate pair.");
+  return hasMark ? BYTE_ORDER_MARK + value : value;
+}

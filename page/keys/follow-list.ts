@@ -1,0 +1,127 @@
+import type { ListEnd } from "../../shared/http/observe/observe-reply.ts";
+import { get } from "../requests.ts";
+import type { LiveNode } from "../seen-node.ts";
+import { situationOf } from "../situation.ts";
+import type { Watcher } from "../watcher.ts";
+
+/** A route below /v1/observe, and its parameters. */
+export interface ListQuery {
+  readonly route: "keys" | "list" | "key" | "locks" | "sessions";
+  readonly parameters: Readonly<Record<string, string>>;
+}
+
+export interface FoundList<Item> {
+  readonly items: readonly Item[];
+  /** The cursor of the next page; null on the last page. */
+  readonly next: string | null;
+  /** False before the first answer, and while a search goes on. */
+  readonly isComplete: boolean;
+  /** Why the items may be old or missing. */
+  readonly problem: string | null;
+}
+
+export const NOT_READ: FoundList<never> = { items: [], next: null, isComplete: false, problem: null };
+
+const CHECK_EVERY_MS = 50;
+/** A search waits for the next keystroke. */
+const TYPING_MS = 150;
+/** After a failure, and for times that count down. */
+const AGAIN_MS = 1000;
+/** A list costs a busy node milliseconds. So after this many changes it is read only every few seconds. */
+const MANY_CHANGES = 200;
+const BUSY_EVERY_MS = 3000;
+/** A search that took several requests is repeated after this multiple of its duration at the earliest. */
+const SEARCH_PAUSE_FACTOR = 5;
+const MIN_PAGE_ITEMS = 50;
+const LIST_TIMEOUT_MS = 5000;
+const VALUE_TIMEOUT_MS = 30_000;
+
+/** Reads one page of a list, and reads it again when the store has changed. The returned function stops that. */
+export function followList<Item>(
+  watcher: Watcher,
+  query: ListQuery,
+  onList: (list: FoundList<Item>) => void,
+): () => void {
+  const { route, parameters } = query;
+  const hasTimes = route === "locks" || route === "sessions";
+  let list: FoundList<Item> = NOT_READ;
+  let isOpen = true;
+  void follow();
+  return () => {
+    isOpen = false;
+  };
+
+  function show(change: Partial<FoundList<Item>>): void {
+    list = { ...list, ...change };
+    if (isOpen) onList(list);
+  }
+
+  async function follow(): Promise<void> {
+    let last = { index: -1, at: 0, pauseMs: 0 };
+    for (
+      await watcher.pause(parameters.search ? TYPING_MS : 0);
+      isOpen;
+      await watcher.pause(CHECK_EVERY_MS)
+    ) {
+      const source = sourceOf(watcher, route, hasTimes);
+      if (watcher.isEmptyGroup && !list.isComplete) show({ isComplete: true });
+      if (source === null) continue;
+      const { keysIndex = 0, sessionsIndex = 0 } = source.node.report;
+      const index = hasTimes ? Math.max(keysIndex, sessionsIndex) : keysIndex;
+      const askedAt = Date.now();
+      const isBusy = Math.abs(index - last.index) > MANY_CHANGES;
+      const isRepeated = list.problem !== null || (hasTimes && list.items.length > 0);
+      const unchangedMs = isRepeated ? AGAIN_MS : Number.POSITIVE_INFINITY;
+      const waitMs = index === last.index ? unchangedMs : isBusy ? BUSY_EVERY_MS : last.pauseMs;
+      if (askedAt - last.at < waitMs) continue;
+      const requests = await read(source.url);
+      const at = Date.now();
+      last = { index, at, pauseMs: requests > 1 ? SEARCH_PAUSE_FACTOR * (at - askedAt) : 0 };
+    }
+  }
+
+  /** A node scans a limited number of keys for one request, so a search asks until the page is full. Returns how often. */
+  async function read(url: string): Promise<number> {
+    const items: Item[] = [];
+    const asked = new URLSearchParams(parameters);
+    for (let requests = 1; ; requests++) {
+      const timeoutMs = asked.has("whole") ? VALUE_TIMEOUT_MS : LIST_TIMEOUT_MS;
+      const answer = await get<(Item | ListEnd)[]>(url + asked, timeoutMs);
+      if (!answer.ok) {
+        show({ problem: answer.problem.detail ?? "the node did not answer" });
+        return requests;
+      }
+      const next = (answer.body.at(-1) as Partial<ListEnd> | undefined)?.next ?? null;
+      items.push(...((next === null ? answer.body : answer.body.slice(0, -1)) as Item[]));
+      if (next === null || items.length >= MIN_PAGE_ITEMS) {
+        show({ items, next, isComplete: true, problem: null });
+        return requests;
+      }
+      if (!list.isComplete) show({ items: [...items] });
+      asked.set("after", next);
+      await watcher.pause(0);
+      if (!isOpen) return requests;
+    }
+  }
+}
+
+/** Nodes before 0.4 have only the route `keys`. */
+export function hasListRoutes({ report }: LiveNode): boolean {
+  return report.sessionsIndex !== undefined;
+}
+
+/** The node that answers, and the URL up to the parameters. Only the leader knows times. */
+function sourceOf(
+  watcher: Watcher,
+  route: ListQuery["route"],
+  hasTimes: boolean,
+): { readonly node: LiveNode; readonly url: string } | null {
+  const direct = watcher.reached.find((node) =>
+    route === "keys" ? node.report.keysIndex !== undefined : hasListRoutes(node),
+  );
+  if (direct === undefined) return null;
+  const leader = hasTimes ? situationOf(watcher.nodes)?.leader : undefined;
+  const node = leader && hasListRoutes(leader) && !leader.isLate ? leader : direct;
+  const path = `/v1/observe/${route}?`;
+  return { node, url: node.isRelayed ? `${direct.url}${path}node=${node.id}&` : node.url + path };
+}

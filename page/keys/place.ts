@@ -1,0 +1,46 @@
+/** What the tab Keys shows. It is kept in the URL's fragment, so every key, folder and page has a link. */
+export interface Place {
+  /** Empty, or ends with a slash. */
+  readonly folder: string;
+  /** While it is not empty, the list has the matches among all keys in place of the folder. */
+  readonly search: string;
+  /** The cursor of the list's page; empty for the first page. */
+  readonly after: string;
+  /** The key in the editor. Empty: a new key. null: the editor is closed. */
+  readonly key: string | null;
+}
+
+export const CLUSTER_HREF = "#/";
+const KEYS_HREF = "#/keys";
+
+/** null: the fragment belongs to the cluster's tab. */
+export function placeOf(hash: string): Place | null {
+  if (hash !== KEYS_HREF && !hash.startsWith(`${KEYS_HREF}?`)) return null;
+  const query = new URLSearchParams(hash.slice(KEYS_HREF.length));
+  const key = query.get("key");
+  return {
+    folder: query.get("folder") ?? folderOf(key),
+    search: query.get("search") ?? "",
+    after: query.get("after") ?? "",
+    key,
+  };
+}
+
+export function hrefOf({ key = null, folder = folderOf(key), search, after }: Partial<Place>): string {
+  const query = new URLSearchParams({
+    ...(folder !== folderOf(key) && { folder }),
+    ...(search && { search }),
+    ...(after && { after }),
+    ...(key !== null && { key }),
+  });
+  const text = String(query).replaceAll("%2F", "/");
+  return text === "" ? KEYS_HREF : `${KEYS_HREF}?${text}`;
+}
+
+export function goTo(place: Partial<Place>): void {
+  location.hash = hrefOf(place);
+}
+
+export function folderOf(key: string | null): string {
+  return key?.slice(0, key.lastIndexOf("/") + 1) ?? "";
+}

@@ -1,0 +1,163 @@
+import type { VNode } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import type { KeyPreview, SeenFolder } from "../../shared/http/observe/observe-reply.ts";
+import { sizeText } from "../../shared/size-text.ts";
+import { keyText } from "../keys/escapes.ts";
+import { hasListRoutes } from "../keys/follow-list.ts";
+import type { Place } from "../keys/place.ts";
+import { goTo, hrefOf } from "../keys/place.ts";
+import { situationOf } from "../situation.ts";
+import type { Watcher } from "../watcher.ts";
+import { KeyEditor, NewKey } from "./key-editor.tsx";
+import { EditCell, SearchBox, ValueCell } from "./keys.tsx";
+import { ListNote, Pager } from "./list-end.tsx";
+import { AllLocks, Sessions } from "./locks.tsx";
+import { Disks, Margin, Silence } from "./notices.tsx";
+import { useList } from "./use-list.ts";
+
+interface TabProps {
+  readonly watcher: Watcher;
+  readonly place: Place;
+}
+
+export function KeysTab({ watcher, place }: TabProps): VNode {
+  const situation = situationOf(watcher.nodes);
+  const hasAsked = watcher.nodes.every(({ contact }) => contact !== "asking");
+  return (
+    <>
+      {situation === null && <Silence watcher={watcher} />}
+      {hasAsked && situation && situation.working < situation.majority && <Margin situation={situation} />}
+      {situation?.disks && <Disks notice={situation.disks} />}
+      {hasAsked && situation && !watcher.reached.some(hasListRoutes) && (
+        <p role="alert">This tab needs a node of release 0.4 or later, and the browser reaches none.</p>
+      )}
+      <KeyBrowser watcher={watcher} place={place} />
+      <AllLocks watcher={watcher} />
+      <Sessions watcher={watcher} />
+    </>
+  );
+}
+
+function KeyBrowser({ watcher, place }: TabProps): VNode {
+  const { folder, search, after, key } = place;
+  const list = useList<KeyPreview | SeenFolder>(watcher, {
+    route: "list",
+    parameters: { folder, search, after },
+  });
+  const [outcome, setOutcome] = useState("");
+  // A key that is opened again is read again.
+  const [openings, setOpenings] = useState(0);
+  const reopen = () => setOpenings(openings + 1);
+  useEffect(() => {
+    if (key !== null) setOutcome("");
+  }, [key]);
+  const heading = useRef<HTMLHeadingElement>(null);
+  const close = (text = "", to: Partial<Place> = place) => {
+    setOutcome(text);
+    goTo({ ...to, key: null });
+    heading.current?.focus();
+  };
+  const edit = (name: string) => (name === key ? reopen() : goTo({ ...place, key: name }));
+  return (
+    <section class="keys" aria-labelledby="keys">
+      <div class="row">
+        <h2 id="keys" ref={heading} tabIndex={-1}>
+          Keys and values
+        </h2>
+        <SearchBox
+          search={search}
+          onSearch={(text) => location.replace(hrefOf({ ...place, search: text, after: "" }))}
+        />
+        <button type="button" class="main" onClick={() => edit("")}>
+          New key
+        </button>
+      </div>
+      {key === "" && <NewKey key={`${openings} ${folder}`} watcher={watcher} folder={folder} close={close} />}
+      {!!key && (
+        <KeyEditor key={`${openings} ${key}`} watcher={watcher} name={key} reopen={reopen} close={close} />
+      )}
+      <p role="status">{outcome}</p>
+      <Folders folder={search === "" ? folder : ""} />
+      <table>
+        <thead>
+          <tr>
+            <th>Key</th>
+            <th>Value</th>
+            <th class="size">Size</th>
+            <td />
+          </tr>
+        </thead>
+        <tbody>
+          {list.items.map((item) =>
+            "folder" in item ? (
+              <tr key={item.folder}>
+                <td>
+                  <NameLink name={item.folder} place={place} to={{ folder: item.folder }} />
+                </td>
+                <td class="note">folder</td>
+                <td class="size" />
+                <td />
+              </tr>
+            ) : (
+              <tr key={item.key} data-open={item.key === key}>
+                <td>
+                  <NameLink name={item.key} place={place} to={{ ...place, key: item.key }} />
+                  {item.lock && <i> locked</i>}
+                </td>
+                <ValueCell row={item} length={200} />
+                <td class="size">{sizeText(item.bytes)}</td>
+                <EditCell name={item.key} onEdit={() => edit(item.key)} />
+              </tr>
+            ),
+          )}
+        </tbody>
+      </table>
+      <ListNote list={list} empty={emptyText(place)} />
+      <Pager
+        key={hrefOf({ folder, search })}
+        noun="page"
+        after={after}
+        next={list.next}
+        onTurn={(to) => goTo({ folder, search, after: to })}
+      />
+    </section>
+  );
+}
+
+function emptyText({ folder, search, after }: Place): string {
+  if (after !== "") return "There are no more keys.";
+  if (search !== "") return "No key matches.";
+  return folder === "" ? "No keys yet." : "This folder has no keys.";
+}
+
+/** Within a folder, a name is shown without the folder. */
+function NameLink({
+  name,
+  place: { folder, search },
+  to,
+}: {
+  readonly name: string;
+  readonly place: Place;
+  readonly to: Partial<Place>;
+}): VNode {
+  return (
+    <a href={hrefOf(to)} aria-label={keyText(name)}>
+      <code>{keyText(search === "" && name !== folder ? name.slice(folder.length) : name)}</code>
+    </a>
+  );
+}
+
+/** Links to the folder and to those that contain it. */
+function Folders({ folder }: { readonly folder: string }): VNode {
+  const parts = folder.match(/[^/]*\/|[^/]+$/g) ?? [];
+  return (
+    <nav class="folders" aria-label="Folders">
+      <a href={hrefOf({})}>All keys</a>
+      {parts.map((part, at) => (
+        <a key={at} href={hrefOf({ folder: parts.slice(0, at + 1).join("") })}>
+          <code>{keyText(part)}</code>
+        </a>
+      ))}
+    </nav>
+  );
+}

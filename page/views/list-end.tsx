@@ -1,0 +1,53 @@
+import type { VNode } from "preact";
+import { useRef } from "preact/hooks";
+import { printable } from "../../shared/printable.ts";
+import type { FoundList } from "../keys/follow-list.ts";
+
+/** Says why a list is not whole, or that it is empty. */
+export function ListNote({
+  list: { items, isComplete, problem },
+  empty,
+}: {
+  readonly list: FoundList<unknown>;
+  readonly empty: string;
+}): VNode | null {
+  if (problem !== null) return <p role="alert">Reading failed: {printable(problem)}.</p>;
+  if (!isComplete) return <p class="note">Reading…</p>;
+  return items.length === 0 ? <p class="note">{empty}</p> : null;
+}
+
+interface PagerProps {
+  /** What the buttons turn: `Next page`, `Next locks`. */
+  readonly noun: string;
+  readonly after: string;
+  readonly next: string | null;
+  readonly onTurn: (after: string) => void;
+}
+
+/** A cursor leads only forwards, so the pager remembers the pages that it has left. */
+export function Pager({ noun, after, next, onTurn }: PagerProps): VNode | null {
+  const previous = useRef(new Map<string, string>()).current;
+  if (after === "" && next === null) return null;
+  const button = (name: string, to: string | null) => {
+    const turn = (event: Event) => {
+      if (to === null) return;
+      if (to === next) previous.set(to, after);
+      const section = (event.currentTarget as Element).closest("section")!;
+      if (section.getBoundingClientRect().top < 0) section.scrollIntoView();
+      onTurn(to);
+    };
+    // With `disabled` the button would lose the focus while the next page is read.
+    return (
+      <button type="button" class="small" aria-disabled={to === null} onClick={turn}>
+        {name} {noun}
+      </button>
+    );
+  };
+  return (
+    <div class="row pager">
+      {button("First", after === "" ? null : "")}
+      {button("Previous", previous.get(after) ?? null)}
+      {button("Next", next)}
+    </div>
+  );
+}

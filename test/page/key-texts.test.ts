@@ -1,0 +1,63 @@
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { editableKey, editableValue, keyText, restored } from "../../page/keys/escapes.ts";
+import { hrefOf, placeOf } from "../../page/keys/place.ts";
+import { shortened } from "../../page/words.ts";
+
+const PIECES = [..."an\\ /\r\n\t\0\u001b\u202e\ufeff\u200b\u00a0😀&=+%#?", "\r\n", "\\n", "\\u001b"];
+const awkward = fc.array(fc.constantFrom(...PIECES)).map((pieces) => pieces.join(""));
+
+test.each([
+  ["app/colour", "app/colour"],
+  ["C:\\Users 👩‍💻 ❤️", "C:\\Users 👩‍💻 ❤️"],
+  ["a\nb", "a\\nb"],
+  ["a\\nb", "a\\\\nb"],
+  ["pay \u202e1", "pay \\u202e1"],
+  [" a\u200b\u00a0 ", "\\u0020a\\u200b\\u00a0\\u0020"],
+])("the key %j is shown as %s", (key, shown) => {
+  expect(keyText(key)).toBe(shown);
+});
+
+test("different keys are shown differently", () => {
+  const keys = PIECES.flatMap((a) => PIECES.flatMap((b) => PIECES.map((c) => a + b + c)));
+  expect(new Set(keys.map(keyText)).size).toBe(new Set(keys).size);
+});
+
+test("a shortened text has escapes, and says that it was cut", () => {
+  expect(shortened("\u001b[31m", 20)).toBe("\\u001b[31m");
+  expect(shortened("😀".repeat(4), 3)).toBe("😀😀…");
+});
+
+test("every text passes a text box unchanged, and the box has no control character but line feeds and tabs", () => {
+  fc.assert(
+    fc.property(awkward, (text) => {
+      const [value, key] = [editableValue(text), editableKey(text)];
+      expect(value.text).not.toMatch(/[^\P{Cc}\n\t]|[\u202e\ufeff]/u);
+      expect(key.text).not.toMatch(/\p{Cc}/u);
+      expect([restored(value, value.text), restored(key, key.text)]).toEqual([text, text]);
+    }),
+    { numRuns: 1000 },
+  );
+});
+
+test.each([
+  ["a\nb", "C:\\new\nc", "C:\\new\nc"],
+  ["\ufeffa\r\nb", "a\nc", "\ufeffa\r\nc"],
+  ["a\r\nb\n", "a\\r\n\\\\n\\u001B", "a\r\n\\n\u001b"],
+  ["\0", "C:\\Users", new Error("\\U is not an escape. Write \\\\ for a backslash.")],
+  ["\0", "\\ud800", new Error("UTF-8 cannot store half of a surrogate pair.")],
+])("the value %j, edited to %j, is %j", (value, edited, expected) => {
+  expect(restored(editableValue(value), edited)).toEqual(expected);
+});
+
+test("every place has a link", () => {
+  expect(hrefOf({ key: "app/colour" })).toBe("#/keys?key=app/colour");
+  expect(placeOf("#/keys?key=app/colour")).toMatchObject({ folder: "app/" });
+  expect([placeOf(""), placeOf("#/keysx")]).toEqual([null, null]);
+  const places = fc.record({ folder: awkward, search: awkward, after: awkward, key: fc.option(awkward) });
+  fc.assert(
+    fc.property(places, (place) => {
+      expect(placeOf(new URL(hrefOf(place), "http://node").hash)).toEqual(place);
+    }),
+  );
+});

@@ -1,0 +1,75 @@
+import { expect } from "vitest";
+import { createClient } from "../../../shared/client/client.ts";
+import type { ClusterPage } from "./cluster-page.ts";
+
+const KEYS = "Keys and values";
+
+/** What a user does with awkward keys and values in the tab Keys, the same on both hosts. `url`: of a node. */
+export async function editsEveryKind(seen: ClusterPage, url: string): Promise<void> {
+  const client = createClient({ nodes: [url], timeoutMs: 60_000 });
+  const { page } = seen;
+  const box = page.getByRole("textbox", { name: "Value" });
+  const save = async (outcome: string) => {
+    await seen.press("Save");
+    await seen.shows(outcome, KEYS);
+  };
+  await seen.tab("Keys");
+
+  const large = '"é\\'.repeat(262_143);
+  for (const [key, value, shown, expected] of [
+    ["windows", "\ufeffa\r\nb\r\n", "a\nb\n", "\ufeff!a\r\nb\r\n"],
+    ["mixed", "a\r\nb\n\0\u202e\\n", "a\\r\nb\n\\u0000\\u202e\\\\n", "!a\r\nb\n\0\u202e\\n"],
+    ["large ?#%", large, large, `!${large}`],
+  ] as const) {
+    const path = `${url}/v1/kv/${encodeURIComponent(key)}`;
+    await fetch(`${path}?flags=7&timeout=60s`, { method: "PUT", body: value });
+    await seen.press(`Edit ${key}`);
+    expect((await box.inputValue()) === shown, key).toBe(true);
+    await box.press("!");
+    await save(`Saved ${key}.`);
+    const saved = await client.get(key);
+    expect([Buffer.from(expected).equals(saved!.value), saved!.flags], key).toEqual([true, 7]);
+  }
+  await seen.press("Edit large");
+  await box.focus();
+  await page.keyboard.insertText("more");
+  await save("Not saved: the value has 1,048,577 bytes");
+  await seen.press("Cancel");
+
+  await client.put("picture", Uint8Array.of(0xff, 0xd8));
+  await seen.press("Edit picture");
+  await seen.shows("cannot be edited here", KEYS);
+  expect(await page.getByRole("button", { name: "Save" }).count()).toBe(0);
+  expect(await seen.delete("accept")).toBe("Delete picture? This cannot be undone.");
+  await seen.shows("Deleted picture.", KEYS);
+  expect(await client.get("picture")).toBeNull();
+
+  for (const [key, outcome] of [
+    ["", "The key needs a name."],
+    ["windows", "Not saved: this key exists already."],
+    ["..", "Created ..."],
+  ] as const) {
+    await seen.press("New key");
+    await page.getByRole("textbox", { name: "Key" }).fill(key);
+    await box.fill("dots");
+    await save(outcome);
+  }
+  await seen.press("Edit ..");
+  expect(await page.getByLabel("Value of ..").inputValue()).toBe("dots");
+
+  await client.put("two\nlines/\u202ekey", "\u001b[31m");
+  await page.getByRole("link", { name: "two\\nlines/" }).click();
+  await seen.shows("\\u202ekey\\u001b[31m", KEYS);
+  await seen.press("New key");
+  await page.getByRole("textbox", { name: "Key" }).press("End");
+  await page.keyboard.type("second");
+  await save("Created two\\nlines/second.");
+  expect(await client.get("two\nlines/second")).not.toBeNull();
+
+  await client.command("SET colour=\u001b[31m\u202e");
+  await seen.tab("Cluster");
+  for (const region of ["Node A", KEYS]) await seen.shows("\\u001b[31m\\u202e", region);
+  await seen.send("GET colour");
+  await seen.shows('The value is "\\u001b[31m\\u202e".');
+  expect(await page.innerHTML("main")).not.toMatch(/[\p{Cc}\u202e\ufeff]/u);
+}

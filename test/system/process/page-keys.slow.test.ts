@@ -1,0 +1,91 @@
+import { describe, expect } from "vitest";
+import { createClient } from "../../../shared/client/client.ts";
+import { ClusterPage, SIZES, startCluster } from "../../support/process/cluster-page.ts";
+import { editsEveryKind } from "../../support/process/keys-script.ts";
+import { keptToItself } from "../../support/process/page-script.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+
+const KEYS = "Keys and values";
+
+describe.skipIf(CHROMIUM === null)("the tab Keys", () => {
+  test("keeps every byte of a value through an edit, and shows control characters as escapes", async ({
+    sandbox,
+  }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    await editsEveryKind(seen, urls[0]!);
+    keptToItself(seen, urls);
+  });
+
+  test("pages through 100,000 keys, and finds one of the last", async ({ sandbox }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const nameOf = (number: number) => `users/${String(number).padStart(6, "0")}`;
+    for (let first = 0; first < 100_000; first += 4000) {
+      const ops = Array.from({ length: 4000 }, (_, at) => ({ put: nameOf(first + at), value: "v" }));
+      const reply = await fetch(`${urls[0]}/v1/kv?timeout=60s`, {
+        method: "POST",
+        body: JSON.stringify({ ops }),
+      });
+      expect(await reply.json()).toMatchObject({ ok: true });
+    }
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    const link = (name: string) => seen.page.getByRole("link", { name, exact: true });
+    const rows = seen.region(KEYS).locator("tbody tr");
+    const showsPage = async (first: number) => {
+      await link(nameOf(first)).waitFor();
+      expect(await rows.count()).toBe(50);
+      expect(await rows.last().innerText()).toContain(nameOf(first + 49).slice(6));
+    };
+    await seen.tab("Keys");
+    await link("users/").click();
+    await showsPage(0);
+    for (const [button, first] of [
+      ["Next page", 50],
+      ["Next page", 100],
+      ["Previous page", 50],
+    ] as const) {
+      await seen.press(button);
+      await showsPage(first);
+    }
+    await seen.page.reload();
+    await showsPage(50);
+    await seen.press("First page");
+    await showsPage(0);
+
+    await seen.page.getByRole("searchbox").fill("99998");
+    await link(nameOf(99_998)).click();
+    expect(await seen.page.getByLabel(`Value of ${nameOf(99_998)}`).inputValue()).toBe("v");
+    await seen.page.getByRole("searchbox").fill("users/07");
+    await showsPage(70_000);
+    keptToItself(seen, urls);
+  });
+
+  test("opens a key by its link, keeps an unsaved text, and fits three sizes", async ({ sandbox }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const client = createClient({ nodes: urls });
+    const key = `app/${"long".repeat(60)}`;
+    await using _lock = await client.lock(key, { holder: "replica".repeat(30), ttlMs: 600_000 });
+    const seen = await ClusterPage.open(browser, `${urls[0]}/#/keys?key=app/absent`);
+    await seen.shows("There is no key app/absent.", KEYS);
+    await seen.page.goto(`${urls[0]}/#/keys?key=${key}`);
+    const box = seen.page.getByLabel("Value of");
+    await box.fill("unsaved");
+    await seen.shows("This key is a lock", KEYS);
+
+    await seen.page.getByRole("tab", { name: "Keys", selected: true }).press("ArrowLeft");
+    await seen.shows("Leader", "Node A");
+    await seen.page.keyboard.press("ArrowRight");
+    expect(await box.inputValue()).toBe("unsaved");
+    for (const region of ["Locks", "Sessions"]) await seen.shows("replicareplica", region);
+    for (const { name, viewport } of SIZES) {
+      await seen.page.setViewportSize(viewport);
+      expect(await seen.page.evaluate("document.documentElement.scrollWidth"), name).toBe(viewport.width);
+      const { width, height } = (await box.boundingBox())!;
+      expect([width > 0.8 * viewport.width, height > 0.4 * viewport.height], name).toEqual([true, true]);
+    }
+    await seen.page.getByRole("link", { name: "All keys" }).click();
+    await seen.page.getByRole("link", { name: "app/", exact: true }).waitFor();
+    keptToItself(seen, urls);
+  });
+});
