@@ -6,7 +6,7 @@ import { copyBackup, inspectBackup } from "./backup-file.ts";
 import type { OutputPipe } from "./pipes.ts";
 import { withUnfinished } from "./unfinished.ts";
 
-type Parts = () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+type OpenParts = () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 /** What is in a file that was written. */
 export interface BackupSummary {
@@ -30,7 +30,7 @@ export interface BackupWriteOptions {
  */
 export async function writeBackup(
   file: string | OutputPipe,
-  parts: Parts,
+  parts: OpenParts,
   { replace }: BackupWriteOptions,
 ): Promise<BackupSummary> {
   if (typeof file !== "string") return await writeToPipe(file, parts);
@@ -52,7 +52,7 @@ export async function writeBackup(
   });
 }
 
-async function writeToPipe(pipe: OutputPipe, parts: Parts): Promise<BackupSummary> {
+async function writeToPipe(pipe: OutputPipe, parts: OpenParts): Promise<BackupSummary> {
   let bytes = 0;
   const fail = (error: unknown): never => {
     throw notWritten(error, pipe.name);

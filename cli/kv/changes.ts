@@ -3,12 +3,12 @@ import { isSameEntry } from "../../shared/client/entry.ts";
 import { printable } from "../../shared/printable.ts";
 import { rowJson, valueLine } from "./output.ts";
 
-export type KeyChange =
+export type WatchedChange =
   | { readonly type: "put"; readonly entry: Entry }
   | { readonly type: "delete"; readonly key: string };
 
 /** What leads from one state to the next: the deletions, then the puts in the order of the log. */
-export function changesBetween(before: readonly Entry[], after: readonly Entry[]): KeyChange[] {
+export function changesBetween(before: readonly Entry[], after: readonly Entry[]): WatchedChange[] {
   const earlier = new Map(before.map((entry) => [entry.key, entry]));
   const createdAt = new Map(after.map(({ key, createIndex }) => [key, createIndex]));
   const deleted = before.filter(({ key, createIndex }) => createdAt.get(key) !== createIndex);
@@ -16,19 +16,19 @@ export function changesBetween(before: readonly Entry[], after: readonly Entry[]
     .filter((entry) => !earlier.has(entry.key) || !isSameEntry(earlier.get(entry.key)!, entry))
     .sort((a, b) => a.modifyIndex - b.modifyIndex);
   return [
-    ...deleted.map(({ key }): KeyChange => ({ type: "delete", key })),
-    ...put.map((entry): KeyChange => ({ type: "put", entry })),
+    ...deleted.map(({ key }): WatchedChange => ({ type: "delete", key })),
+    ...put.map((entry): WatchedChange => ({ type: "put", entry })),
   ];
 }
 
 /** Tabs separate the fields. Those within a key or a value are escaped. */
-export function changeLine(change: KeyChange): string {
+export function changeLine(change: WatchedChange): string {
   return change.type === "delete"
     ? `delete\t${printable(change.key)}`
     : `put\t${printable(change.entry.key)}\t${valueLine(change.entry.value)}`;
 }
 
-export function changeJson(change: KeyChange): string {
+export function changeJson(change: WatchedChange): string {
   return change.type === "delete"
     ? printable(JSON.stringify({ Event: "delete", Key: change.key }))
     : rowJson(change.entry, '"Event":"put",');

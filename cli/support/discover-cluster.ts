@@ -6,7 +6,7 @@ import { readStatus, reportOf } from "./node-report.ts";
 /** A node gives a member 1.5 s to answer in its place. */
 const RELAY_TIMEOUT_MS = 3000;
 
-type Answer = Extract<NodeReport, { readonly status: ReportedStatus }>;
+type StatusAnswer = Extract<NodeReport, { readonly status: ReportedStatus }>;
 
 /** Adds a report for each member that `given` lacks. Members that were found are sorted in by their ids. */
 export async function withOtherMembers(
@@ -34,7 +34,7 @@ export async function withOtherMembers(
 
 /** Through a tunnel or a firewall, a member's address leads nowhere or to another node. Then `source` asks the member. */
 async function reportOfPeer(
-  source: Answer,
+  source: StatusAnswer,
   { id, address: url }: ReportedStatus["peers"][number],
   token: string | null,
   timeoutMs: number,

@@ -20,7 +20,7 @@ export function stepsToSend(bytes: Uint8Array | null): number {
 }
 
 /** The place of a piece in a list. */
-class Place implements Evictable {
+class ListPosition implements Evictable {
   /** The last key or name before the piece; null: there is none. */
   readonly after: string | null;
   /** The number of readers that take this piece next. */
@@ -28,7 +28,7 @@ class Place implements Evictable {
   piece: Piece | null = null;
   maker: PieceMaker | null = null;
   /** undefined: the piece has never been made. null: it ends the list. */
-  next: Place | null | undefined;
+  next: ListPosition | null | undefined;
 
   constructor(after: string | null) {
     this.after = after;
@@ -56,7 +56,7 @@ export class SharedList {
   readonly #kept: KeptBodies;
   readonly #makerAfter: (after: string | null) => PieceMaker;
   /** No reader is before it. */
-  #first = new Place(null);
+  #first = new ListPosition(null);
   #readers = 0;
 
   /** Closes `list` when the last reader has left. */
@@ -67,14 +67,14 @@ export class SharedList {
   }
 
   /** Adds a reader, and returns its place. */
-  join(): Place {
+  join(): ListPosition {
     this.#readers++;
     this.#first.readers++;
     return this.#first;
   }
 
   /** One turn of a reader's work. Returns the piece at its place, or null if that needs more turns. */
-  work(place: Place): { readonly piece: Piece | null; readonly steps: number } {
+  work(place: ListPosition): { readonly piece: Piece | null; readonly steps: number } {
     if (place.piece !== null) return { piece: place.piece, steps: stepsToSend(place.piece.bytes) };
     const maker = place.maker ?? this.#makerAfter(place.after);
     // A maker that throws is not used again.
@@ -86,7 +86,7 @@ export class SharedList {
     }
     place.piece = piece;
     this.#kept.add(place, piece.bytes.length);
-    place.next ??= piece.endsList ? null : new Place(piece.last);
+    place.next ??= piece.endsList ? null : new ListPosition(piece.last);
     if (place.next?.piece === null && place.next.maker === null) place.next.maker = maker;
     else maker.close();
     return { piece, steps: steps + stepsToSend(piece.bytes) };
@@ -102,7 +102,7 @@ export class SharedList {
   }
 
   /** Moves a reader past the piece that `work` has returned. null: the list has ended, and the reader has left. */
-  advance(place: Place): Place | null {
+  advance(place: ListPosition): ListPosition | null {
     const next = place.next ?? null;
     if (next === null) {
       this.isJoinable = false;
@@ -115,14 +115,14 @@ export class SharedList {
     return next;
   }
 
-  leave(place: Place): void {
+  leave(place: ListPosition): void {
     if (--place.readers === 0) place.closeMaker();
     if (--this.#readers > 0) {
       this.#trim();
       return;
     }
     this.isJoinable = false;
-    for (let one: Place | null | undefined = this.#first; one; one = one.next) this.#drop(one);
+    for (let one: ListPosition | null | undefined = this.#first; one; one = one.next) this.#drop(one);
     this.#list.close();
   }
 
@@ -137,7 +137,7 @@ export class SharedList {
     this.#list.releaseUpTo(slowest.after!);
   }
 
-  #drop(place: Place): void {
+  #drop(place: ListPosition): void {
     place.closeMaker();
     this.#kept.evict(place);
   }
@@ -147,7 +147,7 @@ export class SharedList {
 export class ListReader {
   readonly #list: SharedList;
   /** null: the reader has left. */
-  #place: Place | null;
+  #place: ListPosition | null;
 
   constructor(list: SharedList) {
     this.#list = list;

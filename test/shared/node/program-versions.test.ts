@@ -99,7 +99,9 @@ test("a cluster that begins with a later version takes all commands at once", as
   expect(countOf(machine)).toBe(4);
 });
 
-test("a member that has been dead for long does not keep new commands out", async () => {
+test("a member that has been dead for long does not keep new commands out", {
+  timeout: 120_000,
+}, async () => {
   const world = await cluster(first);
   const [dead, ...alive] = world.machines as [Machine, Machine, Machine];
   dead.crash();

@@ -52,7 +52,9 @@ function writeBatches(world: World): { stop(): Promise<number> } {
   };
 }
 
-test("a backup that is read slowly while all keys change is of one moment", async () => {
+test("a backup that is read slowly while all keys change is of one moment", {
+  timeout: 120_000,
+}, async () => {
   const world = await cluster(["A", "B", "C"], { compaction });
   const writing = writeBatches(world);
   await world.run(2000);

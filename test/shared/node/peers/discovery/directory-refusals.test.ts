@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { PeerDirectory } from "../../../../../shared/node/peers/discovery/peer-directory.ts";
 import type { Introduction } from "../../../../../shared/node/wire/messages.ts";
 import { KNOWN_LEVEL } from "../../../../../shared/raft/level.ts";
+import { RELEASE } from "../../../../../shared/release.ts";
 import { configurationOf, directoryOf, introduction, listOf } from "../../support/directory.ts";
 import { addressOf } from "../../support/machine.ts";
 
@@ -187,7 +188,10 @@ describe("the size of the cluster", () => {
     expect(called(directory, introduction("A", { size: 2 }))).toBe("peer-lists-differ");
     expect(called(directory, introduction("A", { size: 3 }))).toBe(null);
     directory.bind("cluster");
-    expect(directory.introduction()).toEqual(introduction("N", { clusterId: "cluster" }));
+    expect(directory.introduction()).toEqual({
+      ...introduction("N", { clusterId: "cluster" }),
+      release: RELEASE,
+    });
   });
 });
 
