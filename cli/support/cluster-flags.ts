@@ -8,7 +8,7 @@ import { readToken, TOKEN_FLAG } from "./secrets.ts";
 import { readNodeUrl, trustCa } from "./trusted-ca.ts";
 
 /** The first node of `start`. */
-export const DEFAULT_URL: string = `${LOCAL_HOST}:${DEFAULT_PORT}`;
+const DEFAULT_URL: string = `${LOCAL_HOST}:${DEFAULT_PORT}`;
 
 /** A command that calls a cluster: it takes `--url` or RAFT_ADDRESS, `--token-file`, and `--ca` or RAFT_CA. */
 export function callingCommand(name: string, defaultUrls: string = DEFAULT_URL): Command {
