@@ -1,15 +1,14 @@
-import { RaftLiteError } from "../shared/errors.ts";
-import type { NodeSettings } from "./run-node.ts";
 // For programs whose own `lib` has no Symbol.asyncDispose yet.
 /// <reference lib="esnext.disposable" preserve="true" />
 
+import { RaftLiteError } from "../shared/errors.ts";
 import type { NodeEventSink } from "../shared/node/observe/events.ts";
 import { LogLines } from "../shared/node/observe/log-lines.ts";
 import { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { systemClock } from "./host.ts";
-import type { RunningNode } from "./run-node.ts";
+import type { NodeSettings, RunningNode } from "./run-node.ts";
 import { runNode } from "./run-node.ts";
 import type { StartNodeOptions } from "./start-node-options.ts";
 import { readStartNodeOptions } from "./start-node-options.ts";
