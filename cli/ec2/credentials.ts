@@ -12,7 +12,23 @@ export const NO_SOURCE = "Could not load credentials from any providers";
  * Finds credentials in the order of the AWS CLI. The SDK's default chain differs in two ways. It prefers AWS_PROFILE to keys
  * in the environment. And after a source has failed, it drops the reason and tries the next, which may be another account's.
  */
-export const findCredentials: CredentialProvider = async (caller) => {
+export const findCredentials: CredentialProvider = (caller) =>
+  fromFirstSource(caller).catch((error: Error) => {
+    throw isFinalRefusal(error) ? asSourceError(error) : error;
+  });
+
+/** STS has refused a role, or a token's file cannot be read. Errors of the network and throttling stay, so they are retried. */
+function isFinalRefusal(error: Error & { $fault?: string; path?: string }): boolean {
+  return error.path !== undefined || (error.$fault === "client" && !error.name.startsWith("Throttl"));
+}
+
+/** The SDK passes such an error on unchanged, so it would count as a refusal of the request that needed the credentials. */
+function asSourceError(cause: Error): Error {
+  const message = cause.name === "Error" ? cause.message : `${cause.name}: ${cause.message}`;
+  return Object.assign(new Error(message, { cause }), { name: "CredentialsProviderError" });
+}
+
+const fromFirstSource: CredentialProvider = async (caller) => {
   const keys = keysInEnvironment();
   if (keys !== null) return keys;
   const named = process.env.AWS_PROFILE;

@@ -2,7 +2,7 @@ import { expect, vi } from "vitest";
 import { Account } from "../../../cli/ec2/account.ts";
 import { openClients } from "../../../cli/ec2/clients.ts";
 import type { CredentialSource } from "../../package/tarball/aws-sign-in.ts";
-import { CREDENTIAL_SOURCES, signIn } from "../../package/tarball/aws-sign-in.ts";
+import { CREDENTIAL_SOURCES, FORBIDDEN_ROLE, signIn } from "../../package/tarball/aws-sign-in.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
@@ -69,6 +69,11 @@ test.for<[string, CredentialSource, RegExp]>([
     /^cannot get AWS credentials: .*vault sealed$/,
   ],
   ["a role whose source is missing", { config: `${ROLE}\nsource_profile = gone` }, /\bgone\b/],
+  [
+    "a role that STS refuses",
+    { config: `role_arn = ${FORBIDDEN_ROLE}\nsource_profile = work\n${WORK}` },
+    /^cannot get AWS credentials: AccessDenied: the role does not trust this user$/,
+  ],
   ["a role with MFA", { config: `${ROLE}\nsource_profile = work\nmfa_serial = 1\n${WORK}` }, /multi-factor/],
   [
     "single sign-on without a session",
@@ -78,7 +83,7 @@ test.for<[string, CredentialSource, RegExp]>([
   [
     "a web identity without its file",
     { env: CREDENTIAL_SOURCES.AssumeRoleWithWebIdentity!.env! },
-    /ENOENT.*token/,
+    /^cannot get AWS credentials: ENOENT.*token/,
   ],
 ])("the reason is given: %s", async ([, source, reason], { sandbox }) => {
   expect(await outcome(sandbox, source)).toMatch(reason);

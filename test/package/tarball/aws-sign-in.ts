@@ -20,6 +20,7 @@ const keys = (id: string) => ({
 });
 const lowerKeys = (id: string) => ({ accessKeyId: id, secretAccessKey: "x", sessionToken: "x" });
 const ROLE = "arn:aws:iam::123456789012:role/operator";
+export const FORBIDDEN_ROLE = "arn:aws:iam::123456789012:role/forbidden";
 const PROFILE = "aws_access_key_id = profile\naws_secret_access_key = x";
 
 export interface CredentialSource {
@@ -85,7 +86,13 @@ export async function signIn(sandbox: Sandbox, source: CredentialSource): Promis
   }
   const callers: string[] = [];
   const server = createServer(async (request, response) => {
-    const body = answer(request, new URLSearchParams(await text(request)).get("Action"), callers);
+    const form = new URLSearchParams(await text(request));
+    if (form.get("RoleArn") === FORBIDDEN_ROLE) {
+      const error = { Type: "Sender", Code: "AccessDenied", Message: "the role does not trust this user" };
+      response.writeHead(403).end(xml({ ErrorResponse: { Error: error } }));
+      return;
+    }
+    const body = answer(request, form.get("Action"), callers);
     response.writeHead(body === null ? 403 : 200).end(body ?? "");
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
