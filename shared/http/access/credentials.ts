@@ -30,6 +30,8 @@ const LIST = /\S[ \t]+\S/;
 const TABLE_ROW = /[,;|:][ \t]*["']?(?:all["']?[,;|]*[ \t]*$|(?:read|write):)/m;
 /** Two fields, of which one looks like a generated secret. A password with punctuation hardly has so long a plain run. */
 const TWO_FIELDS = /(?:^|[,;])["']?[\w+/=-]{16,}["']?[,;]|[,;]["']?[\w+/=-]{16,}["']?$/;
+/** Such a secret in quotes, as in JSON or `name="…"`, or with one of its two quotes. */
+const QUOTED_FIELD = /(["'`])[\w+/=-]{16,}\1|^["'`][\w+/=-]{16,}$|^[\w+/=-]{16,}["'`]$/;
 const RIGHT = /^(read|write):(.*)$/;
 /** Names are shorter than secrets. So a line that swaps the two is refused, and its secret is not logged as a name. */
 const LONGEST_NAME = 24;
@@ -77,7 +79,8 @@ export function withoutBlanks(line: string): string {
 export function punctuationProblem(word: string): string | null {
   if (/^[,;]|[,;]$/.test(word) || TWO_FIELDS.test(word))
     return "has a comma or a semicolon beside the secret: write the secret alone";
-  return /^(["'`]).*\1$/.test(word) ? "has quotes around the secret: remove them" : null;
+  if (/^(["'`]).*\1$/.test(word)) return "has quotes around the secret: remove them";
+  return QUOTED_FIELD.test(word) ? "has quotes beside the secret: write the secret alone" : null;
 }
 
 /** As `parseSecrets`, with all rights; or lines of `NAME SECRET RIGHT…`, and comments that begin with `#`. */

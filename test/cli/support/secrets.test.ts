@@ -51,6 +51,10 @@ describe.each<[string, (file: string) => unknown]>([
   test.each<[string | Uint8Array, RegExp]>([
     [`"${SECRET}" \r\n`, /quotes/],
     [`'${SECRET}'\n`, /quotes/],
+    [`"${SECRET}\n`, /quotes/],
+    [`${SECRET}'\n`, /quotes/],
+    [`{"token":"${SECRET}"}\n`, /quotes/],
+    [`admin="${SECRET}"\n`, /quotes/],
     [`${SECRET},\n`, /comma/],
     [`${SECRET};;\r\n`, /semicolon/],
     [`${SECRET},${OTHER}\n`, /comma/],
