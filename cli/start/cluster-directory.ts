@@ -13,13 +13,13 @@ import type { StartLine } from "./start-line.ts";
 export function claimClusterDirectory(directory: string, count: number, line: StartLine): void {
   const file = join(directory, "cluster.json");
   const problem = pathProblem(directory);
-  if (problem !== null) throw unusable(directory, new Error(problem));
+  if (problem !== null) throw unusable(directory, new Error(problem), line);
   try {
     makeDirectory(directory);
     writeFileSync(file, `${JSON.stringify({ nodes: count })}\n`, { flag: "wx" });
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw unusable(directory, error);
-    const found = readCount(directory, file);
+    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw unusable(directory, error, line);
+    const found = readCount(directory, file, line);
     if (found === count) return;
     throw new RaftLiteError(
       "other-cluster-size",
@@ -29,12 +29,12 @@ export function claimClusterDirectory(directory: string, count: number, line: St
   }
 }
 
-function readCount(directory: string, file: string): number {
+function readCount(directory: string, file: string, line: StartLine): number {
   try {
     const note = JSON.parse(readFileSync(file, "utf8")) as { nodes?: unknown } | null;
     if (typeof note?.nodes === "number") return note.nodes;
   } catch (error) {
-    if (!(error instanceof SyntaxError)) throw unusable(directory, error);
+    if (!(error instanceof SyntaxError)) throw unusable(directory, error, line);
   }
   throw new RaftLiteError(
     "data-directory-unusable",
@@ -42,11 +42,11 @@ function readCount(directory: string, file: string): number {
   );
 }
 
-function unusable(directory: string, error: unknown): RaftLiteError {
+function unusable(directory: string, error: unknown, line: StartLine): RaftLiteError {
   const { code, message } = error as NodeJS.ErrnoException;
   return new RaftLiteError(
     "data-directory-unusable",
-    `cannot use ${directory} (${code ?? message}): give a directory you may write to with --data-dir`,
+    `cannot use ${directory} (${code ?? message}): choose a DIR that you may write to, and run: ${line({ "--data-dir": "DIR" })}`,
     { cause: error },
   );
 }

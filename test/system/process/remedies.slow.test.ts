@@ -1,4 +1,4 @@
-import { existsSync, symlinkSync } from "node:fs";
+import { existsSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { delimiter, dirname, join } from "node:path";
 import { describe, expect } from "vitest";
@@ -68,6 +68,15 @@ describe("npm start", () => {
     await interrupt(first);
     const larger = type(sandbox, `npm start -- ${flags} --nodes 3`, CHECKOUT);
     await type(sandbox, await printed(larger, /start it with `(.*?)`/), CHECKOUT).line(/Became Leader/);
+  });
+
+  test("with a directory that cannot be made", async ({ sandbox }) => {
+    const { port, directory, flags } = await place(sandbox);
+    writeFileSync(directory, "");
+    const refused = type(sandbox, `npm start -- ${flags}`, CHECKOUT);
+    const line = await printed(refused, /may write to, and run: (npm .*)/);
+    const other = line.replace("--data-dir DIR", `--data-dir '${directory}-2'`);
+    await type(sandbox, other, CHECKOUT).line(`[Node A] Started on port ${port}`);
   });
 
   test.for(["--port PORT", "--port=PORT"])("with %s before the --", async (flag, { sandbox }) => {
