@@ -6,8 +6,10 @@ import { existsSync, realpathSync } from "node:fs";
  */
 const { INIT_CWD } = process.env;
 const isForAnother = INIT_CWD !== undefined && realpathSync(INIT_CWD) !== realpathSync(".");
+// For a global install from git, npm first runs a global install inside its clone.
+const isGlobal = process.env.npm_config_global === "true" || process.env.npm_config_location === "global";
 // First, because without the devDependencies there is no pinned Node either.
-if (isForAnother) await import("./require-build-tools.js");
+if (isForAnother || isGlobal) await import("./require-build-tools.js");
 // Plain JavaScript, because on a machine without a pinned Node it runs under the user's own.
 if (!process.features.typescript) {
   console.error(

@@ -57,3 +57,13 @@ test.for([
   expect(status).not.toBe(0);
   expect(stderr).toMatch(/^raft-lite[^\n]*npm ci --include=dev[^\n]*\n$/);
 });
+
+test("a global install inside the clone says the same, also under a Node that runs no TypeScript", () => {
+  const bare = mkdtempSync(join(directory, "bare-"));
+  for (const file of ["package.json", "scripts"]) cpSync(file, join(bare, file), { recursive: true });
+  const words = ["--no-experimental-strip-types", "scripts/prepare.js"];
+  const env = { ...process.env, INIT_CWD: bare, npm_config_global: "true" };
+  const { status, stderr } = spawnSync(process.execPath, words, { cwd: bare, env, encoding: "utf8" });
+  expect(status).toBe(1);
+  expect(stderr).toMatch(/^raft-lite[^\n]*npm pack[^\n]*\n$/);
+});
