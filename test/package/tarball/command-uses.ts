@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { Moto } from "../../cli/ec2/support/moto.ts";
@@ -43,6 +43,31 @@ export const QUICK_USES: readonly CommandUse[] = [
       cluster.signal("SIGTERM");
       expect((await cluster.ended()).code).toBe(0);
       expect(await raftLite.run(["verify", "data"])).toContain("Accepted: 3 recordings");
+    },
+  },
+  {
+    name: "a key is written, watched, exported, deleted and imported",
+    commands: [
+      ...["kv", "locks"],
+      ...["get", "put", "list", "delete", "watch", "export", "import"].map((name) => `kv ${name}`),
+    ],
+    async run(raftLite) {
+      const [port] = await raftLite.sandbox.ports(1);
+      const env = { RAFT_ADDRESS: `http://127.0.0.1:${port}` };
+      const kv = (line: string) => raftLite.run(["kv", ...line.split(" ")], env);
+      const node = raftLite.start(["node", "--id", "A", "--host", "127.0.0.1", "--port", `${port}`]);
+      await node.line(/Became Leader/);
+      const watch = raftLite.start(["kv", "watch", "color", "--json"], env);
+      await until("the watch prints a change", async () => {
+        await kv("put color blue");
+        return watch.stdout.includes('"Key":"color"');
+      });
+      writeFileSync(join(raftLite.sandbox.directory, "keys.json"), await kv("export"));
+      await kv("delete color");
+      expect(await kv("list")).toBe("");
+      await kv("import keys.json");
+      expect(await kv("get color")).toBe("blue");
+      expect(JSON.parse(await raftLite.run(["locks", "--json"], env))).toEqual([]);
     },
   },
   {

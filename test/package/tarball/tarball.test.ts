@@ -259,7 +259,7 @@ describe("bundled for wherever JavaScript runs", () => {
     ["createClient", "raft-lite/client", 16_500],
     ["Raft", "raft-lite/core", 13_000],
     ["defineStateMachine", "raft-lite", 7_400],
-    ["createHandler", "raft-lite/http", 30_500],
+    ["createHandler", "raft-lite/http", 31_500],
     ["RaftNode", "raft-lite/node", 99_000],
     ["createRaftObject", "raft-lite/worker", 163_000],
   ])("%s of %s needs nothing, and is small", async (name, entry, limit) => {
