@@ -358,7 +358,7 @@ describe("what cannot be started leaves nothing behind", () => {
       const options = { id: "B", port: ports[0]!, stateMachine: tally.create() };
       await expect(start({ ...options, clientPort: first.port })).rejects.toMatchObject({
         code: "port-in-use",
-        message: expect.stringContaining("--client-port"),
+        message: expect.stringContaining("the option clientPort"),
       });
       // The other port is free again, and so is the directory.
       await start(options);
