@@ -230,7 +230,8 @@ test("founders whose first entry is not committed find one that has moved", asyn
   await world.until(() => isCaughtUp(world, one) && isCaughtUp(world, other));
 });
 
-test("a leader that has moved stores its address before it becomes quiet", async () => {
+/** The only voter A has just restarted at another address. It becomes quiet before three checks have passed. */
+async function withMovedLeader(): Promise<[World, Machine]> {
   const world = await cluster(["A"], { limits: { quiesceAfterMs: 1200 } });
   const { leader } = world;
   const B = world.add("B", ["A"]);
@@ -240,7 +241,22 @@ test("a leader that has moved stores its address before it becomes quiet", async
   leader.crash();
   leader.address = addressOf("elsewhere");
   await leader.start();
+  return [world, leader];
+}
+
+test("a leader that has moved stores its address before it becomes quiet", async () => {
+  const [world, leader] = await withMovedLeader();
   await world.run(20_000);
   expect(storedAddresses(leader).A).toBe(addressOf("elsewhere"));
   expect(leader.node.isQuiet).toBe(true);
+});
+
+test("a leader becomes quiet although its new address answers only every second probe", async () => {
+  const [world, leader] = await withMovedLeader();
+  let probes = 0;
+  world.fate = ({ from }, to) =>
+    from === leader && to === leader && ++probes % 2 === 0 ? { failure: "refused" } : "arrives";
+  await world.until(() => probes > 3);
+  await world.until(() => leader.node.isQuiet);
+  expect(storedAddresses(leader).A).toBe(addressOf("A"));
 });

@@ -1,5 +1,5 @@
 import { findNode, nodesOf } from "../../../raft/configuration.ts";
-import type { Configuration, Member, NodeId } from "../../../raft/types.ts";
+import type { Configuration, LogIndex, Member, NodeId } from "../../../raft/types.ts";
 import type { NodeContext } from "../../node-context.ts";
 import type { Introduction } from "../../wire/messages.ts";
 import { announcedAddress, baseUrlOf } from "./moved-peers.ts";
@@ -66,6 +66,11 @@ export async function correctionsFor(
 const CHECK_EVERY_MS = 1000;
 /** So many calls in a row may fail for other reasons. */
 const FAILURES_TO_REPLACE = 3;
+/**
+ * A leader stays awake for so many attempts under one configuration. A check never ends if the new address leads to the
+ * member only now and then, as that of a balancer does.
+ */
+const MAX_ATTEMPTS_IN_DOUBT = 20;
 
 interface AddressCheck extends MemberAddress {
   readonly stored: string;
@@ -85,6 +90,10 @@ export class OutdatedAddresses {
   readonly #probe: AddressProbe;
   #checks: AddressCheck[] = [];
   #checkAt = 0;
+  #inDoubt: { readonly configurationIndex: LogIndex; attempts: number } = {
+    configurationIndex: 0,
+    attempts: 0,
+  };
 
   constructor(context: NodeContext, directory: PeerDirectory, probe: AddressProbe) {
     this.#context = context;
@@ -94,15 +103,16 @@ export class OutdatedAddresses {
 
   /** Whether a stored address may be about to be replaced. A quiet leader would not finish that check. */
   get isAnyInDoubt(): boolean {
-    return this.#checks.some(
-      ({ failures }) => failures === null || (failures > 0 && failures < FAILURES_TO_REPLACE),
-    );
+    return this.#inDoubt.attempts <= MAX_ATTEMPTS_IN_DOUBT && this.#checks.some(isInDoubt);
   }
 
   /** A member with the address that is to be stored for it. */
   next(configuration: Configuration, now: number): MemberAddress | undefined {
     if (now >= this.#checkAt) {
       this.#checkAt = now + CHECK_EVERY_MS;
+      const { configurationIndex } = this.#context.raft;
+      if (configurationIndex !== this.#inDoubt.configurationIndex)
+        this.#inDoubt = { configurationIndex, attempts: 0 };
       this.#checks = nodesOf(configuration).flatMap((member) => this.#check(member) ?? []);
     }
     const storedFor = (id: NodeId) => findNode(configuration, id)?.address;
@@ -127,6 +137,7 @@ export class OutdatedAddresses {
 
   async #try(check: AddressCheck, storeId: string): Promise<void> {
     check.state = "probing";
+    if (isInDoubt(check)) this.#inDoubt.attempts++;
     const leads = async (to: string) => (await this.#probe(this.#directory.asCalled(to), storeId)) === null;
     const stands = await leads(check.stored);
     check.failures = !stands && (await leads(check.address)) ? (check.failures ?? 0) + 1 : 0;
@@ -144,6 +155,10 @@ export class OutdatedAddresses {
     const address = directory.calledAt && baseUrlOf(directory.asCalled(directory.calledAt));
     return text && address?.endsWith(directory.asCalled(text)) ? address : null;
   }
+}
+
+function isInDoubt({ failures }: AddressCheck): boolean {
+  return failures === null || (failures > 0 && failures < FAILURES_TO_REPLACE);
 }
 
 function mayReplace(stored: string, address: string): boolean {
