@@ -1,7 +1,6 @@
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { decodeRequest } from "../../../shared/node/wire/wire.ts";
 import { unpackRequest } from "../../../shared/node/wire/wire-packed.ts";
-import { COMMIT_NOTICE_MS } from "../../../worker/defaults.ts";
 import { AwakeMeter } from "./awake-meter.ts";
 import type { StorageCounts } from "./counted-storage.ts";
 import { countStorage } from "./counted-storage.ts";
@@ -69,6 +68,9 @@ export function counted<Class extends ObjectClass>(className: string, Plain: Cla
   });
 }
 
+/** Not the product's `COMMIT_NOTICE_MS`: if that were lowered, every notice would count as one after a pause. */
+const PAUSE_MS = 50;
+
 function countExchange(count: Counts, name: string, body: ExchangeBody): void {
   // A member of a group is named `ID/GROUP`.
   const [id = ""] = name.split("/");
@@ -79,7 +81,7 @@ function countExchange(count: Counts, name: string, body: ExchangeBody): void {
   count.calls++;
   count.entries += entries;
   if (entries > 0) count.callsWithEntries++;
-  else if (count.entriesAt !== null && Date.now() - count.entriesAt >= COMMIT_NOTICE_MS)
+  else if (count.entriesAt !== null && Date.now() - count.entriesAt >= PAUSE_MS)
     count.callsAfterPause++;
   count.entriesAt = entries > 0 ? Date.now() : null;
 }

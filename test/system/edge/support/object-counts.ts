@@ -16,7 +16,7 @@ export interface ObjectCounts {
   readonly calls: number;
   /** Of these the ones with entries of the log. */
   readonly callsWithEntries: number;
-  /** And those without entries that are the first after one with entries, and at least `COMMIT_NOTICE_MS` later. */
+  /** And those without entries that are the first after one with entries, and at least 50 ms later. */
   readonly callsAfterPause: number;
   readonly entries: number;
   /** Transactions that wrote something. */
