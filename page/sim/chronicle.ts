@@ -1,3 +1,4 @@
+import { printable } from "../../shared/printable.ts";
 import type { Entry, RaftTrace } from "../../shared/raft/types.ts";
 import { CANDIDACIES, REFUSALS, STEPS_DOWN } from "../event-words.ts";
 import type { FaultName, Sentence, TimelineEvent } from "../shown.ts";
@@ -63,8 +64,8 @@ export class Chronicle {
     this.#awaited = null;
     this.reply =
       node === undefined
-        ? `${command} waits for a leader.`
-        : `${node.id} ${why}, and did not take ${command}.`;
+        ? `${printable(command)} waits for a leader.`
+        : `${node.id} ${why}, and did not take ${printable(command)}.`;
   }
 
   traced(node: SimNode, trace: RaftTrace, dropped: readonly Entry[]): void {

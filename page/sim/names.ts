@@ -1,9 +1,10 @@
+import { printable } from "../../shared/printable.ts";
 import type { Entry, Message } from "../../shared/raft/types.ts";
 import { shortened } from "../words.ts";
 import type { Packet } from "./network.ts";
 
 export function entryName({ index, kind, data, configuration }: Entry): string {
-  if (kind === "command") return String(data);
+  if (kind === "command") return printable(String(data));
   if (configuration === undefined) return "no-op";
   const { slots, learners: [learner] = [], removed: [gone] = [] } = configuration;
   if (learner === undefined) return index === 1 ? "members" : `voters ${slots.map(({ id }) => id).join("")}`;

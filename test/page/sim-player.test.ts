@@ -42,6 +42,16 @@ test("playing, stepping and going back pass through the same states", () => {
   }
 });
 
+test("the simulator's sentences show the control characters of a command as escapes", () => {
+  const player = new Player("seed=1", 0);
+  player.choose({ type: "send", node: "", command: "SET x=\u202e1" });
+  expect(player.simulation.chronicle.reply).toBe("SET x=\\u202e1 waits for a leader.");
+  player.goTo(5000);
+  const { reply, happenings } = player.simulation.chronicle;
+  expect(reply).toContain("committed SET x=\\u202e1.");
+  expect(JSON.stringify(happenings)).not.toContain("\u202e");
+});
+
 test("a choice in the past replaces the later ones", () => {
   const player = led();
   player.choose({ type: "stop", node: "A" });
