@@ -44,16 +44,16 @@ function KeyBrowser({ watcher, place }: TabProps): VNode {
     route: "list",
     parameters: { folder, search, after },
   });
-  const [outcome, setOutcome] = useState("");
+  // The outcome of a change is shown only with the list that followed it.
+  const [outcome, setOutcome] = useState({ text: "", href: "" });
   // A key that is opened again is read again.
   const [openings, setOpenings] = useState(0);
   const reopen = () => setOpenings(openings + 1);
-  useEffect(() => {
-    if (key !== null) setOutcome("");
-  }, [key]);
+  const href = hrefOf(place);
+  useEffect(() => setOutcome((last) => (last.href === href ? last : { text: "", href })), [href]);
   const heading = useRef<HTMLHeadingElement>(null);
   const close = (text = "", to: Partial<Place> = place) => {
-    setOutcome(text);
+    setOutcome({ text, href: hrefOf({ ...to, key: null }) });
     goTo({ ...to, key: null });
     heading.current?.focus();
   };
@@ -76,7 +76,7 @@ function KeyBrowser({ watcher, place }: TabProps): VNode {
       {!!key && (
         <KeyEditor key={`${openings} ${key}`} watcher={watcher} name={key} reopen={reopen} close={close} />
       )}
-      <p role="status">{outcome}</p>
+      <p role="status">{outcome.text}</p>
       <Folders folder={search === "" ? folder : ""} />
       <table>
         <thead>

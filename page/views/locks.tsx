@@ -47,7 +47,7 @@ export function Sessions({ watcher }: { readonly watcher: Watcher }): VNode {
   const rows = list.items.map(({ id, name, ttl, leftMs, lockDelayMs, behavior }) => [
     <code key="id">{id}</code>,
     shortened(name, 80) || "–",
-    leftMs === "unlimited" ? "it is destroyed" : untilText({ leftMs, isDelayed: false }),
+    leftMs === "unlimited" ? "a client destroys it" : untilText({ leftMs, isDelayed: false }),
     shortened(ttl, 20) || "–",
     duration(lockDelayMs),
     behavior,

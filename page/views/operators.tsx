@@ -6,12 +6,19 @@ import type { LiveNode, SeenNode } from "../seen-node.ts";
 import { isLive, knownLag } from "../seen-node.ts";
 import { duration } from "../words.ts";
 
-/** `own`: what the node says, while it answers. `peer`: what the leader says of it. */
-type Cell = (own: ObserveReply | null, peer: PeerStatus | undefined) => string | number | null | undefined;
+/** `own`: what the node says, while it answers. `peer` and `leader`: what the leader says of it, and its whole report. */
+type Cell = (
+  own: ObserveReply | null,
+  peer: PeerStatus | undefined,
+  leader: ObserveReply | undefined,
+) => string | number | null | undefined;
 
 const COLUMNS: Readonly<Record<string, Cell>> = {
   Address: (own, peer) => own?.raft.address ?? peer?.address,
-  Member: (own) => own?.observed && (own.observed.learners.includes(own.node) ? "learner" : "voter"),
+  Member: (own, peer, leader) => {
+    const [id, observed] = own ? [own.node, own.observed] : [peer?.id, leader?.observed];
+    return id && observed && (observed.learners.includes(id) ? "learner" : "voter");
+  },
   "Last heard": (_, peer) => (typeof peer?.contactMs === "number" ? duration(peer.contactMs) : null),
   Lag: (_, peer) => peer && knownLag(peer),
   "On disk": (own) => own?.raft.durableIndex,
@@ -25,7 +32,8 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
   Elections: (own) => own?.observed?.elections,
   Starts: (own) => own?.observed?.starts,
   Level: (own) => own?.raft.level,
-  Release: (own) => own?.release,
+  // The three releases before 0.4 all call themselves 0.1.0.
+  Release: (own) => own && (own.raft.version ?? "before 0.4"),
 };
 
 export function Operators({
@@ -54,7 +62,7 @@ export function Operators({
                 <tr key={node.id}>
                   <td>{node.id}</td>
                   {Object.entries(COLUMNS).map(([name, cell]) => (
-                    <td key={name}>{cell(isLive(node) ? node.report : null, peer) ?? "–"}</td>
+                    <td key={name}>{cell(isLive(node) ? node.report : null, peer, leader?.report) ?? "–"}</td>
                   ))}
                 </tr>
               );

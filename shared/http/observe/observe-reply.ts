@@ -10,6 +10,7 @@ export interface HostFacts {
   readonly chaos?: readonly ChaosAction[];
   /** The path under which the Worker in front serves all nodes, each under its id. */
   readonly workerPath?: string;
+  /** For the pages of releases before 0.4. Later ones read `raft.version`. */
   readonly release?: string;
 }
 

@@ -65,6 +65,10 @@ export async function editsEveryKind(seen: ClusterPage, url: string): Promise<vo
   await page.keyboard.type("second");
   await save("Created two\\nlines/second.");
   expect(await client.get("two\nlines/second")).not.toBeNull();
+  await page.getByRole("link", { name: "All keys" }).click();
+  await page.getByText("Created two").waitFor({ state: "detached" });
+  await fetch(`${url}/v1/session/create`, { method: "PUT", body: "{}" });
+  await seen.shows("a client destroys it", "Sessions");
 
   await client.command("SET colour=\u001b[31m\u202e");
   await seen.tab("Cluster");

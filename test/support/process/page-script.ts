@@ -1,5 +1,6 @@
 import { expect } from "vitest";
 import { createClient } from "../../../shared/client/client.ts";
+import { RELEASE } from "../../../shared/release.ts";
 import type { ClusterPage } from "./cluster-page.ts";
 import type { Sandbox } from "./sandbox.ts";
 import { until } from "./until.ts";
@@ -61,6 +62,7 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
 
   await seen.page.getByText("For operators").click();
   await seen.shows(/voter.*\d\.\d, \d+\.\d ms.*B of /);
+  await seen.page.getByRole("cell", { name: RELEASE, exact: true }).nth(2).waitFor();
 }
 
 export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string): Promise<void> {
@@ -117,6 +119,8 @@ export async function crashes(seen: ClusterPage): Promise<void> {
   await seen.press("Crash A");
   await seen.shows("Down", "Node A");
   await seen.leader("A");
+  // The leader knows the role of a dead member.
+  await seen.page.locator(".operators tr", { hasText: /^Ahttp\S*voter/ }).waitFor({ state: "attached" });
   const receiver = seen.page.getByLabel("Receiver");
   await receiver.selectOption("A");
   await seen.send("SET without=A");
