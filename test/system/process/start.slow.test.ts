@@ -215,7 +215,7 @@ describe("status and command", () => {
     expect(await all.ended()).toEqual({ code: 0, signal: null });
     expect(all.stdout).toContain("3 of 3 nodes follow");
     const [head, ...rows] = all.stdout.split("\n");
-    expect(head).toMatch(/^node +role +term +leader +log +commit +lag +address$/);
+    expect(head).toMatch(/^node +role +term +leader +log +commit +lag +address +version$/);
     expect(rows.find((row) => row.startsWith(leader.id))).toMatch(/^. +Leader +\d+ +. +2 +1 +0 +http/);
     expect(rows.filter((row) => /^. +Follower +\d+ +. +2 +1 +0 +http/.test(row))).toHaveLength(2);
 
