@@ -81,8 +81,7 @@ function countExchange(count: Counts, name: string, body: ExchangeBody): void {
   count.calls++;
   count.entries += entries;
   if (entries > 0) count.callsWithEntries++;
-  else if (count.entriesAt !== null && Date.now() - count.entriesAt >= PAUSE_MS)
-    count.callsAfterPause++;
+  else if (count.entriesAt !== null && Date.now() - count.entriesAt >= PAUSE_MS) count.callsAfterPause++;
   count.entriesAt = entries > 0 ? Date.now() : null;
 }
 
