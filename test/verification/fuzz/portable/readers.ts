@@ -49,6 +49,7 @@ export class Readers {
   /** Checks those that have answered, and demands an answer of those that must. */
   async settle(): Promise<void> {
     const stepEndedAt = this.#target.now();
+    const answered = new Set(this.#readers.filter(({ pending }) => pending.reply !== null));
     for (const reader of this.#readers) {
       const { pending } = reader;
       if (this.#isDue(reader)) {
@@ -58,7 +59,8 @@ export class Readers {
           () => `${describe(reader)} is not answered: ${pending.failure ?? "no reply"}`,
         );
       }
-      if (pending.reply !== null) this.#check(reader, stepEndedAt);
+      if (pending.reply !== null)
+        this.#check(reader, answered.has(reader) ? stepEndedAt : this.#target.now());
       demand(pending.failure === undefined, () => `${describe(reader)}: ${pending.failure}`);
     }
     this.#readers = this.#readers.filter(({ pending }) => pending.reply === null);
@@ -80,7 +82,8 @@ export class Readers {
     return this.#ledger.hasChanged(key, form === "rows" || form === "keys", blocking.index);
   }
 
-  #check(reader: Reader, stepEndedAt: number): void {
+  /** `answeredBy`: the reply came at this time or earlier. */
+  #check(reader: Reader, answeredBy: number): void {
     const { read, pending, isHead } = reader;
     if (isTimeout(read, pending.reply!, isHead)) return;
     // A node that lags answers what is stale at once: the index is above its own.
@@ -89,8 +92,8 @@ export class Readers {
       () => `${describe(reader)} was answered for no reason`,
     );
     const index = checkRead(read, pending.reply!, isHead, this.#ledger);
-    // A wait that ran out during the step may have ended before the step's write.
-    const hasRunOut = stepEndedAt >= reader.startedAt + read.blocking.waitMs;
+    // A wait may run out before the step's write, or before a follower hears of its commit.
+    const hasRunOut = answeredBy >= reader.startedAt + read.blocking.waitMs;
     const tells = this.#isTouched(reader) && !hasRunOut && !read.isStale && reader.released === "no";
     demand(
       !tells || index > read.blocking.index,
