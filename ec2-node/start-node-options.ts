@@ -150,7 +150,7 @@ export function readStartNodeOptions(
     clientPort,
     host,
     peers: readPeers({ peers, join: joined }, self, "peers", "join"),
-    joins: readJoinOptions({ id, join: joined, replace, learner }),
+    joins: readJoinOptions({ id, join: joined, replace, learner }, ""),
     dataDirectory: dataDir,
     quota:
       options.quota === undefined

@@ -38,16 +38,20 @@ export function readPeers(
   return others;
 }
 
-export function readJoinOptions(options: Omit<FoundOrJoinOptions, "peers">): JoinOptions | null {
+/** `prefix` stands before a setting's name in errors: "--" for flags, "" for the options of `startNode`. */
+export function readJoinOptions(
+  options: Omit<FoundOrJoinOptions, "peers">,
+  prefix = "--",
+): JoinOptions | null {
   const { id, replace, learner } = options;
   if (options.join === undefined) {
-    if (replace !== undefined) throw usageError("--replace needs --join URL");
-    if (learner) throw usageError("--learner needs --join URL");
+    if (replace !== undefined) throw usageError(`${prefix}replace needs ${prefix}join URL`);
+    if (learner) throw usageError(`${prefix}learner needs ${prefix}join URL`);
     return null;
   }
-  if (replace !== undefined) checkId(replace, "--replace");
+  if (replace !== undefined) checkId(replace, `${prefix}replace`);
   if (replace !== undefined && replace !== id && learner)
-    throw usageError("--replace and --learner: a learner replaces no voter");
+    throw usageError(`${prefix}replace and ${prefix}learner: a learner replaces no voter`);
   return { ...(replace !== undefined && { replaces: replace }), ...(learner && { stays: true }) };
 }
 

@@ -55,6 +55,11 @@ describe("other options", () => {
   const read = (options: Partial<StartNodeOptions>) =>
     readStartNodeOptions({ id: "A", dataDir: "d", ...options });
 
+  test("are named as options in an error, and not as flags", () => {
+    expect(() => read({ replace: "B" })).toThrow(/^replace needs join URL/);
+    expect(() => read({ learner: true })).toThrow(/^learner needs join URL/);
+  });
+
   test("are those of the command line where they are left out, but for the network", () => {
     expect(read({})).toEqual({
       id: "A",
