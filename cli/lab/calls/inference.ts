@@ -197,6 +197,7 @@ export class Inference {
   }
 
   #enter(node: InferredNode, role: RoleName, term: number): void {
+    if (node.role === role && node.term === term) return;
     Object.assign(node, { role, term, unexplainedAppends: 0 });
   }
 

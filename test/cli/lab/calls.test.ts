@@ -115,6 +115,14 @@ describe("the calls of a program without /status", () => {
     expect([inference.roleOf("A").role, inference.roleOf("B").role]).toEqual(["Leader", "Leader"]);
   });
 
+  test("a second round makes a leader, also if the rival's heartbeats come in between", () => {
+    const { inference, append } = elected();
+    for (const way of ["BA", "BC"]) append(way, {}, false);
+    append("AB", {});
+    append("BC", {});
+    expect(inference.roleOf("B").role).toBe("Leader");
+  });
+
   test.each([
     [-1, undefined],
     [0, "majority-commits"],
