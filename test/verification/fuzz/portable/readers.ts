@@ -11,6 +11,8 @@ interface Reader {
   readonly pending: Pending;
   readonly isHead: boolean;
   readonly startedAt: number;
+  /** When its reply was first seen. */
+  answeredBy?: number;
   /** After a change of leader: "must" be released if the read was waiting by then, "may" if it was not waiting yet. */
   released: "no" | "may" | "must";
 }
@@ -48,19 +50,20 @@ export class Readers {
 
   /** Checks those that have answered, and demands an answer of those that must. */
   async settle(): Promise<void> {
-    const stepEndedAt = this.#target.now();
-    const answered = new Set(this.#readers.filter(({ pending }) => pending.reply !== null));
+    this.#noteReplies();
     for (const reader of this.#readers) {
       const { pending } = reader;
       if (this.#isDue(reader)) {
-        await this.#target.until(() => pending.reply !== null || pending.failure !== undefined, SOON_MS);
+        await this.#target.until(() => {
+          this.#noteReplies();
+          return pending.reply !== null || pending.failure !== undefined;
+        }, SOON_MS);
         demand(
           pending.reply !== null,
           () => `${describe(reader)} is not answered: ${pending.failure ?? "no reply"}`,
         );
       }
-      if (pending.reply !== null)
-        this.#check(reader, answered.has(reader) ? stepEndedAt : this.#target.now());
+      if (pending.reply !== null) this.#check(reader);
       demand(pending.failure === undefined, () => `${describe(reader)}: ${pending.failure}`);
     }
     this.#readers = this.#readers.filter(({ pending }) => pending.reply === null);
@@ -82,8 +85,12 @@ export class Readers {
     return this.#ledger.hasChanged(key, form === "rows" || form === "keys", blocking.index);
   }
 
-  /** `answeredBy`: the reply came at this time or earlier. */
-  #check(reader: Reader, answeredBy: number): void {
+  #noteReplies(): void {
+    for (const reader of this.#readers)
+      if (reader.pending.reply !== null) reader.answeredBy ??= this.#target.now();
+  }
+
+  #check(reader: Reader): void {
     const { read, pending, isHead } = reader;
     if (isTimeout(read, pending.reply!, isHead)) return;
     // A node that lags answers what is stale at once: the index is above its own.
@@ -93,7 +100,7 @@ export class Readers {
     );
     const index = checkRead(read, pending.reply!, isHead, this.#ledger);
     // A wait may run out before the step's write, or before a follower hears of its commit.
-    const hasRunOut = answeredBy >= reader.startedAt + read.blocking.waitMs;
+    const hasRunOut = (reader.answeredBy ?? this.#target.now()) >= reader.startedAt + read.blocking.waitMs;
     const tells = this.#isTouched(reader) && !hasRunOut && !read.isStale && reader.released === "no";
     demand(
       !tells || index > read.blocking.index,
