@@ -58,7 +58,9 @@ export const QUICK_USES: readonly CommandUse[] = [
       const node = raftLite.start(["node", "--id", "A", "--host", "127.0.0.1", "--port", `${port}`]);
       await node.line(/Became Leader/);
       const watch = raftLite.start(["kv", "watch", "color", "--json"], env);
+      // The watch may begin after any of these puts, and a put of the same value is no change.
       await until("the watch prints a change", async () => {
+        await kv("put color red");
         await kv("put color blue");
         return watch.stdout.includes('"Key":"color"');
       });
