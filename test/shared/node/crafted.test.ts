@@ -168,8 +168,14 @@ test("a caller with a member's id and another data directory is refused", async 
   await expectUnmoved();
 });
 
-test("a caller from another cluster is refused", async () => {
-  const reply = exchangeAs(other, node, [vote({ term: term + 1 })], { clusterId: "elsewhere" });
+test.each([
+  ["a caller from another cluster is refused", {}],
+  [
+    "another cluster's call to an earlier owner of the address is no sign of a wipe",
+    { toStoreId: "earlier" },
+  ],
+])("%s", async (_title, fields) => {
+  const reply = exchangeAs(other, node, [vote({ term: term + 1 })], { clusterId: "elsewhere", ...fields });
   await world.run(1);
   expect(reply.value.status).toBe(403);
   expect(bodyOf(reply)).toMatchObject({ code: "foreign-cluster" });

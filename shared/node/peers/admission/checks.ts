@@ -81,11 +81,14 @@ export function checkIdentity(
 }
 
 /** If the caller expects another data directory here, this node was wiped, unless the caller may mean another member. */
-function checkOwnStore({ id, toStoreId }: ExchangeRequest, self: Membership): PeerRefusal | null {
+function checkOwnStore(call: ExchangeRequest, self: Membership): PeerRefusal | null {
+  const { id, toStoreId } = call;
   if (toStoreId === undefined || toStoreId === self.storeId) return null;
   // A joiner may run at any member's old address, and its log may not have that member yet.
   if (self.isJoiner) return null;
   const { isCommitted, configuration } = self;
+  // Another cluster means an earlier owner of this address. Only a cluster that lacks a founder may be its wiped majority.
+  if (isCommitted && !hasOpenSlot(configuration) && checkSameCluster(call, self, null) !== null) return null;
   const others = isCommitted ? [...nodesOf(configuration!), ...(configuration!.removed ?? [])] : [];
   return others.some(({ storeId }) => storeId === toStoreId) ? null : refusals.wipedRefusal(self.id, id);
 }
