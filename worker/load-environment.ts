@@ -97,7 +97,7 @@ export function missingSql({ storage }: ObjectState): RaftLiteError | null {
     if (!/SQL is not enabled/.test(String(error))) return null;
     const problem = badConfiguration(
       "the class of the objects has no SQL: name it in new_sqlite_classes under [[migrations]] in wrangler.toml, not in " +
-        "new_classes; one that was deployed without must be deployed under another name",
+        'new_classes, or set storage = "sqlite" under [exports]; one that was deployed without must be deployed under another name',
     );
     console.error(`raft-lite: ${problem.message}`);
     return problem;
