@@ -174,7 +174,7 @@ export class RollbackDetector {
 
   /** Compares what the peer remembers with this store, and records which of the two nodes takes no part. */
   compare(peer: Introduction): PeerHistory {
-    this.#checkOwnStore(peer);
+    this.#detectOwnRollback(peer);
     const ownProblem = this.problem;
     if (ownProblem === null) {
       if (this.#records.stores.has(peer.storeId)) this.recordOut(peer.id, peer.problem !== undefined);
@@ -205,7 +205,7 @@ export class RollbackDetector {
   }
 
   /** Checks whether this store has what the peer remembers of it. */
-  #checkOwnStore({ id, known, clusterId }: Introduction): void {
+  #detectOwnRollback({ id, known, clusterId }: Introduction): void {
     if (known === undefined || this.#confirmed.has(known)) return;
     const { storeId } = this.#context.log;
     const seen = known.find((one) => one.storeId === storeId);
