@@ -19,7 +19,7 @@ import type { LogIndex, NodeId } from "./types.ts";
 const renewalShare = 2 / 3;
 /** Deferring more than this saves little, and the leader would have to keep the entries in memory. */
 const maxDeferredBytes = 128 << 10;
-/** A follower whose clients wrote or read within this time is not spare: they may be waiting for a lock or a change. */
+/** A follower that forwarded a command or a read within this time is not spare: its clients may wait for a lock or a change. */
 const hasClientsMs = 1000;
 
 /** Called before the leader sends. */

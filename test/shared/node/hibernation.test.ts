@@ -33,6 +33,34 @@ test.each(["leader", "follower"])(
   },
 );
 
+describe("a spare follower that lacks an acknowledged write", () => {
+  async function withDeferredWrite() {
+    const world = await objectCluster();
+    const { leader } = world;
+    const spare = world.followers[0]!;
+    spare.syncMs = 1;
+    await world.answer(leader.execute("SET x=1"));
+    const { index } = await world.answer(leader.execute("SET x=2"));
+    await world.run(3);
+    expect(spare.raft.lastIndex).toBe(index - 1);
+    return { world, leader, spare };
+  }
+
+  test.each(["the leader", "itself"])("gets it without a client after the eviction of %s", async (which) => {
+    const { world, leader, spare } = await withDeferredWrite();
+    await evict(which === "itself" ? spare : leader);
+    await rest(world);
+    expect(valueAt(spare, "x")).toBe("2");
+  });
+
+  test("reads it after all members were evicted", async () => {
+    const { world, spare } = await withDeferredWrite();
+    await evict(...world.machines);
+    await world.answer(spare.read());
+    expect(valueAt(spare, "x")).toBe("2");
+  });
+});
+
 describe("what is written", () => {
   test("a start writes at most two rows, and keeps the incarnation", async () => {
     const world = await objectCluster();
