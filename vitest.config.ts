@@ -17,7 +17,7 @@ const SLOW = "**/*.slow.test.ts";
 /** Those of them that only compute, in virtual time: `npm run test:sweeps`. */
 const SWEEPS = [
   "verification/{fuzz,model}/*.slow.test.ts",
-  "shared/{node,recording,store}/*.slow.test.ts",
+  "shared/{node,recording,store/key-space}/*.slow.test.ts",
   "sim/**/!(main).slow.test.ts",
   "cli/ec2/{crashes,rough-weather}.slow.test.ts",
 ];
