@@ -23,7 +23,11 @@ withRelease(
     const others = Object.entries({ A, B }).map(
       ([id, port]) => new ReleasedNode(sandbox, older, { id, port, words }),
     );
-    new Cluster([...others, follower]).start();
+    const cluster = new Cluster([...others, follower]);
+    cluster.start();
+    // Two founders are healthy before the third node votes, and have no quorum without C.
+    await cluster.untilVoters(cluster.nodes);
+    await cluster.converged();
     const health = async () => (await call(`${follower.url}/health`)).text;
     await until("C is healthy", async () => (await health()).includes('"ok":true'));
     await follower.kill();
