@@ -36,7 +36,7 @@ export class Traffic {
   readonly #now: () => number;
   readonly #listener: CallListener;
   readonly #answeredMs = new Map<string, number>();
-  readonly #startedMs = new Map<string, number>();
+  readonly #starts: { readonly id: string; readonly atMs: number }[] = [];
 
   constructor(now: () => number, listener: CallListener) {
     this.#now = now;
@@ -72,11 +72,12 @@ export class Traffic {
   }
 
   started(id: string): void {
-    this.#startedMs.set(id, this.#now());
+    this.#starts.push({ id, atMs: this.#now() });
   }
 
-  startedAt(id: string): number {
-    return this.#startedMs.get(id) ?? 0;
+  /** The node's last start, or its last one up to `untilMs`. */
+  startedAt(id: string, untilMs = Number.POSITIVE_INFINITY): number {
+    return this.#starts.findLast((start) => start.id === id && start.atMs <= untilMs)?.atMs ?? 0;
   }
 
   ofType(type: Rpc["type"]): EndedCall[] {

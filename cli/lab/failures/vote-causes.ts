@@ -8,7 +8,7 @@ export function doubleVote({ observer: { traffic } }: LabCluster): Cause | undef
   const [first, second] = traffic.doubleVote() ?? [];
   if (first === undefined || second === undefined) return undefined;
   const text = `${first.to} gave its vote${inTerm(first.request.term)} to ${first.from} at ${seconds(first.endMs)}, and to ${second.from} at ${seconds(second.endMs)}.`;
-  if (traffic.startedAt(first.to) > first.endMs) {
+  if (traffic.startedAt(first.to, second.endMs) > first.endMs) {
     return { rule: "survives-restart", text: `${text} It was restarted in between.`, calls: [first, second] };
   }
   const hint = `In the handler of ${second.request.route}, grant a vote only if votedFor is empty or this candidate, and set votedFor then. Only a higher term may clear it, not a heartbeat.`;

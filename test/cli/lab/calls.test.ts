@@ -4,6 +4,8 @@ import { HttpReader } from "../../../cli/lab/calls/http-reader.ts";
 import { Inference } from "../../../cli/lab/calls/inference.ts";
 import { readReply, readRpc } from "../../../cli/lab/calls/rpc.ts";
 import { Traffic } from "../../../cli/lab/calls/traffic.ts";
+import type { LabCluster } from "../../../cli/lab/cluster.ts";
+import { doubleVote } from "../../../cli/lab/failures/vote-causes.ts";
 
 const post = (path: string, body: unknown) => ({ line: `POST ${path} HTTP/1.1`, body: JSON.stringify(body) });
 const reply = (body: unknown, status = 200) => ({ line: `HTTP/1.0 ${status} X`, body: JSON.stringify(body) });
@@ -138,5 +140,19 @@ describe("the calls of a program without /status", () => {
     expect(traffic.doubleVote()).toBeUndefined();
     call("CB", post("/vote", { term: 1 }), { granted: true });
     expect(traffic.doubleVote()?.map(({ from }) => from)).toEqual(["A", "C"]);
+  });
+
+  test.each([
+    ["vote", "one-leader"],
+    ["vote, restart", "one-leader"],
+    ["restart, vote", "survives-restart"],
+    ["restart, vote, restart", "survives-restart"],
+  ])("a vote and then %s in the same term breaks %s", (steps, rule) => {
+    const { traffic, call } = elected();
+    for (const step of steps.split(", ")) {
+      if (step === "restart") traffic.started("B");
+      else call("CB", post("/vote", { term: 1 }), { granted: true });
+    }
+    expect(doubleVote({ observer: { traffic } } as LabCluster)?.rule).toBe(rule);
   });
 });
