@@ -8,7 +8,13 @@ import type { Program } from "../scenario.ts";
 import { faultyAppend, unansweredWrite } from "./append-causes.ts";
 import { failingHandler } from "./handler-causes.ts";
 import { appendOfOldTerm, leaderThatStays } from "./term-causes.ts";
-import { doubleVote, failedElections, leaderWithoutVote, voteForOldLog } from "./vote-causes.ts";
+import {
+  doubleVote,
+  failedElections,
+  leaderWithoutVote,
+  voteForOldLog,
+  voteOfCandidate,
+} from "./vote-causes.ts";
 
 /** Finds in the calls between the nodes why a rule was broken. Nothing here makes a scenario fail. */
 
@@ -21,7 +27,7 @@ const unsafeAppend: CauseFinder = (cluster) => {
 };
 
 const FINDERS: Partial<Record<RuleName, readonly CauseFinder[]>> = {
-  "one-leader": [doubleVote, voteForOldLog, leaderWithoutVote],
+  "one-leader": [doubleVote, voteOfCandidate, voteForOldLog, leaderWithoutVote],
   "elects-leader": [doubleVote, leaderThatStays, failingHandler, failedElections],
   serves: [faultyAppend, unansweredWrite],
   "majority-commits": [unsafeAppend],

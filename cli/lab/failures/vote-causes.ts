@@ -15,6 +15,24 @@ export function doubleVote({ observer: { traffic } }: LabCluster): Cause | undef
   return { rule: "one-leader", text, hint, calls: [first, second] };
 }
 
+/** A candidate's vote for itself is no call. Only its request shows it. */
+export function voteOfCandidate({ observer: { traffic } }: LabCluster): Cause | undefined {
+  const requests = traffic.ofType("vote");
+  for (const vote of traffic.votes.toReversed()) {
+    const { from, to, request, endMs } = vote;
+    const own = requests.find((call) => call.from === to && call.request.term === request.term);
+    if (own === undefined || from === to) continue;
+    const [firstMs, lastMs] = [Math.min(own.atMs, endMs), Math.max(own.atMs, endMs)];
+    if (traffic.startedAt(to, lastMs) > firstMs) continue;
+    return {
+      text: `${to} gave its vote${inTerm(request.term)} to ${to} at ${seconds(own.atMs)}, and to ${from} at ${seconds(endMs)}. A candidate votes for itself.`,
+      hint: `Set votedFor to the node's own id when it becomes a candidate. In the handler of ${request.route}, grant a vote only if votedFor is empty or this candidate.`,
+      calls: [own, vote],
+    };
+  }
+  return undefined;
+}
+
 export function leaderWithoutVote({ observer: { traffic, last } }: LabCluster): Cause | undefined {
   const leader = [...last.values()].find(
     ({ id, role, term }) => role === "Leader" && traffic.votesFor(id, term).length === 0,

@@ -5,7 +5,7 @@ import { Inference } from "../../../cli/lab/calls/inference.ts";
 import { readReply, readRpc } from "../../../cli/lab/calls/rpc.ts";
 import { Traffic } from "../../../cli/lab/calls/traffic.ts";
 import type { LabCluster } from "../../../cli/lab/cluster.ts";
-import { doubleVote } from "../../../cli/lab/failures/vote-causes.ts";
+import { doubleVote, voteOfCandidate } from "../../../cli/lab/failures/vote-causes.ts";
 
 const post = (path: string, body: unknown) => ({ line: `POST ${path} HTTP/1.1`, body: JSON.stringify(body) });
 const reply = (body: unknown, status = 200) => ({ line: `HTTP/1.0 ${status} X`, body: JSON.stringify(body) });
@@ -154,5 +154,18 @@ describe("the calls of a program without /status", () => {
       else call("CB", post("/vote", { term: 1 }), { granted: true });
     }
     expect(doubleVote({ observer: { traffic } } as LabCluster)?.rule).toBe(rule);
+  });
+
+  test.each([
+    ["in the term in which it stood", 1, false, true],
+    ["in a later term", 2, false, false],
+    ["after a restart", 1, true, false],
+  ])("a candidate's vote for another %s", (_, term, isRestarted, isSecond) => {
+    const { traffic, call } = elected();
+    if (isRestarted) traffic.started("A");
+    call("CA", post("/vote", { term }), { granted: true });
+    expect(voteOfCandidate({ observer: { traffic } } as LabCluster)?.text).toEqual(
+      isSecond ? expect.stringMatching(/^A gave its vote in term 1 to A at .*, and to C at /) : undefined,
+    );
   });
 });
