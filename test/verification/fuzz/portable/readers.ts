@@ -13,6 +13,8 @@ interface Reader {
   readonly startedAt: number;
   /** When its reply was first seen. */
   answeredBy?: number;
+  /** It was seen without a reply, later than a node takes to answer at once. */
+  hasWaited?: true;
   /** After a change of leader: "must" be released if the read was waiting by then, "may" if it was not waiting yet. */
   released: "no" | "may" | "must";
 }
@@ -85,20 +87,29 @@ export class Readers {
     return this.#ledger.hasChanged(key, form === "rows" || form === "keys", blocking.index);
   }
 
+  /** A node that has removed newer tombstones answers for an absent key or a prefix at once, with a higher index. */
+  #isCompacted({ read: { key, form, blocking }, hasWaited }: Reader, index: number): boolean {
+    const needsTombstones = form === "rows" || form === "keys" || this.#ledger.get(key) === null;
+    return !hasWaited && needsTombstones && this.#ledger.mayBeCompacted && index > blocking.index;
+  }
+
   #noteReplies(): void {
-    for (const reader of this.#readers)
-      if (reader.pending.reply !== null) reader.answeredBy ??= this.#target.now();
+    const now = this.#target.now();
+    for (const reader of this.#readers) {
+      if (reader.pending.reply !== null) reader.answeredBy ??= now;
+      else if (now > reader.startedAt + this.#target.settledMs) reader.hasWaited = true;
+    }
   }
 
   #check(reader: Reader): void {
     const { read, pending, isHead } = reader;
     if (isTimeout(read, pending.reply!, isHead)) return;
+    const index = checkRead(read, pending.reply!, isHead, this.#ledger);
     // A node that lags answers what is stale at once: the index is above its own.
     demand(
-      this.#isDue(reader) || read.isStale || reader.released === "may",
+      this.#isDue(reader) || read.isStale || reader.released === "may" || this.#isCompacted(reader, index),
       () => `${describe(reader)} was answered for no reason`,
     );
-    const index = checkRead(read, pending.reply!, isHead, this.#ledger);
     // A wait may run out before the step's write, or before a follower hears of its commit.
     const hasRunOut = (reader.answeredBy ?? this.#target.now()) >= reader.startedAt + read.blocking.waitMs;
     const tells = this.#isTouched(reader) && !hasRunOut && !read.isStale && reader.released === "no";
