@@ -36,7 +36,7 @@ export interface TransportReply {
 /** Entries go to a peer on one lane, all else on the other. So a heartbeat or a vote never waits behind a slow disk. */
 export type Lane = "entries" | "control";
 
-/** The maximum number of calls that a node has in flight on one lane. */
+/** The maximum number of calls that a node has in flight on one lane to one address. */
 export const MAX_PIPELINED_CALLS = 16;
 
 export interface Transport {

@@ -2,7 +2,7 @@ import { quorumValue } from "../../../raft/quorum.ts";
 import type { NodeId } from "../../../raft/types.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { Lane } from "../../ports.ts";
-import { wasNeverSent } from "../../ports.ts";
+import { MAX_PIPELINED_CALLS, wasNeverSent } from "../../ports.ts";
 import type { Introduction, NodeMessage, RequestHead } from "../../wire/messages.ts";
 import { Dialing } from "../discovery/dialing.ts";
 import type { PeerAdmission } from "../discovery/peer-admission.ts";
@@ -47,6 +47,8 @@ export class RpcClient {
   readonly #unacknowledged: (message: NodeMessage) => NodeMessage | null;
   /** The introduction that goes before the messages of a call, by address: it hardly ever changes. */
   readonly #heads = new Map<string, { readonly of: Introduction; readonly head: RequestHead }>();
+  /** The addresses of the calls in flight, one item for each call. */
+  readonly #called: Record<Lane, string[]> = { entries: [], control: [] };
   #closed = false;
 
   constructor(
@@ -85,6 +87,7 @@ export class RpcClient {
 
   /** See `PeerLink.forwardsAt`. */
   forwardsAt(peer: NodeId): number {
+    if (!this.#hasRoom(peer, "control")) return Number.POSITIVE_INFINITY;
     return this.links.get(peer)?.forwardsAt ?? Number.NEGATIVE_INFINITY;
   }
 
@@ -120,8 +123,22 @@ export class RpcClient {
     this.leaderReach.poll(now);
     for (const [peer, link] of this.links) {
       if (link.callAt("entries") <= now) link.trimEntries(this.#unacknowledged);
-      for (const lane of lanes) if (link.callAt(lane) <= now) this.#call(peer, link, lane, now);
+      for (const lane of lanes) if (this.#callAt(peer, link, lane) <= now) this.#call(peer, link, lane, now);
     }
+  }
+
+  /** As `PeerLink.callAt`, within the limit of the peer's address. */
+  #callAt(peer: NodeId, link: PeerLink, lane: Lane): number {
+    const at = link.callAt(lane);
+    return at === Number.POSITIVE_INFINITY || this.#hasRoom(peer, lane) ? at : Number.POSITIVE_INFINITY;
+  }
+
+  /** A member and its replacement may have one address. They then share a lane's limit of calls. */
+  #hasRoom(peer: NodeId, lane: Lane): boolean {
+    const called = this.#called[lane];
+    if (called.length < MAX_PIPELINED_CALLS) return true;
+    const address = this.#directory.known.addressOf(peer);
+    return called.filter((one) => one === address).length < MAX_PIPELINED_CALLS;
   }
 
   #call(peer: NodeId, link: PeerLink, lane: Lane, startedAt: number): void {
@@ -135,7 +152,10 @@ export class RpcClient {
     // A store that has lost data sends no messages: its votes and acknowledgements would be wrong. The call says why.
     const isOut = this.#rollbackDetector.problem !== null;
     const call = { lane, startedAt, bytes: messages.reduce((sum, one) => sum + payloadBytes(one), 0) };
+    const called = this.#called[lane];
+    called.push(address);
     const end = (failed: { neverArrived: boolean } | null) => {
+      called.splice(called.indexOf(address), 1);
       const isSameLoss = failed !== null && link.window.hasFailed(lane);
       link.recordEnd(messages);
       this.leaderReach.recordCall(peer, failed === null);
@@ -264,9 +284,9 @@ export class RpcClient {
   /** When the next pipelined call may begin. */
   get callAt(): number {
     let at = Number.POSITIVE_INFINITY;
-    for (const link of this.links.values()) {
+    for (const [peer, link] of this.links) {
       for (const lane of lanes) {
-        const callAt = link.callAt(lane);
+        const callAt = this.#callAt(peer, link, lane);
         if (Number.isFinite(callAt)) at = Math.min(at, callAt);
       }
     }

@@ -1,5 +1,8 @@
 import { describe, expect, test, vi } from "vitest";
+import { KnownPeers } from "../../../../../shared/node/peers/discovery/known-peers.ts";
 import { MovedPeers } from "../../../../../shared/node/peers/discovery/moved-peers.ts";
+import { RpcClient } from "../../../../../shared/node/peers/transport/rpc-client.ts";
+import { MAX_PIPELINED_CALLS } from "../../../../../shared/node/ports.ts";
 import { Raft } from "../../../../../shared/raft/raft.ts";
 import { TEXT_SCHEMA } from "../../../../../shared/storage/entry.ts";
 import { cluster, options, put, read } from "../../support/steady-cluster.ts";
@@ -45,6 +48,43 @@ test.each([2, 6])(
     expect(quantile(durations, 0.5)).toBeLessThan(1.75);
   },
 );
+
+test("two members at one address share its limit of calls", async () => {
+  const { leader, followers, network, load, run } = await cluster(80);
+  const address = `http://${followers[0]!.id.toLowerCase()}.example`;
+  const durations = load(leader, (node) => put(node).catch(() => null));
+  await run(400);
+  const posts = vi.spyOn(network, "post");
+  const addressOf = vi.spyOn(KnownPeers.prototype, "addressOf").mockReturnValue(address);
+  const cut = () => true;
+  network.cuts.add(cut);
+  // The simulated transport throws at a call beyond the limit.
+  await run(300);
+  expect(posts.mock.calls.filter(([, to]) => to === address).length).toBeGreaterThan(MAX_PIPELINED_CALLS / 2);
+
+  addressOf.mockRestore();
+  network.cuts.delete(cut);
+  await run(4000);
+  durations.length = 0;
+  await run(2000);
+  expect(quantile(durations, 0.5)).toBeLessThan(2.35);
+});
+
+test("a command is not forwarded while another member's calls use up the limit of the leader's address", async () => {
+  const { leader, followers, network, run } = await cluster(80);
+  const flushes = vi.spyOn(RpcClient.prototype, "flush");
+  void read(followers[0]!.node!).catch(() => null);
+  await run(1);
+  const rpc = flushes.mock.contexts[0] as RpcClient;
+  await run(400);
+  vi.spyOn(KnownPeers.prototype, "addressOf").mockReturnValue(`http://${leader.id.toLowerCase()}.example`);
+  network.cuts.add(() => true);
+  expect(rpc.forwardsAt(leader.id)).toBeLessThan(Number.POSITIVE_INFINITY);
+  for (let call = 0; call < MAX_PIPELINED_CALLS; call++)
+    rpc.post({ type: "ReadIndex", from: followers[0]!.id, to: `old-${call}`, term: 1, readId: call }, false);
+  rpc.flush(0);
+  expect(rpc.forwardsAt(leader.id)).toBe(Number.POSITIVE_INFINITY);
+});
 
 test("a stream that breaks with many calls counts as one loss", async () => {
   const { leader, followers, network, counts, load, run } = await cluster(80);
