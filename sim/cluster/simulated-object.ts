@@ -36,6 +36,8 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
   readonly alarm: PlatformAlarm;
   /** The object is started whenever it has no instance, as if a client kept asking for its status. */
   isKeptRunning = false;
+  /** An object that joins knows one member, and so starts like a process with `--join`. false: it starts without that flag. */
+  hasJoinFlag = true;
   readonly #world: World;
   #isDown = true;
   #resumesTerm = true;
@@ -136,6 +138,7 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
     const via = this.joins?.via;
     return {
       ...(via !== undefined && { peers: [{ address: via, id: this.#world.network.at(via)!.id }] }),
+      ...(!this.hasJoinFlag && { neverFounds: false }),
       isDurableObject: () => true,
       resumesTerm,
       onAlarmReason: (reason) => {

@@ -58,7 +58,14 @@ export async function setObjectsBack(
   if (random.chance(0.7)) for (const holder of holders) holder.crash(false);
   leader.replaceDisk(wipes ? null : earlier);
   earlier.close();
-  if (wipes) for (const follower of followers) follower.replaceDisk(null);
+  if (wipes) {
+    for (const follower of followers) follower.replaceDisk(null);
+    // The wiped members found another cluster. A node stops if its `--join` leads there, but a Worker has no such flag.
+    for (const holder of holders.filter(({ joins }) => joins !== null)) {
+      holder.hasJoinFlag = false;
+      if (holder.node !== null) holder.evict();
+    }
+  }
   for (const object of [leader, ...followers]) object.start();
   // A log that stays shorter is easier to detect.
   await writeAt(leader, random.chance(0.75) ? lost + random.int(0, 1) : lost - 1);

@@ -246,6 +246,12 @@ const LOST_FOUNDER: PinnedCase = {
   },
 };
 
+/** As rare as the one above. */
+const WIPED_JOIN_ADDRESS: PinnedCase = {
+  ...LOST_FOUNDER,
+  name: "all holds with the seed in which an object had joined through a member of the wiped majority",
+};
+
 export const CASES: readonly PinnedCase[] = [
   ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
   { ...breaks("node-refusal-by-later-run", "none-means-none", PLAIN), canShow: repeatsCalls },
@@ -277,4 +283,5 @@ export const CASES: readonly PinnedCase[] = [
   REPLACED_MEMBERS,
   REUSED_ID,
   LOST_FOUNDER,
+  WIPED_JOIN_ADDRESS,
 ];
