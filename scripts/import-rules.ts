@@ -87,6 +87,15 @@ const LAYERS: readonly Layer[] = [
     ],
   },
   {
+    path: "shared/node/peers/admission",
+    // A pure decision: it gets its facts as arguments, and calls only modules that have no state.
+    imports: [
+      ...open("shared/raft/configuration.ts", "shared/raft/level.ts", "shared/raft/quorum.ts"),
+      ...open("shared/node/peers/identity/out-text.ts", "shared/node/peers/identity/peer-refusals.ts"),
+      ...types("shared/raft/types.ts", "shared/node/wire", "shared/node/peers/identity"),
+    ],
+  },
+  {
     path: "shared/recording",
     // A recorder receives its node's events through the node's ports.
     imports: [
@@ -197,7 +206,7 @@ function refusal(layers: readonly Layer[], layer: Layer, file: string, found: Im
   }
   const target = resolve(file, specifier);
   if (target === undefined) return `${specifier} leads out of the repository`;
-  if (layer === layerOf(target, layers)) {
+  if (layer === layerOf(target, layers) || isInOrder(target, layer)) {
     const isUpwards = (rankOf(target, layer) ?? Infinity) > rankOf(file, layer)!;
     return isUpwards ? `${target} lies in a higher layer of ${name}` : undefined;
   }
@@ -221,6 +230,11 @@ function rankOf(file: string, { path, order }: Layer): number | undefined {
     .flatMap((names, rank) => [names].flat().map((name) => ({ name, rank })))
     .filter(({ name }) => (name === "." ? !inside.includes("/") : holds(name, inside)))
     .sort((a, b) => b.name.length - a.name.length)[0]?.rank;
+}
+
+/** A folder that has rules of its own keeps its place in the `order` of the layer around it. */
+function isInOrder(file: string, layer: Layer): boolean {
+  return layer.order !== undefined && holds(layer.path, file) && rankOf(file, layer) !== undefined;
 }
 
 function holds(path: string, file: string): boolean {

@@ -95,6 +95,11 @@ describe("forbidden imports", () => {
     ["shared/attic/old.ts", value("../raft/types.ts"), "lies in no layer"],
     ["shared/node/context/node-context.ts", type("../peers/peers.ts"), "lies in a higher layer"],
     ["shared/node/loose.ts", value("./ports.ts"), "lies in no layer"],
+    // Admission is a pure decision, and a layer of the node.
+    ["shared/node/peers/admission/checks.ts", type("../../context/node-context.ts"), "may not import"],
+    ["shared/node/peers/admission/checks.ts", type("../../ports.ts"), "may not import"],
+    ["shared/node/peers/admission/checks.ts", value("../identity/rollback-detector.ts"), "only types from"],
+    ["shared/node/peers/identity/out-text.ts", value("../admission/checks.ts"), "lies in a higher layer"],
     // shared/ runs everywhere.
     ...[
       "raft/raft.ts",

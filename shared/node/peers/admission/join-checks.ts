@@ -15,7 +15,7 @@ export function joinRefused(id: NodeId, why: string): PeerRefusal {
 /** Why the cluster refuses a join request, regardless of the node's address; null if it accepts. */
 export function joinRefusal(
   configuration: Configuration,
-  levels: MemberLevels,
+  levels: Pick<MemberLevels, "allowChanges" | "allowReuseOf">,
   { id, storeId, joins }: Introduction,
 ): PeerRefusal | null {
   const no = (why: string) => joinRefused(id, why);
