@@ -1,6 +1,9 @@
 import { expect, vi } from "vitest";
+import { createCa } from "../../../cli/certs/issue.ts";
 import { openStream } from "../../../ec2-node/peers/peer-stream.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
+import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
+import { writeSet } from "../../ec2-node/tls/support.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { LONG_TIMINGS } from "../../support/process/timings.ts";
@@ -36,7 +39,7 @@ async function nodesIn(sandbox: Sandbox) {
     return byCaller.length === nodes.size && byCaller.every((own) => reached(own).length === nodes.size - 1);
   };
   return {
-    async start(id: string) {
+    async start(id: string, options: Partial<StartNodeOptions> = {}) {
       const others = [..."ABC"].filter((one) => one !== id).map((one) => `http://127.0.0.1:${portOf(one)}`);
       const node = await startNode({
         id,
@@ -45,6 +48,7 @@ async function nodesIn(sandbox: Sandbox) {
         dataDir: sandbox.folder(id),
         ...(id === "D" ? { join: others.slice(0, 1) } : { peers: others }),
         timings: LONG_TIMINGS,
+        ...options,
       });
       nodes.set(id, node);
       sandbox.atEnd(() => node.stop());
@@ -71,7 +75,7 @@ test.for(["the founding", "a follower's restart", "a join"])(
   "a hand-over opens no connection after %s",
   async (change, { sandbox }) => {
     const cluster = await nodesIn(sandbox);
-    await Promise.all([..."ABC"].map(cluster.start));
+    await Promise.all([..."ABC"].map((id) => cluster.start(id)));
     const leader = await cluster.write();
     const follower = leader === "A" ? "B" : "A";
     await cluster.connected();
@@ -85,3 +89,23 @@ test.for(["the founding", "a follower's restart", "a join"])(
     expect(askedStreams().filter(({ port }) => port !== cluster.portOf(leader))).toEqual([]);
   },
 );
+
+test("a follower connects to the other follower again after its certificate is renewed", async ({
+  sandbox,
+}) => {
+  const cluster = await nodesIn(sandbox);
+  const ca = await createCa();
+  const folders = new Map([..."ABC"].map((id) => [id, sandbox.folder(`tls-${id}`)]));
+  for (const [id, folder] of folders) await cluster.start(id, { tls: (await writeSet(folder, ca)).files });
+  const leader = await cluster.write();
+  const [renewed, other] = [..."ABC"].filter((id) => id !== leader) as [string, string];
+  await cluster.connected();
+
+  const earlier = new Set(askedStreams().map(({ caller }) => caller));
+  await writeSet(folders.get(renewed)!, ca);
+  const newStreams = () =>
+    askedStreams().filter(
+      ({ caller, port, isOpen }) => isOpen && !earlier.has(caller) && port === cluster.portOf(other),
+    );
+  await until("a new stream for each lane", () => newStreams().length >= 2);
+});
