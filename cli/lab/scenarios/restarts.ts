@@ -21,28 +21,43 @@ export async function restart(
       before.set(id, { ...sample, logLength: observer.inference.roleOf(id).logLength });
   }
   await harness.isolate(ids);
-  let restored = await cluster.start(ids);
-  if (restored.some(({ isRoleInferred }) => isRoleInferred)) {
-    restored = isInMemory && cluster.writes.length === 0 ? [] : await fromVoteRequest(cluster, restored);
-  }
-  for (const sample of restored) {
-    const old = before.get(sample.id)!;
-    const isForgotten = sample.isLogInferred && hasLostLog(cluster, old, sample);
-    if (isForgotten) observer.inference.forgetLog(sample.id);
-    cluster.loss ??= lossOf(cluster, old, isForgotten ? { ...sample, log: [] } : sample);
+  const started = await cluster.start(ids);
+  if (!started.some(({ isRoleInferred }) => isRoleInferred)) recordLoss(cluster, before, started);
+  else if (!isInMemory || cluster.writes.length > 0) {
+    try {
+      await untilVoteRequest(cluster, ids);
+    } finally {
+      // The wait throws if the candidate wins an old term at once. Its loss is then the cause of the two leaders.
+      recordLoss(cluster, before, fromVoteRequests(cluster, started));
+    }
   }
   await harness.isolate([]);
 }
 
+function recordLoss(
+  cluster: LabCluster,
+  before: ReadonlyMap<string, Sample>,
+  restored: readonly Sample[],
+): void {
+  for (const sample of restored) {
+    const old = before.get(sample.id)!;
+    const isForgotten = sample.isLogInferred && hasLostLog(cluster, old, sample);
+    if (isForgotten) cluster.observer.inference.forgetLog(sample.id);
+    cluster.loss ??= lossOf(cluster, old, isForgotten ? { ...sample, log: [] } : sample);
+  }
+}
+
 /** A node without /status shows what it has restored when it asks for votes. Only the first such candidate is judged. */
-async function fromVoteRequest(cluster: LabCluster, samples: readonly Sample[]): Promise<Sample[]> {
+async function untilVoteRequest(cluster: LabCluster, ids: readonly string[]): Promise<void> {
   const { observer, harness } = cluster;
-  const ids = samples.map(({ id }) => id);
   await harness.openOnly?.(WAYS.filter(([, to]) => ids.length === IDS.length || !ids.includes(to)));
   const requestOf = (id: string) => observer.inference.roleOf(id).firstVoteRequest;
   await observer.until(() => ids.some(requestOf), 2 * timeoutMs(cluster));
+}
+
+function fromVoteRequests({ observer }: LabCluster, samples: readonly Sample[]): Sample[] {
   return samples.flatMap((sample) => {
-    const request = requestOf(sample.id);
+    const request = observer.inference.roleOf(sample.id).firstVoteRequest;
     if (request === null) return [];
     const logLength = observer.inference.lengthIn(request) ?? (request.lastLogTerm === 0 ? 0 : null);
     return { ...sample, term: request.term! - 1, logLength };
