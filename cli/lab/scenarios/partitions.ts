@@ -1,5 +1,6 @@
 import type { AnsweredCommand, LabCluster } from "../cluster.ts";
 import { answerText } from "../command-answer.ts";
+import type { LabWrite } from "../convergence.ts";
 import { WAYS } from "../harness/harness.ts";
 import { LabViolation, LeftOut } from "../rules.ts";
 import type { Program, Scenario, ScenarioRun } from "../scenario.ts";
@@ -119,26 +120,39 @@ async function* strandWrites(
   const { leader: old, cutMs } = await cluster.isolateLeader();
   const commands = takesWrites ? lostKeys.map((key) => cluster.command(key, 1)) : [];
   const answers: AnsweredCommand[] = [];
-  const check = () => checkUncommitted(cluster, old, commands, answers);
+  const check = (): false => {
+    for (const command of commands) checkPartition(majoritySide(cluster, old), command);
+    const violation = commitWithoutMajority(cluster, old, commands, answers);
+    if (violation !== null) throw violation;
+    return false;
+  };
   if (takesWrites && !isOwn) observer.excuse(old.id);
   yield `The leader ${old.id} was cut off from both other nodes${takesWrites ? `, and was sent ${commands.join(", ")}` : ""}.`;
-  for (const command of commands) {
-    // Raft Lite would hand the command to the next leader for as long as its client waits.
-    void cluster.send(old.id, command, isOwn ? "?timeout=500ms" : "").then((answer) => answers.push(answer));
+  let write: LabWrite | null;
+  try {
+    for (const command of commands) {
+      // Raft Lite would hand the command to the next leader for as long as its client waits.
+      void cluster
+        .send(old.id, command, isOwn ? "?timeout=500ms" : "")
+        .then((answer) => answers.push(answer));
+      await observer.until(() => check() || true);
+    }
+    await observer.until(
+      (samples) => check() || samples.some(({ id, role }) => id !== old.id && role === "Leader"),
+    );
+    const leader = await cluster.leader();
+    yield `The others had no leader for ${duration(Math.max(0, electedAt(cluster, leader) - cutMs))}. ${await electionStory(cluster, leader, old.id)}`;
+    // A leader may stop waiting for its followers after a while, and commit anyway. Another program removes its entry at
+    // that point. So the scenario with the longer log does not wait that long.
+    const isLonger = () =>
+      length === "longer" && commands.every((one) => indexOf(observer.last.get(old.id)!, one) !== null);
+    await observer.until(() => check() || answers.length === commands.length || isLonger());
+    write = await cluster.write(length === "equal" ? "kept" : "stays", 2);
     await observer.until(() => check() || true);
+  } catch (error) {
+    // The safety checker may see a false commit first, and would blame the new leader for lacking the entry.
+    throw (error instanceof LabViolation && commitWithoutMajority(cluster, old, commands, answers)) || error;
   }
-  await observer.until(
-    (samples) => check() || samples.some(({ id, role }) => id !== old.id && role === "Leader"),
-  );
-  const leader = await cluster.leader();
-  yield `The others had no leader for ${duration(Math.max(0, electedAt(cluster, leader) - cutMs))}. ${await electionStory(cluster, leader, old.id)}`;
-  // A leader may stop waiting for its followers after a while, and commit anyway. Another program removes its entry at
-  // that point. So the scenario with the longer log does not wait that long.
-  const isLonger = () =>
-    length === "longer" && commands.every((one) => indexOf(observer.last.get(old.id)!, one) !== null);
-  await observer.until(() => check() || answers.length === commands.length || isLonger());
-  const write = await cluster.write(length === "equal" ? "kept" : "stays", 2);
-  await observer.until(() => check() || true);
   const alone = observer.last.get(old.id)!;
   const taken = commands.filter((command) => indexOf(alone, command) !== null);
   if (answers[0]) yield `To ${answers[0].command}, ${old.id} gave ${answerText(answers[0])}.`;
@@ -191,31 +205,33 @@ async function revealLog(cluster: LabCluster, id: string): Promise<void> {
   if (!isRevealed) throw new LeftOut(`${id} asked for no vote, and nothing else shows its log`);
 }
 
-/** Throws if a leader that is cut off treats one of `commands` as committed. */
-function checkUncommitted(
+function majoritySide({ observer }: LabCluster, old: Sample): Sample[] {
+  return othersThan(old.id).map((id) => observer.last.get(id)!);
+}
+
+/** The violation, if a leader that is cut off treats one of `commands` as committed although no other node has it. */
+function commitWithoutMajority(
   cluster: LabCluster,
   old: Sample,
   commands: readonly string[],
   answers: readonly AnsweredCommand[],
-): false {
-  const { last } = cluster.observer;
-  const alone = last.get(old.id)!;
-  const others = othersThan(old.id).map((id) => last.get(id)!);
+): LabViolation | null {
+  const alone = cluster.observer.last.get(old.id)!;
   for (const command of commands) {
-    checkPartition(others, command);
+    if (majoritySide(cluster, old).some((sample) => indexOf(sample, command) !== null)) continue;
     const answer = answers.find((one) => one.command === command && one.outcome === "acknowledged");
     const claims = [
       cluster.callsCommitted(alone, command) && `raised its commitIndex to ${alone.commitIndex}`,
       answer && `answered ${answerText(answer)}`,
     ].filter(Boolean);
     if (claims.length === 0) continue;
-    throw new LabViolation(
+    return new LabViolation(
       "majority-commits",
       `commit without a majority: ${old.id} was cut off and alone had ${command}, but by ${seconds(cluster.now)} it had ${claims.join(" and ")}`,
       { node: old.id, exchange: answer?.exchange ?? cluster.observer.statusReplies.get(old.id) },
     );
   }
-  return false;
+  return null;
 }
 
 /** The program's nodes bypass the lab's links, so no partition can be made. */
