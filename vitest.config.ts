@@ -21,6 +21,8 @@ const SWEEPS = [
   "sim/**/!(main).slow.test.ts",
   "cli/ec2/{crashes,rough-weather}.slow.test.ts",
 ];
+/** Times five labs at once, which is all that two cores can carry. No other file runs beside it. */
+const TIMED_LABS = "lab-students.slow.test.ts";
 
 /** Tests that run under Node alone: first all that compute, then all that start nodes as processes. */
 function underNode(
@@ -86,7 +88,18 @@ export default defineConfig({
     },
     projects: [
       ...underNode("", { exclude: [SLOW] }),
-      ...underNode("slow-", { include: [SLOW], exclude: SWEEPS }),
+      ...underNode("slow-", { include: [SLOW], exclude: [...SWEEPS, TIMED_LABS] }),
+      {
+        test: {
+          name: "slow-lab",
+          dir: "test/system/process",
+          include: [TIMED_LABS],
+          pool: "forks",
+          testTimeout: 120_000,
+          hookTimeout: 60_000,
+          sequence: { groupOrder: 10 },
+        },
+      },
       {
         resolve,
         test: {
