@@ -66,6 +66,20 @@ test.each(["before its first entry", "as a voter"])(
   },
 );
 
+test("a member that moves is found although its old address has worked for a while", async () => {
+  const world = await cluster();
+  const [member] = world.followers as [Machine];
+  const old = member.address;
+  member.crash();
+  member.address = addressOf("elsewhere");
+  world.balancers.set(old, () => member.address);
+  await member.start();
+  await world.run(3000);
+  world.balancers.delete(old);
+  await world.answer(world.leader.execute("SET x=1"));
+  await world.until(() => storedAddresses(member)[member.id] === member.address);
+});
+
 test("a member that moves and then leads corrects its own address", async () => {
   const world = await cluster();
   const { leader } = world;

@@ -252,6 +252,12 @@ const WIPED_JOIN_ADDRESS: PinnedCase = {
   name: "all holds with the seed in which an object had joined through a member of the wiped majority",
 };
 
+/** Equally rare. member-addresses.test.ts has the same cause without a seed. */
+const ANSWER_AT_OLD_ADDRESS: PinnedCase = {
+  ...LOST_FOUNDER,
+  name: "all holds with the seed in which a leader moved and answered once more at its old address",
+};
+
 export const CASES: readonly PinnedCase[] = [
   ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
   { ...breaks("node-refusal-by-later-run", "none-means-none", PLAIN), canShow: repeatsCalls },
@@ -284,4 +290,5 @@ export const CASES: readonly PinnedCase[] = [
   REUSED_ID,
   LOST_FOUNDER,
   WIPED_JOIN_ADDRESS,
+  ANSWER_AT_OLD_ADDRESS,
 ];

@@ -9,7 +9,8 @@ import type { Introduction } from "../../wire/messages.ts";
  * again.
  *
  * A member with an unchanged announcement has not moved: the link to it is down, and no other address is tried. If
- * nodes reach each other through proxies, their announced addresses would bypass the proxies.
+ * nodes reach each other through proxies, their announced addresses would bypass the proxies. The exception is a usual
+ * address that the member once announced itself: it may have left that address while it still worked.
  */
 
 /** This many calls in a row may fail for other reasons. */
@@ -28,6 +29,8 @@ interface MemberState {
   address: string | null;
   /** While it was last reached at its usual address. */
   usual: AddressAnnouncement | null;
+  /** Its usual address, if an earlier announcement led there. */
+  direct?: string;
   /** Calls in a row that did not reach it. */
   failures: number;
   /** It has answered at `address`. */
@@ -58,6 +61,7 @@ export class MovedPeers {
     if (text === undefined) return;
     const known = this.#of(id);
     if (known.latest?.text === text && known.latest.from === from) return;
+    this.#recordDirect(id, known);
     known.latest = { text, from };
     if (known.failures === 0 && known.usual?.text === text) known.usual = known.latest;
     const address = this.#resolve(id, known.latest);
@@ -78,11 +82,19 @@ export class MovedPeers {
     const known = this.#of(id);
     if (known.failures === 0 && known.usual?.text === text) return false;
     if (address === this.#usualAddress(id)) {
+      this.#recordDirect(id, known);
       known.usual = { text, from: known.latest?.text === text ? known.latest.from : undefined };
       known.failures = 0;
       known.isFound = false;
     } else if (address === known.address && this.#isMissing(id, known)) known.isFound = true;
     return known.isFound;
+  }
+
+  /** Call it before an announcement is replaced. */
+  #recordDirect(id: NodeId, known: MemberState): void {
+    const address = this.#usualAddress(id);
+    if (address && [known.latest, known.usual].some((one) => one && this.#resolve(id, one) === address))
+      known.direct = address;
   }
 
   /** The id has passed to another data directory. */
@@ -100,11 +112,11 @@ export class MovedPeers {
   }
 
   /** Whether the member must be probed at its announced address. */
-  #isMissing(id: NodeId, { latest, usual, address, failures }: MemberState): boolean {
+  #isMissing(id: NodeId, { latest, usual, direct, address, failures }: MemberState): boolean {
     if (failures < MIN_FAILURES || latest === null || address === null) return false;
     const usualAddress = this.#usualAddress(id);
     if (address === usualAddress) return false;
-    if (usual === null || usual.text !== latest.text) return true;
+    if (direct === usualAddress || usual === null || usual.text !== latest.text) return true;
     const before = usual.from ?? ipOf(usualAddress);
     return before !== undefined && latest.from !== undefined && plainIp(before) !== plainIp(latest.from);
   }

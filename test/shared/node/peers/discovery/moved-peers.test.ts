@@ -144,6 +144,27 @@ describe("the address that a member announces", () => {
     expect(asked(":8003", "10.0.0.8")).toEqual(["http://10.0.0.8:8003"]);
   });
 
+  test("counts if the member has left an address that it had announced, although that one has answered since", () => {
+    const { directory, B, asked } = missing();
+    directory.recordAnswer(addressOf("B"), B(addressOf("B")));
+    directory.recordAnswer(addressOf("B"), B(MOVED));
+    expect(asked(MOVED)).toEqual([MOVED]);
+  });
+
+  test("counts if the member calls from another machine before any call to it has failed", () => {
+    const { directory, B, asked } = missing("http://10.0.0.7:8003");
+    directory.recordAnswer("http://10.0.0.7:8003", B(":8003"));
+    directory.recordCall(B(":8003"), "", "10.0.0.7");
+    expect(asked(":8003", "10.0.0.8")).toEqual(["http://10.0.0.8:8003"]);
+  });
+
+  test("does not bypass a proxy that has followed the member to its new address", () => {
+    const { directory, B, asked } = missing("http://proxy.example");
+    directory.recordAnswer("http://proxy.example", B(addressOf("B")));
+    directory.recordAnswer("http://proxy.example", B(MOVED));
+    expect(asked(MOVED)).toEqual([]);
+  });
+
   test("is known whether or not it is needed, from the member's calls and answers", () => {
     const { directory, B } = missing();
     expect(directory.known.moved.announced).toEqual([]);
