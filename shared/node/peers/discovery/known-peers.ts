@@ -31,7 +31,7 @@ export class KnownPeers {
 
   constructor(options: KnownPeersOptions) {
     this.#options = options;
-    this.moved = new MovedPeers((id) => this.#usualAddressOf(id), options.tlsOnly);
+    this.moved = new MovedPeers((id) => this.usualAddressOf(id), options.tlsOnly);
     this.list = new PeerList({
       id: options.id,
       advertise: options.advertise && this.asCalled(options.advertise),
@@ -96,10 +96,11 @@ export class KnownPeers {
 
   /** Where to reach a member: an address given to this node wins over one that came with the log. */
   addressOf(id: NodeId): string | null {
-    return this.moved.addressOf(id) ?? this.#usualAddressOf(id);
+    return this.moved.addressOf(id) ?? this.usualAddressOf(id);
   }
 
-  #usualAddressOf(id: NodeId): string | null {
+  /** The address from the peer list or the log, even if the member was found elsewhere. */
+  usualAddressOf(id: NodeId): string | null {
     const member = this.#inLog(id) ?? this.#newcomers.get(id);
     const stored = member && this.#withoutPlaceholder(member.address);
     const found = this.list.all.filter((one) => !one.isSelf && one.found?.id === id && one.problem === null);

@@ -90,6 +90,12 @@ export class MovedPeers {
     return known.isFound;
   }
 
+  /** The answer at `address` came from a refused copy of the member's data directory, so the member is not there. */
+  recordCopy(id: NodeId, address: string): void {
+    const known = this.#known.get(id);
+    if (known?.address === address) known.isFound = false;
+  }
+
   /** Call it before an announcement is replaced. */
   #recordDirect(id: NodeId, known: MemberState): void {
     const address = this.#usualAddress(id);
