@@ -82,6 +82,9 @@ export class Lulls {
     const { counts, monitor, faultsHaveEnded } = this.#cluster;
     // Each start of a leader restarts its TTLs. In a lull that `during` prolongs, they would never end.
     if (faultsHaveEnded && machine.process?.stateMachine.leaderTimers?.running.size) return;
+    // An object in no cluster starts awake, and each start restarts its discovery and its time to give up.
+    const isUnbound = monitor.logs.of(machine.id).durable.clusterId === null;
+    if (faultsHaveEnded && isUnbound && machine.node?.isQuiet === false) return;
     if (!machine.evict()) return;
     monitor.does(machine.id, "is evicted");
     counts.add("evictions");

@@ -258,6 +258,12 @@ const ANSWER_AT_OLD_ADDRESS: PinnedCase = {
   name: "all holds with the seed in which a leader moved and answered once more at its old address",
 };
 
+/** Equally rare. It fails if the evictions of awake founders outlast the faults (sim/faults/lulls.ts). */
+const LATE_FOUNDING: PinnedCase = {
+  ...LOST_FOUNDER,
+  name: "all holds with the seed in which objects found their cluster only after the faults",
+};
+
 export const CASES: readonly PinnedCase[] = [
   ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
   { ...breaks("node-refusal-by-later-run", "none-means-none", PLAIN), canShow: repeatsCalls },
@@ -290,5 +296,6 @@ export const CASES: readonly PinnedCase[] = [
   REUSED_ID,
   LOST_FOUNDER,
   WIPED_JOIN_ADDRESS,
+  LATE_FOUNDING,
   ANSWER_AT_OLD_ADDRESS,
 ];
