@@ -153,7 +153,9 @@ export function checkHistory(peer: Introduction, history: PeerHistory): PeerRefu
   if (history.ownProblem !== null) return refusals.olderCopyRefusal(history.ownProblem);
   if (peer.problem !== undefined)
     return refusals.olderCopyRefusal(outText(peer.id, peer.problem, history.isInGroup));
-  return peer.run !== undefined && peer.run === history.cloneRun ? refusals.cloneRefusal(peer.id) : null;
+  return peer.run !== undefined && history.cloneRuns?.includes(peer.run)
+    ? refusals.cloneRefusal(peer.id)
+    : null;
 }
 
 // ---- Step 3: membership ----

@@ -35,6 +35,8 @@ interface MemberState {
   failures: number;
   /** It has answered at `address`. */
   isFound: boolean;
+  /** Calls in a row that did not reach it where it was found. */
+  failuresWhereFound: number;
 }
 
 /** The caller of these methods has checked the member's id and store id. */
@@ -61,6 +63,8 @@ export class MovedPeers {
     if (text === undefined) return;
     const known = this.#of(id);
     if (known.latest?.text === text && known.latest.from === from) return;
+    // The caller may be a clone, which only the member can tell. So the member is asked where it was found.
+    if (known.isFound && known.failuresWhereFound < MIN_FAILURES) return;
     this.#recordDirect(id, known);
     known.latest = { text, from };
     if (known.failures === 0 && known.usual?.text === text) known.usual = known.latest;
@@ -73,7 +77,9 @@ export class MovedPeers {
   /** A call to a member has ended; `reached`: it has answered itself. */
   recordOutcome(id: NodeId, reached: boolean): void {
     const known = this.#known.get(id);
-    if (known !== undefined && !known.isFound) known.failures = reached ? 0 : known.failures + 1;
+    if (known === undefined) return;
+    if (known.isFound) known.failuresWhereFound = reached ? 0 : known.failuresWhereFound + 1;
+    else known.failures = reached ? 0 : known.failures + 1;
   }
 
   /** A member has answered at `address`. Returns whether that is where it moved to. */
@@ -86,7 +92,10 @@ export class MovedPeers {
       known.usual = { text, from: known.latest?.text === text ? known.latest.from : undefined };
       known.failures = 0;
       known.isFound = false;
-    } else if (address === known.address && this.#isMissing(id, known)) known.isFound = true;
+    } else if (address === known.address && this.#isMissing(id, known)) {
+      known.isFound = true;
+      known.failuresWhereFound = 0;
+    }
     return known.isFound;
   }
 
@@ -111,7 +120,14 @@ export class MovedPeers {
   #of(id: NodeId): MemberState {
     let known = this.#known.get(id);
     if (known === undefined) {
-      known = { latest: null, address: null, usual: null, failures: 0, isFound: false };
+      known = {
+        latest: null,
+        address: null,
+        usual: null,
+        failures: 0,
+        isFound: false,
+        failuresWhereFound: 0,
+      };
       this.#known.set(id, known);
     }
     return known;

@@ -122,7 +122,8 @@ export class PeerAdmission {
     }
     if (response.leaderAt !== undefined) directory.recordLeaderAt(response.leaderAt);
     if (id === this.#context.id || !directory.known.isIdentified(response)) return "no-peer";
-    if (directory.known.usualAddressOf(id) === address) detector.recordAtUsualAddress(response);
+    if (directory.known.usualAddressOf(id) === address || directory.known.isStoredAddress(response, address))
+      detector.recordAtUsualAddress(response);
     if (response.lostEntry !== undefined) detector.recordLostEntry(id, response.lostEntry);
     const copyRefusal = checkHistory(response, detector.compare(response));
     if (copyRefusal !== null) {

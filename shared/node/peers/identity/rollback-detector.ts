@@ -45,13 +45,15 @@ type RollbackContext = Uses<
  * again.
  */
 const ANNOUNCE_EVERY_MS = 1000;
+/** For each store. A clone that keeps restarting has a new incarnation each time. */
+const MAX_CLONES = 32;
 
 /** What `checkHistory` needs to know about a peer and this node. */
 export interface PeerHistory {
   /** Why this node takes no part, in one line; null if it takes part. */
   readonly ownProblem: string | null;
-  /** The incarnation of the peer's store that is known to be a clone. */
-  readonly cloneRun: string | undefined;
+  /** The incarnations of the peer's store that are known to be clones. */
+  readonly cloneRuns: readonly string[] | undefined;
   /** The advice in a refusal differs in a group. */
   readonly isInGroup: boolean;
 }
@@ -72,7 +74,7 @@ export class RollbackDetector {
   #announced: Histories = {};
   #announcedAt = Number.NEGATIVE_INFINITY;
   /** Incarnations that run from a second copy, by store. */
-  readonly #clones = new Map<string, string>();
+  readonly #clones = new Map<string, readonly string[]>();
   /** Entries that a follower refused after it had acknowledged them, by store, until they are committed. */
   readonly #losses = new Map<string, { readonly index: LogIndex; readonly term: Term }>();
   /** The incarnation that was remembered before the current one, by store. */
@@ -180,7 +182,7 @@ export class RollbackDetector {
       if (this.#records.stores.has(peer.storeId)) this.recordOut(peer.id, peer.problem !== undefined);
       if (peer.problem !== undefined) this.#forgetRun(peer);
     }
-    return { ownProblem, cloneRun: this.#clones.get(peer.storeId), isInGroup: this.#isInGroup };
+    return { ownProblem, cloneRuns: this.#clones.get(peer.storeId), isInGroup: this.#isInGroup };
   }
 
   /** `isTrusted`: the caller's incarnation needs no confirmation, so it is recorded if the call shows no problem. */
@@ -344,15 +346,17 @@ export class RollbackDetector {
 
   /** The incarnation at the peer's address does not know the one that called in the peer's name. */
   recordClone(storeId: string, run: string): void {
-    this.#clones.set(storeId, run);
+    const runs = this.#clones.get(storeId) ?? [];
+    if (!runs.includes(run)) this.#clones.set(storeId, [...runs, run].slice(-MAX_CLONES));
   }
 
   /**
-   * This incarnation answers at the member's listed address, so the one that did not know it is gone. A Durable Object
+   * This incarnation answers at the member's listed or stored address, so the one that did not know it is gone. A Durable Object
    * may run twice for a moment, until the platform has ended the earlier instance.
    */
   recordAtUsualAddress({ storeId, run }: Introduction): void {
-    if (this.#clones.get(storeId) === run) this.#clones.delete(storeId);
+    const others = this.#clones.get(storeId)?.filter((one) => one !== run);
+    if (others !== undefined) this.#clones.set(storeId, others);
   }
 
   /**

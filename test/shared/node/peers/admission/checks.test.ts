@@ -54,7 +54,7 @@ const usualSelf: Membership = {
 function verdictOf({ joinRefusal, ...given }: Case): CallVerdict {
   const call = { ...usualCall, ...given.call };
   const self = { ...usualSelf, ...given.self };
-  const history = { ownProblem: null, cloneRun: undefined, isInGroup: false, ...given.history };
+  const history = { ownProblem: null, cloneRuns: undefined, isInGroup: false, ...given.history };
   const incarnation = { asksForClone: false, lostEntry: null, isKnown: true, ...given.incarnation };
   const refusal = checkCaller(call, self) ?? checkHistory(call, history);
   if (refusal !== null) return { type: "refuse", refusal };
@@ -126,8 +126,8 @@ const cases: [what: string, given: Case, verdict: string][] = [
   // Step 2: history
   ["this node's directory is an older copy", { history: { ownProblem: "older" } }, "refuse older-copy"],
   ["the caller's directory is an older copy", { call: { problem: "is older" } }, "refuse older-copy"],
-  ["the caller is a clone", { history: { cloneRun: "run" } }, "refuse runs-twice"],
-  ["another incarnation is the clone", { history: { cloneRun: "other" } }, "deliver"],
+  ["the caller is a clone", { history: { cloneRuns: ["run"] } }, "refuse runs-twice"],
+  ["another incarnation is the clone", { history: { cloneRuns: ["other"] } }, "deliver"],
 
   // Step 3: membership
   ["the leader refuses the request to join", { call: { ...stranger, joins: {} }, self: unknown, joinRefusal }, "refuse join-refused"],
@@ -157,7 +157,7 @@ const cases: [what: string, given: Case, verdict: string][] = [
   // The earlier check decides.
   ["removed, and of another cluster", { call: foreign, self: removedA }, "refuse removed"],
   ["of another cluster, and with another store", { call: { ...foreign, ...wiped } }, "refuse foreign-cluster"],
-  ["an older copy, and a clone", { call: { problem: "is older" }, history: { cloneRun: "run" } }, "refuse older-copy"],
+  ["an older copy, and a clone", { call: { problem: "is older" }, history: { cloneRuns: ["run"] } }, "refuse older-copy"],
 ];
 
 test.each(cases)("%s", (_what, given, verdict) => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { bodyOf, exchangeAs } from "../../support/by-hand.ts";
 import { Machine } from "../../support/machine.ts";
-import { join, storedAddresses, untilVoters } from "../../support/members.ts";
+import { join, untilVoters } from "../../support/members.ts";
 import { Waiting } from "../../support/waiting.ts";
 import type { World } from "../../support/world.ts";
 import { cluster, isCaughtUp } from "../../support/world.ts";
@@ -272,47 +272,6 @@ describe("a copy that runs beside the original is out, and the original goes on"
     // The other follower is gone: the original's acknowledgement counts.
     others.find((one) => !one.leads)?.crash();
     await write(world);
-  });
-
-  async function withRefusedClone() {
-    const world = await cluster();
-    // No peer list names a member that has joined, so only the stored address leads to it.
-    const node = await join(world, "D", "A");
-    await untilVoters(world, "A", "B", "C", "D");
-    await world.run(3000);
-    const { leader } = world;
-    const twin = world.add("D", ["A"], "http://twin.example");
-    twin.joins = {};
-    twin.copyDiskOf(node);
-    await twin.start();
-    await world.until(() => leader.eventsOf("refused").some(({ code }) => code === "runs-twice"));
-    return { world, leader, node, twin };
-  }
-
-  test("also if the copy's answer to a probe arrives after the original is back", async () => {
-    const { world, leader, node, twin } = await withRefusedClone();
-    let isProbed = false;
-    world.fate = ({ from }, to) => {
-      if (to === node && !isProbed) return { failure: "refused" };
-      if (from !== leader || to !== twin) return "arrives";
-      isProbed = true;
-      return { afterMs: 1, replyMs: 120 };
-    };
-    await world.until(() => isProbed);
-    await world.run(5000);
-    expect(node.node.health()).toEqual({ healthy: true });
-    expect(twin.status.leader).toBeNull();
-  });
-
-  test("also after the original was down for a while", async () => {
-    const { world, leader, node, twin } = await withRefusedClone();
-    node.crash();
-    await world.run(10_000);
-    expect(twin.status.leader).toBeNull();
-    expect(storedAddresses(leader).D).toBe(node.address);
-    await node.start();
-    await write(world);
-    await world.until(() => isCaughtUp(world, node));
   });
 });
 

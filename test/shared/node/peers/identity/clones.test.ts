@@ -1,0 +1,108 @@
+import { describe, expect, test } from "vitest";
+import type { Machine } from "../../support/machine.ts";
+import { addressOf } from "../../support/machine.ts";
+import { join, storedAddresses, untilVoters } from "../../support/members.ts";
+import type { World } from "../../support/world.ts";
+import { cluster, isCaughtUp } from "../../support/world.ts";
+
+/** A clone calls from another address, as a member that has moved does. */
+
+async function refusedClone(world: World, original: Machine, address = addressOf("clone")): Promise<Machine> {
+  const clone = world.add(original.id, original.peers, address);
+  clone.joins = original.joins;
+  clone.copyDiskOf(original);
+  await clone.start();
+  await world.until(() => clone.raft.problem?.includes("runs twice") === true);
+  // Its calls to the other members are under way.
+  await world.run(20);
+  return clone;
+}
+
+async function move(world: World, member: Machine, to: string): Promise<void> {
+  member.crash();
+  member.address = addressOf(to);
+  await member.start();
+  await world.run(10_000);
+  expect(storedAddresses(world.leader)[member.id]).toBe(member.address);
+}
+
+async function expectReplication(world: World, member: Machine): Promise<void> {
+  await world.answer(world.leader.execute("SET x=1"));
+  await world.until(() => isCaughtUp(world, member));
+  expect(member.node.health()).toEqual({ healthy: true });
+}
+
+// The peer lists name a founder. Only the stored address leads to a member that has joined.
+describe.each(["a founder", "a member that has joined"])("%s", (kind) => {
+  async function withMember(): Promise<[World, Machine]> {
+    const world = await cluster();
+    const member = kind === "a founder" ? world.followers[0]! : await join(world, "D", "A");
+    await untilVoters(world, ...world.machines.map(({ id }) => id));
+    await world.run(3000);
+    return [world, member];
+  }
+
+  test.each([1, 2])("keeps its place while it is down, with %i known clones", async (count) => {
+    const [world, member] = await withMember();
+    const clones = [];
+    for (let n = 0; n < count; n++) clones.push(await refusedClone(world, member, addressOf(`clone${n}`)));
+    member.crash();
+    await world.run(20_000);
+    for (const clone of clones) expect(clone.status.leader).toBeNull();
+    expect(storedAddresses(world.leader)[member.id]).toBe(member.address);
+    await member.start();
+    await expectReplication(world, member);
+  });
+
+  test("keeps its place if a clone's answer to a probe arrives after it is back", async () => {
+    const [world, member] = await withMember();
+    const clone = await refusedClone(world, member);
+    const { leader } = world;
+    let isProbed = false;
+    world.fate = ({ from }, to) => {
+      if ((from === member || to === member) && !isProbed) return { failure: "refused" };
+      if (from !== leader || to !== clone) return "arrives";
+      isProbed = true;
+      return { afterMs: 1, replyMs: 120 };
+    };
+    await world.until(() => isProbed);
+    await world.run(5000);
+    await expectReplication(world, member);
+  });
+
+  test("keeps its place if it is cloned after a move", async () => {
+    const [world, member] = await withMember();
+    await move(world, member, "elsewhere");
+    await refusedClone(world, member);
+    await expectReplication(world, member);
+  });
+
+  test("can move twice beside its clone", async () => {
+    const [world, member] = await withMember();
+    await refusedClone(world, member);
+    await move(world, member, "elsewhere");
+    await move(world, member, "further");
+    await expectReplication(world, member);
+  });
+
+  test("is succeeded by a copy at the address that it has moved to", async () => {
+    const [world, member] = await withMember();
+    await move(world, member, "elsewhere");
+    const successor = await refusedClone(world, member, member.address);
+    member.crash();
+    await world.run(10_000);
+    await expectReplication(world, successor);
+  });
+
+  test("is succeeded at all peers by a copy that its address has led to for a while", async () => {
+    const [world, member] = await withMember();
+    const successor = await refusedClone(world, member);
+    member.crash();
+    world.balancers.set(member.address, () => successor.address);
+    await world.run(5000);
+    world.balancers.clear();
+    await world.run(20_000);
+    world.leader.crash();
+    await world.until(() => world.leaders.length === 1);
+  });
+});
