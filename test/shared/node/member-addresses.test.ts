@@ -80,6 +80,26 @@ test("a member that moves is found although its old address has worked for a whi
   await world.until(() => storedAddresses(member)[member.id] === member.address);
 });
 
+test("a quiet member is found after a second move, although it does not announce its address again", async () => {
+  const world = await cluster(["A", "B", "C"], { limits: { quiesceAfterMs: 300 } });
+  const [member] = world.followers as [Machine];
+  const write = async () => {
+    await world.answer(world.leader.execute("SET x=1"));
+    await world.until(() => isCaughtUp(world, member));
+    await world.run(3000);
+  };
+  world.balancers.set(addressOf("first"), () => member.address);
+  for (const name of ["first", "second"]) {
+    member.crash();
+    member.address = addressOf(name);
+    await member.start();
+    await write();
+  }
+  world.balancers.clear();
+  await write();
+  expect(storedAddresses(world.leader)[member.id]).toBe(addressOf("second"));
+});
+
 test("a member that moves and then leads corrects its own address", async () => {
   const world = await cluster();
   const { leader } = world;

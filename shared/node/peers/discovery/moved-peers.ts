@@ -23,7 +23,7 @@ interface AddressAnnouncement {
 }
 
 interface MemberState {
-  /** In its newest call. */
+  /** In its newest call, apart from `pending`. */
   latest: AddressAnnouncement | null;
   /** Where that leads; null: to no address. */
   address: string | null;
@@ -37,6 +37,8 @@ interface MemberState {
   isFound: boolean;
   /** Calls in a row that did not reach it where it was found. */
   failuresWhereFound: number;
+  /** In its newest call, if that has not replaced `latest` yet. */
+  pending: AddressAnnouncement | null;
 }
 
 /** The caller of these methods has checked the member's id and store id. */
@@ -62,12 +64,18 @@ export class MovedPeers {
   recordCall({ id, address: text }: Introduction, from: string | undefined): void {
     if (text === undefined) return;
     const known = this.#of(id);
-    if (known.latest?.text === text && known.latest.from === from) return;
+    known.pending = known.latest?.text === text && known.latest.from === from ? null : { text, from };
+    this.#applyPending(id, known);
+  }
+
+  #applyPending(id: NodeId, known: MemberState): void {
+    if (known.pending === null) return;
     // The caller may be a clone, which only the member can tell. So the member is asked where it was found.
     if (known.isFound && known.failuresWhereFound < MIN_FAILURES) return;
     this.#recordDirect(id, known);
-    known.latest = { text, from };
-    if (known.failures === 0 && known.usual?.text === text) known.usual = known.latest;
+    known.latest = known.pending;
+    known.pending = null;
+    if (known.failures === 0 && known.usual?.text === known.latest.text) known.usual = known.latest;
     const address = this.#resolve(id, known.latest);
     if (address === known.address) return;
     known.address = address;
@@ -80,6 +88,7 @@ export class MovedPeers {
     if (known === undefined) return;
     if (known.isFound) known.failuresWhereFound = reached ? 0 : known.failuresWhereFound + 1;
     else known.failures = reached ? 0 : known.failures + 1;
+    this.#applyPending(id, known);
   }
 
   /** A member has answered at `address`. Returns whether that is where it moved to. */
@@ -127,6 +136,7 @@ export class MovedPeers {
         failures: 0,
         isFound: false,
         failuresWhereFound: 0,
+        pending: null,
       };
       this.#known.set(id, known);
     }
