@@ -299,7 +299,9 @@ describe("a disk that refuses writes", () => {
     withDirectory(async (parent) => {
       const directory = join(parent, "trace");
       const pilot = new Pilot(directory, { retryMs: 20, segmentBytes: 2000 }).start();
-      await pilot.commandsUntil("some files", () => readdirSync(parent).length > 0 && sizeOf(directory) > 0);
+      await until("the first record", () => existsSync(directory) && sizeOf(directory) > 0);
+      // The file is not full, so no other is being created, which would make the removal fail.
+      expect(sizeOf(directory)).toBeLessThan(2000);
       rmSync(directory, { recursive: true });
       await pilot.commandsUntil("it to go on", () => pilot.notices.length > 1);
       await pilot.recorder.close();
