@@ -113,6 +113,19 @@ export class KnownPeers {
     return stored === undefined ? (found[0]?.address ?? null) : this.asCalled(stored);
   }
 
+  /**
+   * The member's stored address, if this node calls another one and a caller has announced a third. Followers do not call
+   * each other, so this node may have missed a move that the leader has stored. Without such a caller the stored address is
+   * not used, because it may bypass a proxy.
+   */
+  untriedStoredAddressOf(id: NodeId): string | null {
+    const member = this.#inLog(id);
+    const announced = this.moved.nextAddressOf(id);
+    if (member === undefined || announced === null) return null;
+    const stored = this.asCalled(this.#withoutPlaceholder(member.address));
+    return stored === announced || stored === this.addressOf(id) ? null : stored;
+  }
+
   /** A process that joins objects reads old configurations first, which may have the placeholder for the Worker's URL. */
   #withoutPlaceholder(address: string): string {
     if (!isObject(address)) return address;

@@ -144,13 +144,24 @@ export class MovedPeers {
   }
 
   /** Whether the member must be probed at its announced address. */
-  #isMissing(id: NodeId, { latest, usual, direct, address, failures }: MemberState): boolean {
-    if (failures < MIN_FAILURES || latest === null || address === null) return false;
+  #isMissing(id: NodeId, known: MemberState): boolean {
+    return known.failures >= MIN_FAILURES && this.#announcesMove(id, known);
+  }
+
+  #announcesMove(id: NodeId, { latest, usual, direct, address }: MemberState): boolean {
+    if (latest === null || address === null) return false;
     const usualAddress = this.#usualAddress(id);
     if (address === usualAddress) return false;
     if (direct === usualAddress || usual === null || usual.text !== latest.text) return true;
     const before = usual.from ?? ipOf(usualAddress);
     return before !== undefined && latest.from !== undefined && plainIp(before) !== plainIp(latest.from);
+  }
+
+  /** The announced address that is probed if calls to the member keep failing; null if there is none. */
+  nextAddressOf(id: NodeId): string | null {
+    const known = this.#known.get(id);
+    if (known?.pending) return this.#resolve(id, known.pending);
+    return known && !known.isFound && this.#announcesMove(id, known) ? known.address : null;
   }
 
   /** Where the member was found; null while its usual address is to be used. */

@@ -180,10 +180,16 @@ export class RpcClient {
     storeId = this.#directory.known.storeIdOf(id),
     asksFor?: string,
   ): Promise<boolean> {
-    const address = this.#directory.known.addressOf(id);
+    const { known } = this.#directory;
+    const address = known.addressOf(id);
     if (address === null) return false;
-    const reached = await this.#exchange(address, [], timeoutMs, storeId, id, { asksFor }).catch(() => false);
-    this.#directory.known.moved.recordOutcome(id, reached);
+    const askAt = (to: string) =>
+      this.#exchange(to, [], timeoutMs, storeId, id, { asksFor }).catch(() => false);
+    const reached = await askAt(address);
+    // A clone must be denied before this failure counts, because failures lead this node to the caller's address.
+    const stored = reached || asksFor === undefined ? null : known.untriedStoredAddressOf(id);
+    if (stored !== null && !this.#closed) await askAt(stored);
+    known.moved.recordOutcome(id, reached);
     return reached;
   }
 

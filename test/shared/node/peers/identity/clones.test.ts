@@ -77,6 +77,27 @@ describe.each(["a founder", "a member that has joined"])("%s", (kind) => {
     await expectReplication(world, member);
   });
 
+  test.each([
+    ["", false],
+    [" and a follower's restart", true],
+  ])("keeps its place while it is down, if it was cloned after a move%s", async (_, restarts) => {
+    const [world, member] = await withMember();
+    await move(world, member, "elsewhere");
+    if (restarts) {
+      const follower = world.followers.find((one) => one !== member)!;
+      follower.crash();
+      await follower.start();
+      await world.run(3000);
+    }
+    const clone = await refusedClone(world, member);
+    member.crash();
+    await world.run(20_000);
+    expect(clone.status.leader).toBeNull();
+    await member.start();
+    await world.run(10_000);
+    await expectReplication(world, member);
+  });
+
   test("can move twice beside its clone", async () => {
     const [world, member] = await withMember();
     await refusedClone(world, member);
