@@ -185,10 +185,11 @@ export class RpcClient {
     if (address === null) return false;
     const askAt = (to: string) =>
       this.#exchange(to, [], timeoutMs, storeId, id, { asksFor }).catch(() => false);
+    const stored = asksFor === undefined ? null : known.untriedStoredAddressOf(id);
+    const atStored = stored === null ? null : askAt(stored);
     const reached = await askAt(address);
     // A clone must be denied before this failure counts, because failures lead this node to the caller's address.
-    const stored = reached || asksFor === undefined ? null : known.untriedStoredAddressOf(id);
-    if (stored !== null && !this.#closed) await askAt(stored);
+    if (!reached && atStored !== null) await atStored;
     known.moved.recordOutcome(id, reached);
     return reached;
   }

@@ -78,14 +78,18 @@ describe.each(["a founder", "a member that has joined"])("%s", (kind) => {
   });
 
   test.each([
-    ["", false],
-    [" and a follower's restart", true],
-  ])("keeps its place while it is down, if it was cloned after a move%s", async (_, restarts) => {
+    ["a move", { restarts: false, timesOut: false }],
+    ["a move and a follower's restart", { restarts: true, timesOut: false }],
+    ["a move from an address that times out", { restarts: false, timesOut: true }],
+  ])("keeps its place while it is down, if it was cloned after %s", async (_, { restarts, timesOut }) => {
     const [world, member] = await withMember();
+    if (timesOut) world.fate = (_call, to) => (to?.isUp ? "arrives" : "lost");
     await move(world, member, "elsewhere");
     if (restarts) {
       const follower = world.followers.find((one) => one !== member)!;
       follower.crash();
+      // Without ids in its peer list, the follower would use the stored address anyway.
+      follower.listsIds = true;
       await follower.start();
       await world.run(3000);
     }
