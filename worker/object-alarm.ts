@@ -6,6 +6,7 @@ import {
   FIRST_CATCH_UP_MS,
   FIRST_RETRY_MS,
   MAX_ALARM_TIME,
+  MAX_CALL_DEPTH,
   MAX_CATCH_UP_MS,
   MAX_RETRY_MS,
 } from "./defaults.ts";
@@ -39,6 +40,8 @@ export class ObjectAlarm implements CallDepth {
   /** Set while the alarm is to ring at once, because of the depth. */
   #resetAt: number | null = null;
   #depth = DEPTH_OF_REQUEST;
+  /** Resumes the calls that wait because of the depth. */
+  readonly #heldCalls: (() => void)[] = [];
   /** The program's alarm time. undefined: the node has not reported it yet. */
   #programAt: number | null | undefined;
   /**
@@ -125,7 +128,7 @@ export class ObjectAlarm implements CallDepth {
     const isForDepth = this.#resetAt !== null && !isDue(this.#wakeAt) && !isDue(this.#programRingsAt);
     const programAt = this.#programAt === undefined ? 0 : this.#programAt;
     if (!isForDepth && isDue(programAt)) this.#programRingsAt = retryTime(Math.max(programAt!, since));
-    this.#depth = DEPTH_OF_ALARM;
+    this.record(DEPTH_OF_ALARM);
     this.#stored = null;
     this.#resetAt = null;
     if (!isForDepth) {
@@ -136,12 +139,20 @@ export class ObjectAlarm implements CallDepth {
     return !isForDepth;
   }
 
+  /** For a call that `withinDepthLimit` holds back, this is the greatest depth at which it may leave. */
   get next(): number {
-    return this.#depth + 1;
+    return this.#depth < MAX_CALL_DEPTH ? this.#depth + 1 : DEEPEST_CALL;
+  }
+
+  /** Makes a call to another object. If the platform would refuse it, it waits until the count has restarted. */
+  withinDepthLimit<Result>(call: () => Promise<Result>): Promise<Result> {
+    if (this.#depth < MAX_CALL_DEPTH) return call();
+    return new Promise<void>((resume) => this.#heldCalls.push(resume)).then(call);
   }
 
   record(depth: number): void {
     this.#depth = depth;
+    if (depth < DEEPEST_CALL) for (const resume of this.#heldCalls.splice(0)) resume();
     if (depth <= DEEPEST_CALL) return;
     // The clock may have been set back since the alarm was set.
     this.#resetAt = Math.min(this.#resetAt ?? Number.POSITIVE_INFINITY, Date.now());
@@ -149,7 +160,7 @@ export class ObjectAlarm implements CallDepth {
   }
 
   recordRequest(): void {
-    this.#depth = DEPTH_OF_REQUEST;
+    this.record(DEPTH_OF_REQUEST);
   }
 
   #store(): void {

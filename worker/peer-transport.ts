@@ -21,6 +21,8 @@ export interface PeerTransportOptions {
   /** This node's id. */
   readonly from?: string;
   readonly backoff?: PeerBackoff;
+  /** See `ObjectAlarm`. */
+  readonly callDepth?: { withinDepthLimit<Result>(call: () => Promise<Result>): Promise<Result> };
 }
 
 /**
@@ -56,10 +58,17 @@ export class ObjectTransport implements Transport {
     const stub = this.#stubs.get(id) ?? this.#options.stubOf(id);
     this.#stubs.set(id, stub);
     let reply: TransportReply | null;
+    let hasFailed = false;
+    const { from, callDepth } = this.#options;
+    // A call that has timed out while it was held back is dropped.
+    const send = () =>
+      hasFailed
+        ? Promise.resolve(null)
+        : this.#backoff.call(id, () => stub.exchange(wholeBuffer(body), from));
     try {
-      const call = this.#backoff.call(id, () => stub.exchange(wholeBuffer(body), this.#options.from));
-      reply = await withDeadline(address, timeoutMs, call);
+      reply = await withDeadline(address, timeoutMs, callDepth?.withinDepthLimit(send) ?? send());
     } catch (error) {
+      hasFailed = true;
       if (this.#stubs.get(id) === stub) this.#stubs.delete(id);
       throw broken(address, error);
     }

@@ -67,6 +67,27 @@ describe("an object's alarm", () => {
     expect([alarm.next, writes]).toEqual([2, [0, MINUTE]]);
   });
 
+  it.each<[string, (alarm: ObjectAlarm) => void]>([
+    ["it rings", (alarm) => alarm.ring()],
+    ["a request comes", (alarm) => alarm.recordRequest()],
+    ["a shallow call comes", (alarm) => alarm.record(DEEPEST_CALL - 1)],
+  ])("holds back a call that would be too deep until %s", async (_, restart) => {
+    const { alarm } = alarmOver();
+    const call = () => alarm.withinDepthLimit(async () => alarm.next);
+    alarm.record(15);
+    expect(await call()).toBe(16);
+    alarm.record(16);
+    const stated = alarm.next;
+    // Otherwise each held call would cost its receiver an alarm too.
+    expect(stated).toBeLessThanOrEqual(DEEPEST_CALL);
+    const held = call();
+    alarm.record(DEEPEST_CALL);
+    await Promise.resolve();
+    restart(alarm);
+    expect(await held).toBe(alarm.next);
+    expect(await held).toBeLessThanOrEqual(stated);
+  });
+
   it("rings at once for the depth also after the clock was set back", () => {
     const { alarm, writes } = alarmOver();
     alarm.record(DEEPEST_CALL + 1);

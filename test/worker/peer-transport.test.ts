@@ -5,6 +5,7 @@ import { packExchange } from "../../shared/node/wire/wire-packed.ts";
 import { AUTOMATIC_LEVEL } from "../../shared/raft/level.ts";
 import { Addresses } from "../../worker/addresses.ts";
 import { readConfig } from "../../worker/config.ts";
+import { ObjectAlarm } from "../../worker/object-alarm.ts";
 import type { PeerObject } from "../../worker/peer-transport.ts";
 import { ObjectTransport } from "../../worker/peer-transport.ts";
 import { leaderOf, statusOf, stubOf } from "./support/cluster.ts";
@@ -61,6 +62,27 @@ describe("calls between objects", () => {
     );
     expect((body as Uint8Array).length).toBeGreaterThan(0);
     expect((body as Uint8Array).buffer.byteLength).toBe((body as Uint8Array).length);
+  });
+
+  it("wait at the limit of depth, and are dropped if they time out there", async () => {
+    const callDepth = new ObjectAlarm(
+      { setAlarm: async () => {}, deleteAlarm: async () => {} },
+      null,
+      () => {},
+    );
+    const exchange = vi.fn(async (body: ExchangeBody) => ({ status: 200, body }));
+    const transport = new ObjectTransport({
+      addresses,
+      stubOf: () => ({ exchange }),
+      secret: undefined,
+      callDepth,
+    });
+    callDepth.record(16);
+    await expect(transport.post(B, "expired", 1)).rejects.toMatchObject({ failure: "timeout" });
+    const held = transport.post(B, "held", LONG_MS);
+    callDepth.ring();
+    expect(await held).toEqual({ status: 200, body: "held" });
+    expect(exchange).toHaveBeenCalledOnce();
   });
 
   it("are refused by a node that does not run: nothing was received", async () => {

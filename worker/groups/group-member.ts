@@ -213,7 +213,7 @@ export class GroupMember {
     const { identity, callDepth, isCutOff } = this.node;
     const others = isCutOff ? [] : MEMBER_IDS.filter((id) => id !== identity.id);
     const ask = (id: string) => this.#objects.stubOf(id).raftIsBlank(callDepth.next);
-    return others.map((id) => identity.backoff.call(id, () => ask(id)));
+    return others.map((id) => callDepth.withinDepthLimit(() => identity.backoff.call(id, () => ask(id))));
   }
 
   /** See `MemberRpc`. */

@@ -50,7 +50,7 @@ export function delayCalls(roundTripMs: number): void {
   delayMs = roundTripMs;
 }
 
-function addDepth(method: string, args: unknown[], depth: number): unknown[] {
+export function addDepth(method: string, args: unknown[], depth: number): unknown[] {
   if (method !== "fetch") return [...args, { [DEPTH]: depth }];
   const request = new Request(...(args as [RequestInfo, RequestInit?]));
   request.headers.set(DEPTH, String(depth));
