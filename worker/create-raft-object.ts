@@ -115,6 +115,7 @@ export function createRaftObject<
     }
 
     raftLeader(): Promise<string | null> {
+      this.#object.callDepth.recordRequest();
       return Promise.resolve(this.#object.leader);
     }
   }

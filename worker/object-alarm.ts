@@ -144,7 +144,7 @@ export class ObjectAlarm implements CallDepth {
     return this.#depth < MAX_CALL_DEPTH ? this.#depth + 1 : DEEPEST_CALL;
   }
 
-  /** Makes a call to another object. If the platform would refuse it, it waits until the count has restarted. */
+  /** Makes a call to another object. If it would be too deep, it waits until the count has restarted. */
   withinDepthLimit<Result>(call: () => Promise<Result>): Promise<Result> {
     if (this.#depth < MAX_CALL_DEPTH) return call();
     return new Promise<void>((resume) => this.#heldCalls.push(resume)).then(call);

@@ -1,7 +1,7 @@
 import { abortAllDurableObjects, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
 import { BACKSTOP_MS } from "../../worker/defaults.ts";
-import { ask, command, ids, leaderOf, ORIGIN, stubOf, testEnv, until } from "./support/cluster.ts";
+import { ask, command, ids, leaderOf, metricOf, ORIGIN, stubOf, testEnv, until } from "./support/cluster.ts";
 import { faultsOf } from "./support/faulty-object.ts";
 
 const alarmOf = (id: string) => runInDurableObject(stubOf(id), (_, { storage }) => storage.getAlarm());
@@ -12,11 +12,6 @@ const changesOf = (id: string) =>
     stubOf(id),
     (_, { storage }) => storage.sql.exec<{ n: number }>("SELECT total_changes() AS n").one().n,
   );
-
-async function metricOf(id: string, name: string): Promise<number> {
-  const { text } = await ask(`/${id}/metrics`);
-  return Number(new RegExp(`^raft_lite_${name}\\S* (\\d+)$`, "m").exec(text)?.[1]);
-}
 
 describe("an object's storage", () => {
   it("is not written to by heartbeats, and its alarm stays as it is", async () => {

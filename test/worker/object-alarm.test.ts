@@ -74,9 +74,9 @@ describe("an object's alarm", () => {
   ])("holds back a call that would be too deep until %s", async (_, restart) => {
     const { alarm } = alarmOver();
     const call = () => alarm.withinDepthLimit(async () => alarm.next);
-    alarm.record(15);
-    expect(await call()).toBe(16);
-    alarm.record(16);
+    alarm.record(13);
+    expect(await call()).toBe(14);
+    alarm.record(14);
     const stated = alarm.next;
     // Otherwise each held call would cost its receiver an alarm too.
     expect(stated).toBeLessThanOrEqual(DEEPEST_CALL);

@@ -53,6 +53,11 @@ export async function statusOf(id: Id): Promise<NodeStatus> {
   return (await ask(`/${id}/status?log=all`)).json<NodeStatus>();
 }
 
+export async function metricOf(id: string, name: string): Promise<number> {
+  const { text } = await ask(`/${id}/metrics`);
+  return Number(new RegExp(`^raft_lite_${name}\\S* (\\d+)$`, "m").exec(text)?.[1]);
+}
+
 export function stubOf(id: string): DurableObjectStub<RaftObject> {
   return testEnv.RAFT.getByName(id);
 }
