@@ -63,7 +63,7 @@ export const MAX_CALL_DEPTH = 14;
  * An object that is called at a greater depth restarts the count. The rest up to `MAX_CALL_DEPTH` lets calls go on
  * until the alarm rings.
  */
-export const DEEPEST_CALL = 8;
+export const DEPTH_RESET_THRESHOLD = 8;
 
 /**
  * How long the leader may delay a commit index, and the entries for a spare follower. Each call is billed, and under load

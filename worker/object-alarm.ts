@@ -2,7 +2,7 @@ import type { AlarmReason } from "../shared/node/node-options.ts";
 import type { CallDepth } from "../shared/node/ports.ts";
 import {
   BACKSTOP_MS,
-  DEEPEST_CALL,
+  DEPTH_RESET_THRESHOLD,
   FIRST_CATCH_UP_MS,
   FIRST_RETRY_MS,
   MAX_ALARM_TIME,
@@ -141,7 +141,7 @@ export class ObjectAlarm implements CallDepth {
 
   /** For a call that `withinDepthLimit` holds back, this is the greatest depth at which it may leave. */
   get next(): number {
-    return this.#depth < MAX_CALL_DEPTH ? this.#depth + 1 : DEEPEST_CALL;
+    return this.#depth < MAX_CALL_DEPTH ? this.#depth + 1 : DEPTH_RESET_THRESHOLD;
   }
 
   /** Makes a call to another object. If it would be too deep, it waits until the count has restarted. */
@@ -152,8 +152,8 @@ export class ObjectAlarm implements CallDepth {
 
   record(depth: number): void {
     this.#depth = depth;
-    if (depth < DEEPEST_CALL) for (const resume of this.#heldCalls.splice(0)) resume();
-    if (depth <= DEEPEST_CALL) return;
+    if (depth < DEPTH_RESET_THRESHOLD) for (const resume of this.#heldCalls.splice(0)) resume();
+    if (depth <= DEPTH_RESET_THRESHOLD) return;
     // The clock may have been set back since the alarm was set.
     this.#resetAt = Math.min(this.#resetAt ?? Number.POSITIVE_INFINITY, Date.now());
     this.#store();

@@ -12,7 +12,7 @@ export type NamedAddress = Pick<Member, "id" | "address">;
 export interface RestoredCluster {
   /** The nodes that have ever joined, also those that were removed since. */
   readonly joined: readonly NamedAddress[];
-  /** The nodes of the cluster that the backup was made of. Commit 6b8edf9 did not keep them. */
+  /** The nodes of the cluster that the backup was made of. Release 0.2 did not keep them. */
   readonly former: readonly NamedAddress[];
 }
 

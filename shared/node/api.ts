@@ -102,9 +102,9 @@ export interface NodeStatus {
     readonly clusterSize: number;
     /**
      * The cluster's level. It rises once no member runs an older release (docs/operating/upgrading.md). Every RaftNode reports a
-     * number; a NodeApi written against 6143ac1 has none.
+     * number; a NodeApi written against release 0.1 has none.
      */
-    // biome-ignore lint/suspicious/noExplicitAny: programs written against 6b8edf9 read it as a number, without a check.
+    // biome-ignore lint/suspicious/noExplicitAny: programs written against release 0.2 read it as a number, without a check.
     readonly level?: any;
     /** The release that this node runs. Absent before 0.4. */
     readonly version?: string;

@@ -4,7 +4,7 @@
  * by side during an upgrade, and the older one never misreads an entry. A release keeps the rules of all lower levels,
  * for logs that were written under them.
  *
- *     1  commit 6143ac1
+ *     1  release 0.1
  *     2  configurations that carry their level, and deletions of many keys noted by their prefix; logs are compacted
  *     3  sessions, locks, transactions and flags of 64 bits; a put of what is there changes nothing
  *     4  entries before the log's start, and so snapshots and backups, may be trimmed to their live values

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { BACKSTOP_MS, DEEPEST_CALL } from "../../worker/defaults.ts";
+import { BACKSTOP_MS, DEPTH_RESET_THRESHOLD } from "../../worker/defaults.ts";
 import { ObjectAlarm } from "../../worker/object-alarm.ts";
 
 const MINUTE = 60_000;
@@ -59,10 +59,10 @@ describe("an object's alarm", () => {
 
   it("rings at once after a deep call, wakes nothing for that, and then serves its reason again", () => {
     const { alarm, writes } = alarmOver(now + MINUTE);
-    alarm.record(DEEPEST_CALL);
-    expect([alarm.next, writes]).toEqual([DEEPEST_CALL + 1, []]);
-    alarm.record(DEEPEST_CALL + 1);
-    alarm.record(DEEPEST_CALL + 3);
+    alarm.record(DEPTH_RESET_THRESHOLD);
+    expect([alarm.next, writes]).toEqual([DEPTH_RESET_THRESHOLD + 1, []]);
+    alarm.record(DEPTH_RESET_THRESHOLD + 1);
+    alarm.record(DEPTH_RESET_THRESHOLD + 3);
     expect(alarm.ring()).toBe(false);
     expect([alarm.next, writes]).toEqual([2, [0, MINUTE]]);
   });
@@ -70,7 +70,7 @@ describe("an object's alarm", () => {
   it.each<[string, (alarm: ObjectAlarm) => void]>([
     ["it rings", (alarm) => alarm.ring()],
     ["a request comes", (alarm) => alarm.recordRequest()],
-    ["a shallow call comes", (alarm) => alarm.record(DEEPEST_CALL - 1)],
+    ["a shallow call comes", (alarm) => alarm.record(DEPTH_RESET_THRESHOLD - 1)],
   ])("holds back a call that would be too deep until %s", async (_, restart) => {
     const { alarm } = alarmOver();
     const call = () => alarm.withinDepthLimit(async () => alarm.next);
@@ -79,9 +79,9 @@ describe("an object's alarm", () => {
     alarm.record(14);
     const stated = alarm.next;
     // Otherwise each held call would cost its receiver an alarm too.
-    expect(stated).toBeLessThanOrEqual(DEEPEST_CALL);
+    expect(stated).toBeLessThanOrEqual(DEPTH_RESET_THRESHOLD);
     const held = call();
-    alarm.record(DEEPEST_CALL);
+    alarm.record(DEPTH_RESET_THRESHOLD);
     await Promise.resolve();
     restart(alarm);
     expect(await held).toBe(alarm.next);
@@ -90,15 +90,15 @@ describe("an object's alarm", () => {
 
   it("rings at once for the depth also after the clock was set back", () => {
     const { alarm, writes } = alarmOver();
-    alarm.record(DEEPEST_CALL + 1);
+    alarm.record(DEPTH_RESET_THRESHOLD + 1);
     now -= 60 * MINUTE;
-    alarm.record(DEEPEST_CALL + 2);
+    alarm.record(DEPTH_RESET_THRESHOLD + 2);
     expect(writes).toEqual([0, 0]);
   });
 
   it("wakes the node if its reason has come due while it was set for the depth", () => {
     const { alarm } = alarmOver(now + 10);
-    alarm.record(DEEPEST_CALL + 1);
+    alarm.record(DEPTH_RESET_THRESHOLD + 1);
     now += 10;
     expect(alarm.ring()).toBe(true);
   });
@@ -175,7 +175,7 @@ describe("the program's time in an object's alarm", () => {
   it("is not taken for a reset of the depth when both are due", () => {
     const { alarm } = alarmOver();
     alarm.setProgramTime(now);
-    alarm.record(DEEPEST_CALL + 1);
+    alarm.record(DEPTH_RESET_THRESHOLD + 1);
     expect(alarm.ring()).toBe(true);
   });
 });

@@ -106,7 +106,7 @@ export class NodeContext {
       log,
       this.tail,
       {
-        fail: (error) => this.failRead(error),
+        fail: (error) => this.fail(error),
         erasing: (index) => loop.erasing(index),
         cannotStore: (reason) => this.reporter.report({ type: "state-not-stored", reason }),
         cannotCopy: (reason) => this.reporter.report({ type: "tables-not-copied", reason }),
@@ -211,8 +211,8 @@ export class NodeContext {
     if (this.raft.quiet) this.enqueue({ type: "wake" });
   }
 
-  /** A read of stored data has failed, or has found it damaged. A node that has stopped may have closed its storage. */
-  failRead(error: unknown): void {
+  /** Ends the node with an error. A stopped node ignores it: its storage may be closed, so that late reads fail. */
+  fail(error: unknown): void {
     if (this.state !== "stopped") this.#loop.fail(error);
   }
 }

@@ -31,7 +31,7 @@ interface CatchUpContext {
  * Tracks whether this node has caught up: it has applied what its leader had committed one election timeout ago.
  *
  * `leaderCommit` does not show that, because it is capped at the end of the follower's log. So the leader's messages
- * carry `pastCommit`. A leader of 6b8edf9 or earlier sends none, and is asked for a read index instead. That request
+ * carry `pastCommit`. A leader of release 0.2 or earlier sends none, and is asked for a read index instead. That request
  * keeps a cluster from becoming quiet, so it is sent only when the leader's messages suggest that it has more entries.
  */
 export class CatchUp {

@@ -21,7 +21,7 @@ type StatusContext = Uses<
   | "clock"
   | "clockWarning"
   | "diskQuota"
-  | "failRead"
+  | "fail"
   | "id"
   | "incarnations"
   | "knownLagOf"
@@ -53,7 +53,7 @@ export class StatusReader {
     try {
       return this.#status(logLimit);
     } catch (error) {
-      this.#context.failRead(error);
+      this.#context.fail(error);
       throw error;
     }
   }
@@ -127,7 +127,7 @@ export class StatusReader {
     try {
       for (const entry of entries) yield { term: entry.term, cmd: reporter.describe(entry) };
     } catch (error) {
-      if (!isLogChanged(error)) this.#context.failRead(error);
+      if (!isLogChanged(error)) this.#context.fail(error);
       throw error;
     }
   }

@@ -7,7 +7,7 @@ import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { sizeText } from "../../text/size-text.ts";
 import type { StoredAlarm } from "../state-machine/command-runner.ts";
 import { decodeArgument, partsOf, TYPED_SCHEMA } from "../state-machine/command-text.ts";
-import { copyResult, DEEPEST_RESULT } from "../state-machine/define-state-machine.ts";
+import { copyResult, MAX_RESULT_DEPTH } from "../state-machine/define-state-machine.ts";
 import type { CommandMoment } from "../state-machine/deterministic-run.ts";
 import { SeededRandom, seedOf } from "../state-machine/entry-random.ts";
 import { StateWriter } from "../state-machine/state-writer.ts";
@@ -155,5 +155,5 @@ function refusalOf({ code, message, status, details }: RaftLiteError): ChangeOut
 }
 
 function textOf(value: unknown): string {
-  return [...new StateWriter(true, [], DEEPEST_RESULT).write(value)].join("");
+  return [...new StateWriter(true, [], MAX_RESULT_DEPTH).write(value)].join("");
 }

@@ -6,7 +6,7 @@ import { unavailableError } from "../requests/refusals.ts";
 import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import { readSnapshot } from "./snapshot.ts";
 
-type BackupsContext = Uses<"applier" | "failRead" | "id" | "isOpen" | "log" | "options" | "schedule">;
+type BackupsContext = Uses<"applier" | "fail" | "id" | "isOpen" | "log" | "options" | "schedule">;
 
 /** A copy that begins once everything up to `index` is written. */
 interface PendingBackup {
@@ -99,7 +99,7 @@ export class Backups {
       return done ? null : value;
     } catch (error) {
       // Like any other read that fails, unless the copy alone is concerned.
-      if (!endsOnlyCopy(error)) this.#context.failRead(error);
+      if (!endsOnlyCopy(error)) this.#context.fail(error);
       throw error;
     }
   }

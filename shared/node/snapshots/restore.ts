@@ -38,7 +38,7 @@ const FRAMES_PER_SYNC = 64;
 const TOGETHER_BYTES = 1 << 20;
 /** No cluster writes this many entries, so its indexes stay below those of every later restore. */
 const ENTRIES_PER_MS = 1000;
-/** Commit 6b8edf9 began up to 2^32 entries further ahead of the clock with each restore. This is above 4,096 such restores. */
+/** Release 0.2 began up to 2^32 entries further ahead of the clock with each restore. This is above 4,096 such restores. */
 const ABOVE_EARLIER_RELEASES = 2 ** 44;
 /** More entries than a cluster is expected to write after a backup or a restore. */
 const MANY_ENTRIES = 2 ** 32;

@@ -23,7 +23,7 @@ import { LargeResults, outcomeFromText, outcomeToText } from "./call-results.ts"
 /** A row of the table `sessions`. Here `boot` is the latest `until` in the row. */
 export type DedupRow = { node: string; boot: number; applied: string };
 
-/** Release b6b6f25 writes no outcome here, and ignores it. */
+/** Release 0.3 writes no outcome here, and ignores it. */
 type StoredCall = [id: string, index: LogIndex, until: number, outcome?: string];
 
 /** Calls that are stored in one row, and forgotten together. */

@@ -13,9 +13,9 @@ import { copyValue } from "./value-copy.ts";
 export const TYPED_SCHEMA = 0x3e55_7e9d;
 
 /** No argument is so deep, and a deeper one could overflow the stack of code that walks through it. */
-const DEEPEST_ARGUMENT = 100;
+const MAX_ARGUMENT_DEPTH = 100;
 /** A Set takes two levels of the text. */
-const DEEPEST_TYPED_TEXT = 2 * DEEPEST_ARGUMENT + 1;
+const MAX_TYPED_TEXT_DEPTH = 2 * MAX_ARGUMENT_DEPTH + 1;
 
 /** The name of a command, and the text of its argument. */
 export function partsOf(text: string): [name: string, argument: string] {
@@ -26,7 +26,7 @@ export function partsOf(text: string): [name: string, argument: string] {
 /** The argument of the command or read `name`. Throws `bad-argument`. */
 export function copyArgument(name: string, argument: unknown): ValueCopy {
   try {
-    return copyValue(argument, `the argument of ${name}`, DEEPEST_ARGUMENT);
+    return copyValue(argument, `the argument of ${name}`, MAX_ARGUMENT_DEPTH);
   } catch (cause) {
     throw badArgument(
       cause instanceof Error ? cause.message : `the argument of ${name} cannot be copied`,
@@ -52,7 +52,7 @@ export function decodeArgument(name: string, schema: number, text: string): unkn
   const json = parseJson(text);
   if (json === undefined)
     throw badArgument(`the argument of ${name} is not JSON; send e.g. ${name} {"by":5}`);
-  if (isDeeper(json, schema === TEXT_SCHEMA ? DEEPEST_ARGUMENT : DEEPEST_TYPED_TEXT))
+  if (isDeeper(json, schema === TEXT_SCHEMA ? MAX_ARGUMENT_DEPTH : MAX_TYPED_TEXT_DEPTH))
     throw badArgument(`the argument of ${name} is nested too deeply`);
   if (schema === TEXT_SCHEMA) return json;
   try {
@@ -71,7 +71,7 @@ function isDeeper(value: unknown, levels: number): boolean {
 export function describeTyped(text: string): string {
   const [name, argument] = partsOf(text);
   const json = parseJson(argument);
-  return json === undefined || isDeeper(json, DEEPEST_TYPED_TEXT) ? text : `${name} ${show(json)}`;
+  return json === undefined || isDeeper(json, MAX_TYPED_TEXT_DEPTH) ? text : `${name} ${show(json)}`;
 }
 
 /** Shows the written form and not the value, in which one object may stand at very many places. */

@@ -203,7 +203,7 @@ function readMaker<State>(name: string, read: ReadHandler<State>): (argument: un
 }
 
 /** Copying a deeper result could overflow the stack, which is smaller on some machines. */
-export const DEEPEST_RESULT = 1000;
+export const MAX_RESULT_DEPTH = 1000;
 /** Characters. It becomes part of an answer and of a line in a log. */
 const MAX_REASON_LENGTH = 500;
 
@@ -328,7 +328,7 @@ export function copyResult(name: string, result: unknown): unknown {
     result.catch(() => undefined);
     throw new TypeError(`${name} is asynchronous, and must not wait for anything`);
   }
-  return copyValue(result, `the result of ${name}`, DEEPEST_RESULT).value;
+  return copyValue(result, `the result of ${name}`, MAX_RESULT_DEPTH).value;
 }
 
 export function reasonOf(error: unknown): string {

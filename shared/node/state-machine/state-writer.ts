@@ -1,7 +1,7 @@
 import { toBase64 } from "../../util/base64.ts";
 
 /** Reading a deeper state could overflow the stack, which is smaller on some machines. */
-const DEEPEST_STATE = 500;
+const MAX_STATE_DEPTH = 500;
 /** Of one part: writing it takes a few milliseconds. */
 const PART_CHARACTERS = 64 << 10;
 
@@ -27,7 +27,7 @@ export class StateWriter {
   readonly #maxDepth: number;
   #text = "";
 
-  constructor(takesBuffers: boolean, deleted: readonly string[], maxDepth = DEEPEST_STATE) {
+  constructor(takesBuffers: boolean, deleted: readonly string[], maxDepth = MAX_STATE_DEPTH) {
     this.#maxDepth = maxDepth;
     this.#deleted = deleted;
     this.#takesBuffers = takesBuffers;

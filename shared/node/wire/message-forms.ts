@@ -32,7 +32,7 @@ interface MessagePart {
 }
 
 /** A message must not bring a term near 2^53, where counting ends. Elections, at one term each, never reach this. */
-const HIGHEST_TERM = 2 ** 48;
+const MAX_TERM = 2 ** 48;
 /** A longer interval would keep the followers from ever electing another leader. */
 const MAX_HEARTBEAT_MS = 60_000;
 
@@ -51,7 +51,7 @@ function count(name: string, absent?: number | string): MessagePart {
 }
 
 function setTerm(draft: Draft, term: Term): void {
-  if (term > HIGHEST_TERM) throw badMessage(`field "term" is above ${HIGHEST_TERM}`);
+  if (term > MAX_TERM) throw badMessage(`field "term" is above ${MAX_TERM}`);
   draft.term = term;
 }
 

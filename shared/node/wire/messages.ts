@@ -136,7 +136,7 @@ export interface Fingerprint {
   readonly checksum?: number;
 }
 
-/** Commit b6b6f25 and earlier ones send no fingerprints, and skip them. */
+/** Release 0.3 and earlier ones send no fingerprints, and skip them. */
 export type Fingerprinted<Sent extends Message> = Sent & { readonly fingerprint?: Fingerprint | undefined };
 
 /** The sender's entry at `index` is not the receiver's, although both logs passed Raft's own check. */
@@ -197,7 +197,7 @@ export interface Introduction extends Histories {
   readonly storeId: string;
   /** How many nodes the sender's peer list makes, itself included; absent once it knows its cluster. */
   readonly size?: number;
-  /** The random id of the sender's incarnation; absent from a release that has none. */
+  /** The random id of the sender's incarnation, which is one start of it; absent from a release that has none. */
   readonly run?: string;
   /**
    * The address that peers try when the configured one fails: a base URL, or `:PORT` on the machine that the call comes

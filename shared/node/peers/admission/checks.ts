@@ -5,7 +5,7 @@ import type { ExchangeRequest, Introduction } from "../../wire/messages.ts";
 import { outText } from "../identity/out-text.ts";
 import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import * as refusals from "../identity/peer-refusals.ts";
-import type { Incarnation, PeerHistory } from "../identity/rollback-detector.ts";
+import type { IncarnationFacts, PeerHistory } from "../identity/rollback-detector.ts";
 
 /**
  * Decides what happens to a peer's call (docs/internals/bootstrap.md#admission). All functions here are pure.
@@ -15,7 +15,7 @@ import type { Incarnation, PeerHistory } from "../identity/rollback-detector.ts"
  */
 
 /** What this node knows of itself and its cluster when it checks one peer. */
-export interface Membership {
+export interface AdmissionFacts {
   readonly id: NodeId;
   readonly storeId: string;
   /** null: this node is not bound to a cluster yet. */
@@ -30,7 +30,7 @@ export interface Membership {
   readonly hasTriedAllAddresses: boolean;
   readonly listsOneNodeTwice: boolean;
   /** A committed configuration has this node. */
-  readonly isCommitted: boolean;
+  readonly isCommittedMember: boolean;
   /** This node was started to join a cluster that existed already. */
   readonly isJoiner: boolean;
   /** This node takes over the id of an earlier member, and that change is not committed yet. */
@@ -58,14 +58,14 @@ type IntroduceReason =
 // ---- Step 1: identity ----
 
 /** Step 1 for a call: the caller must expect this node's data directory, and pass `checkIdentity`. */
-export function checkCaller(call: ExchangeRequest, self: Membership): PeerRefusal | null {
+export function checkCaller(call: ExchangeRequest, self: AdmissionFacts): PeerRefusal | null {
   return checkOwnStore(call, self) ?? checkIdentity(call, self, null);
 }
 
 /** Step 1 for any introduction. `address`: where the peer has answered; null for a caller. */
 export function checkIdentity(
   peer: Introduction,
-  self: Membership,
+  self: AdmissionFacts,
   address: string | null,
 ): PeerRefusal | null {
   return (
@@ -81,25 +81,27 @@ export function checkIdentity(
 }
 
 /** If the caller expects another data directory here, this node was wiped, unless the caller may mean another member. */
-function checkOwnStore(call: ExchangeRequest, self: Membership): PeerRefusal | null {
+function checkOwnStore(call: ExchangeRequest, self: AdmissionFacts): PeerRefusal | null {
   const { id, toStoreId } = call;
   if (toStoreId === undefined || toStoreId === self.storeId) return null;
   // A joiner may run at any member's old address, and its log may not have that member yet.
   if (self.isJoiner) return null;
-  const { isCommitted, configuration } = self;
-  // Another cluster means an earlier owner of this address. Only a cluster that lacks a founder may be its wiped majority.
-  if (isCommitted && !hasOpenSlot(configuration) && checkSameCluster(call, self, null) !== null) return null;
-  const others = isCommitted ? [...nodesOf(configuration!), ...(configuration!.removed ?? [])] : [];
+  const { isCommittedMember, configuration } = self;
+  // A caller from another cluster means an earlier owner of this address, and is refused as foreign. But while this cluster
+  // has an open slot, wiped members of the caller's cluster may have founded it, so the wipe is reported.
+  if (isCommittedMember && !hasOpenSlot(configuration) && checkSameCluster(call, self, null) !== null)
+    return null;
+  const others = isCommittedMember ? [...nodesOf(configuration!), ...(configuration!.removed ?? [])] : [];
   return others.some(({ storeId }) => storeId === toStoreId) ? null : refusals.wipedRefusal(self.id, id);
 }
 
 /** An unbound node that lists one node twice refuses all callers. A cluster of that size would never be complete. */
-function checkOwnPeerList(self: Membership, address: string | null): PeerRefusal | null {
+function checkOwnPeerList(self: AdmissionFacts, address: string | null): PeerRefusal | null {
   const isWrong = address === null && self.clusterId === null && self.listsOneNodeTwice;
   return isWrong ? refusals.wrongListRefusal(self.id) : null;
 }
 
-function checkNotRemoved(peer: Introduction, self: Membership): PeerRefusal | null {
+function checkNotRemoved(peer: Introduction, self: AdmissionFacts): PeerRefusal | null {
   return self.removedStoreIds.has(peer.storeId) ? refusals.removedRefusal(peer.id) : null;
 }
 
@@ -109,31 +111,43 @@ function checkOwnRelease(peer: Introduction, address: string | null): PeerRefusa
 }
 
 /** No other data directory may use this node's id. */
-function checkUniqueId(peer: Introduction, self: Membership, address: string | null): PeerRefusal | null {
+function checkUniqueId(peer: Introduction, self: AdmissionFacts, address: string | null): PeerRefusal | null {
   if (peer.id !== self.id || peer.storeId === self.storeId || isIdChangingOwner(peer, self)) return null;
   return refusals.duplicateIdRefusal(peer, address);
 }
 
-function checkSameCluster(peer: Introduction, self: Membership, address: string | null): PeerRefusal | null {
+function checkSameCluster(
+  peer: Introduction,
+  self: AdmissionFacts,
+  address: string | null,
+): PeerRefusal | null {
   if (self.clusterId === null || peer.clusterId === null || peer.clusterId === self.clusterId) return null;
   return refusals.foreignClusterRefusal(peer, address, self.clusterId);
 }
 
 /** A known id must come with the same data directory. A wiped one has forgotten its votes and its entries. */
-function checkPeerStore(peer: Introduction, self: Membership, address: string | null): PeerRefusal | null {
+function checkPeerStore(
+  peer: Introduction,
+  self: AdmissionFacts,
+  address: string | null,
+): PeerRefusal | null {
   if (self.peerStoreId === null || self.peerStoreId === peer.storeId) return null;
   return isIdChangingOwner(peer, self) ? null : refusals.wrongStoreRefusal(peer, address);
 }
 
 /** A bound peer must know the level of this log. An unbound one passes, so that it learns that a cluster exists. */
-function checkPeerRelease(peer: Introduction, self: Membership, address: string | null): PeerRefusal | null {
+function checkPeerRelease(
+  peer: Introduction,
+  self: AdmissionFacts,
+  address: string | null,
+): PeerRefusal | null {
   const level = self.configuration?.level ?? FIRST_LEVEL;
   if (peer.clusterId === null || (peer.level ?? FIRST_LEVEL) >= level) return null;
   return refusals.peerReleaseRefusal(peer, address, level);
 }
 
 /** Founders must count the same number of nodes, or their quorums might not overlap. */
-function checkSameSize(peer: Introduction, self: Membership, address: string | null): PeerRefusal | null {
+function checkSameSize(peer: Introduction, self: AdmissionFacts, address: string | null): PeerRefusal | null {
   if (peer.size === undefined || self.size === undefined || peer.size === self.size) return null;
   // The size matters only for a peer that may still get a slot.
   const needsNoSlot = peer.joins !== undefined || isInConfiguration(peer, self.configuration);
@@ -142,7 +156,7 @@ function checkSameSize(peer: Introduction, self: Membership, address: string | n
 }
 
 /** Two data directories may use one id while the new one waits to be added. Step 3 drops its messages until then. */
-function isIdChangingOwner(peer: Introduction, self: Membership): boolean {
+function isIdChangingOwner(peer: Introduction, self: AdmissionFacts): boolean {
   return asksToReuseId(peer, self.configuration) || (peer.id === self.id && self.isReusingId);
 }
 
@@ -166,7 +180,7 @@ export function checkHistory(peer: Introduction, history: PeerHistory): PeerRefu
  */
 export function checkMembership(
   call: ExchangeRequest,
-  self: Membership,
+  self: AdmissionFacts,
   joinRefusal: PeerRefusal | null,
 ): CallVerdict | null {
   if (joinRefusal !== null) return { type: "refuse", refusal: joinRefusal };
@@ -180,7 +194,11 @@ export function checkMembership(
 }
 
 /** If only one of the two nodes is in a cluster, the other one needs a slot in it, or must ask to join. */
-export function checkSlot(peer: Introduction, self: Membership, address: string | null): PeerRefusal | null {
+export function checkSlot(
+  peer: Introduction,
+  self: AdmissionFacts,
+  address: string | null,
+): PeerRefusal | null {
   const { id, clusterId, configuration } = self;
   if (clusterId === null)
     return peer.noPlace && configuration === null ? refusals.noOwnSlotRefusal(id, peer, address) : null;
@@ -190,7 +208,7 @@ export function checkSlot(peer: Introduction, self: Membership, address: string 
 
 // ---- Step 4: sender ----
 
-export function checkSender(call: ExchangeRequest, self: Membership): CallVerdict | null {
+export function checkSender(call: ExchangeRequest, self: AdmissionFacts): CallVerdict | null {
   if (acceptsMessagesOf(call, self)) return null;
   // A member without entries is not bound yet, and may need a snapshot to get its first ones.
   const asksForSnapshot = call.messages.every(({ type }) => type === "SnapshotRequest");
@@ -199,7 +217,7 @@ export function checkSender(call: ExchangeRequest, self: Membership): CallVerdic
 }
 
 /** Whether this node accepts the messages of a peer that has passed `checkIdentity`. */
-export function acceptsMessagesOf(peer: Introduction, self: Membership): boolean {
+export function acceptsMessagesOf(peer: Introduction, self: AdmissionFacts): boolean {
   // A bound node accepts only its own cluster. An unbound caller first learns the cluster id from the reply.
   if (self.clusterId !== null) return peer.clusterId === self.clusterId;
   // An unbound node accepts the peers that it has identified itself, at a listed address or in its log. It tries all
@@ -212,8 +230,8 @@ export function acceptsMessagesOf(peer: Introduction, self: Membership): boolean
 /** Messages are delivered only from the incarnation that last answered at the member's address. */
 export function checkIncarnation(
   call: ExchangeRequest,
-  self: Membership,
-  incarnation: Incarnation,
+  self: AdmissionFacts,
+  incarnation: IncarnationFacts,
 ): CallVerdict {
   const { asksForClone, lostEntry, isKnown } = incarnation;
   if (asksForClone) return { type: "introduce", reason: "asks-for-clone" };

@@ -255,7 +255,7 @@ export class Discovery {
 
   /** Whether the problem at this address no longer matters: the address served only for joining, or its node was removed. */
   #isOutdated({ address, expectedId, found, problem, isHint }: ListedAddress): boolean {
-    if (!this.#own.isCommitted) return false;
+    if (!this.#own.isCommittedMember) return false;
     if (isHint || problem?.code === REMOVED) return true;
     // An earlier member with this node's id was there, and had not heard of its removal.
     if (this.#own.generation && problem?.code === "duplicate-id") return true;

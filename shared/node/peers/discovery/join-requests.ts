@@ -12,7 +12,7 @@ import { asSeenFrom } from "./object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import { wakeForCaller } from "./waking.ts";
 
-type JoinContext = Uses<"id" | "options" | "clock" | "raft" | "log" | "wake" | "schedule" | "failRead">;
+type JoinContext = Uses<"id" | "options" | "clock" | "raft" | "log" | "wake" | "schedule" | "fail">;
 
 /** A node that has not answered at any of its addresses for this long is refused. A DNS lookup may take a while. */
 const UNREACHED_MS = 10_000;
@@ -105,7 +105,7 @@ export class JoinRequests {
       if (this.#applicants.size > MAX_APPLICANTS) this.#applicants.delete(oldest!);
     }
     if (!applicant.isProbing)
-      this.#confirm(applicant, candidates).catch((error) => this.#context.failRead(error));
+      this.#confirm(applicant, candidates).catch((error) => this.#context.fail(error));
     return applicant.refusal;
   }
 

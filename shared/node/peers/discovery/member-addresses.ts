@@ -8,7 +8,7 @@ import type { PeerDirectory } from "./peer-directory.ts";
 
 /** The addresses that a leader stores in the configuration. Nodes that join have no others, so each must have answered. */
 
-type AddressContext = Uses<"id" | "options" | "raft" | "log" | "failRead">;
+type AddressContext = Uses<"id" | "options" | "raft" | "log" | "fail">;
 
 const MAX_CANDIDATES = 16;
 
@@ -135,7 +135,7 @@ export class OutdatedAddresses {
       (one) => one.id === id && one.stored === stored && one.address === address,
     );
     const check: AddressCheck = known ?? { id, stored, address, state: "open", failures: null };
-    if (check.state === "open") this.#try(check, storeId).catch((error) => this.#context.failRead(error));
+    if (check.state === "open") this.#try(check, storeId).catch((error) => this.#context.fail(error));
     return check;
   }
 

@@ -56,7 +56,7 @@ export class PeerAdmission {
    */
   admitCall(call: ExchangeRequest, from: string | undefined): VerdictWithLeader | null {
     this.#directory.recordGeneration(call, from);
-    const self = this.#directory.membership(call);
+    const self = this.#directory.admissionFacts(call);
     const refusal = checkCaller(call, self) ?? checkHistory(call, this.#detector.compare(call));
     if (refusal !== null) return this.#act(call, { type: "refuse", refusal });
     if (call.part !== undefined) return null;
@@ -71,7 +71,7 @@ export class PeerAdmission {
     // These records may bind this node, and may make a new member's store id known.
     directory.recordIntroduction(call);
     directory.recordCall(call, call.to, from);
-    const self = directory.membership(call);
+    const self = directory.admissionFacts(call);
     const { configuration } = self;
     // A caller that can never join must not keep the cluster awake.
     if (call.messages.length === 0 && (configuration === null || hasSlotFor(call.id, configuration)))

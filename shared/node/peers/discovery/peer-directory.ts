@@ -1,6 +1,6 @@
 import type { Configuration, NodeId } from "../../../raft/types.ts";
 import type { Introduction, NodeMessage } from "../../wire/messages.ts";
-import type { Membership } from "../admission/checks.ts";
+import type { AdmissionFacts } from "../admission/checks.ts";
 import {
   acceptsMessagesOf,
   asksToReuseId,
@@ -121,7 +121,7 @@ export class PeerDirectory {
     const refusal =
       (this.known.isStoredAddress(other, address) ? null : this.known.list.refusalOf(address, other)) ??
       this.refusalOf(other, address) ??
-      checkSlot(other, this.membership(other), address);
+      checkSlot(other, this.admissionFacts(other), address);
     if (listed) {
       listed.isDuplicate = refusal?.code === "one-node-at-two-addresses";
       listed.problem = refusal;
@@ -147,7 +147,7 @@ export class PeerDirectory {
   }
 
   /** The facts for checking this peer. */
-  membership(peer: Introduction): Membership {
+  admissionFacts(peer: Introduction): AdmissionFacts {
     const { known, own } = this;
     return {
       id: this.#options.id,
@@ -158,7 +158,7 @@ export class PeerDirectory {
       size: this.#size(),
       hasTriedAllAddresses: known.list.isAllTried,
       listsOneNodeTwice: known.list.hasDuplicate,
-      isCommitted: own.isCommitted,
+      isCommittedMember: own.isCommittedMember,
       isJoiner: own.isJoiner,
       isReusingId: own.isReusingId,
       peerStoreId: known.storeIdOf(peer.id),
@@ -167,15 +167,15 @@ export class PeerDirectory {
 
   /** `checkIdentity` with the current facts. */
   refusalOf(other: Introduction, address: string | null): PeerRefusal | null {
-    return checkIdentity(other, this.membership(other), address);
+    return checkIdentity(other, this.admissionFacts(other), address);
   }
 
   /** `acceptsMessagesOf` with the current facts. */
   acceptsMessagesOf(other: Introduction): boolean {
-    return acceptsMessagesOf(other, this.membership(other));
+    return acceptsMessagesOf(other, this.admissionFacts(other));
   }
 
-  /** See `Membership.size`. */
+  /** See `AdmissionFacts.size`. */
   #size(): number | undefined {
     const { configuration, list } = this.known;
     // After a membership change, the nodes' peer lists have different lengths.

@@ -17,7 +17,7 @@ export class OwnMembership {
   /** The cluster that this node is bound to; null before it is bound. */
   clusterId: string | null;
   /** A committed configuration names this node. */
-  isCommitted = false;
+  isCommittedMember = false;
   /** null until the entry that added this node is known to be committed. */
   generation: number | null = null;
   readonly #options: MembershipOptions;
@@ -36,8 +36,8 @@ export class OwnMembership {
   }
 
   setCommitted(configuration: Configuration): void {
-    this.isCommitted = hasNode(configuration, this.#options);
-    if (this.isCommitted) this.generation = generationOf(configuration, this.#options.id);
+    this.isCommittedMember = hasNode(configuration, this.#options);
+    if (this.isCommittedMember) this.generation = generationOf(configuration, this.#options.id);
   }
 
   #isVoter(configuration: Configuration): boolean {
@@ -48,7 +48,7 @@ export class OwnMembership {
   /** The entry that added this node may be lost with its leader, after the node has received a part of the log. */
   get mustAskAgain(): boolean {
     const { joins, hasLeader } = this.#options;
-    if (this.isCommitted || joins === undefined || this.#configuration === null) return false;
+    if (this.isCommittedMember || joins === undefined || this.#configuration === null) return false;
     return !this.#isVoter(this.#configuration) && hasLeader?.() === false;
   }
 
@@ -71,6 +71,6 @@ export class OwnMembership {
 
   /** Whether this node is bound to a cluster in which it votes. */
   get isBoundVoter(): boolean {
-    return this.clusterId !== null && this.isCommitted && !this.isLearner;
+    return this.clusterId !== null && this.isCommittedMember && !this.isLearner;
   }
 }

@@ -148,7 +148,7 @@ export function keepIdAdvice(id: NodeId): string {
 }
 
 /**
- * Rewords a refusal for node `id` while it reuses its id. Commit 6b8edf9 does not know id reuse, and reports the node
+ * Rewords a refusal for node `id` while it reuses its id. Release 0.2 does not know id reuse, and reports the node
  * as wiped.
  */
 export function refusalOfIdReuse(id: NodeId, address: string, refusal: PeerRefusal): PeerRefusal {

@@ -4,7 +4,7 @@ import type { LogStore } from "../../../storage/log-store.ts";
 import type { ResumedTerm } from "../../wire/messages.ts";
 
 /**
- * Only for exchanges with members of commit b6b6f25, which neither send nor compare fingerprints
+ * Only for exchanges with members of release 0.3, which neither send nor compare fingerprints
  * (divergence-detector.ts). Detects a leader that resumed its term (raft/hibernation.ts) from storage that was set back.
  *
  * The leader's calls name the end of its log at its start, and a time below which it stamps no new entry. So an entry's

@@ -37,7 +37,7 @@ type RollbackContext = Uses<
   | "lifecycle"
   | "reporter"
   | "schedule"
-  | "failRead"
+  | "fail"
 >;
 
 /**
@@ -59,7 +59,7 @@ export interface PeerHistory {
 }
 
 /** What `checkIncarnation` needs to know about a call. */
-export interface Incarnation {
+export interface IncarnationFacts {
   /** The call asks for an incarnation that did not start from this data directory. */
   readonly asksForClone: boolean;
   /** An entry of this log that the caller has lost (resumed-term.ts); null if there is none. */
@@ -186,7 +186,7 @@ export class RollbackDetector {
   }
 
   /** `isTrusted`: the caller's incarnation needs no confirmation, so it is recorded if the call shows no problem. */
-  examine(call: RequestHead, isTrusted: boolean): Incarnation {
+  examine(call: RequestHead, isTrusted: boolean): IncarnationFacts {
     const asksForClone = call.asksFor !== undefined && !this.#isOwnIncarnation(call.asksFor);
     const lostEntry = asksForClone ? null : this.#lostEntryOf(call);
     if (isTrusted && !asksForClone && lostEntry === null) this.trustIncarnation(call);
@@ -241,7 +241,7 @@ export class RollbackDetector {
   }
 
   /**
-   * An entry that a caller of b6b6f25 has lost, if it has resumed its term from an older copy. null: there is none. Only
+   * An entry that a caller of release 0.3 has lost, if it has resumed its term from an older copy. null: there is none. Only
    * the caller reports the loss, because it may be a replaced instance whose clock is ahead of its successor's.
    */
   #lostEntryOf({ resumed }: RequestHead): LogIndex | null {
@@ -252,7 +252,7 @@ export class RollbackDetector {
       if (lost === null) this.#checkedResumption = resumed.since;
       return lost;
     } catch (error) {
-      this.#context.failRead(error);
+      this.#context.fail(error);
       return null;
     }
   }
@@ -275,12 +275,12 @@ export class RollbackDetector {
   recordRemoval(): void {
     if (this.#records.isRemoved) return;
     this.#records.isRemoved = true;
-    this.#saveAndThen(() => this.#context.failRead(removedError(this.#context.id)));
+    this.#saveAndThen(() => this.#context.fail(removedError(this.#context.id)));
   }
 
   #saveAndThen(whenDurable: () => void): void {
     const { storage } = this.#context.options;
-    const end = (error: unknown) => this.#context.failRead(error);
+    const end = (error: unknown) => this.#context.fail(error);
     try {
       storage.transactionSync(() => this.#records.save());
       storage.sync().then(whenDurable, end);
@@ -295,7 +295,7 @@ export class RollbackDetector {
       return this.#context.incarnations.has(run);
     } catch (error) {
       // The node fails with this error, and its directory is not reported as a copy.
-      this.#context.failRead(error);
+      this.#context.fail(error);
       return true;
     }
   }

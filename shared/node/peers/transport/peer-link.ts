@@ -152,7 +152,7 @@ export function payloadBytes(message: NodeMessage): number {
 }
 
 /**
- * Whether a follower of this node's `term` rejects a message that this node sent in an earlier term. Followers of b6b6f25
+ * Whether a follower of this node's `term` rejects a message that this node sent in an earlier term. Followers of release 0.3
  * and earlier name that message's round. A leader would take it for a round of its new term, and the rejection for proof of
  * lost entries.
  */

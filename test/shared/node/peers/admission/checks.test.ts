@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { CallVerdict, Membership } from "../../../../../shared/node/peers/admission/checks.ts";
+import type { AdmissionFacts, CallVerdict } from "../../../../../shared/node/peers/admission/checks.ts";
 import {
   checkCaller,
   checkHistory,
@@ -11,7 +11,7 @@ import {
 } from "../../../../../shared/node/peers/admission/checks.ts";
 import type { PeerRefusal } from "../../../../../shared/node/peers/identity/peer-refusals.ts";
 import type {
-  Incarnation,
+  IncarnationFacts,
   PeerHistory,
 } from "../../../../../shared/node/peers/identity/rollback-detector.ts";
 import type { ExchangeRequest, NodeMessage } from "../../../../../shared/node/wire/messages.ts";
@@ -23,10 +23,10 @@ import { configurationOf, introduction, storeOf } from "../../support/directory.
 
 interface Case {
   readonly call?: Partial<ExchangeRequest>;
-  readonly self?: Partial<Membership>;
+  readonly self?: Partial<AdmissionFacts>;
   readonly history?: Partial<PeerHistory>;
   readonly joinRefusal?: PeerRefusal;
-  readonly incarnation?: Partial<Incarnation>;
+  readonly incarnation?: Partial<IncarnationFacts>;
 }
 
 const complete = configurationOf(["N", "A", "B"]);
@@ -36,7 +36,7 @@ const usualCall: ExchangeRequest = {
   toStoreId: storeOf("N"),
   messages: [ack("A", 1, 1)],
 };
-const usualSelf: Membership = {
+const usualSelf: AdmissionFacts = {
   id: "N",
   storeId: storeOf("N"),
   clusterId: "cluster",
@@ -45,7 +45,7 @@ const usualSelf: Membership = {
   size: 3,
   hasTriedAllAddresses: true,
   listsOneNodeTwice: false,
-  isCommitted: true,
+  isCommittedMember: true,
   isJoiner: false,
   isReusingId: false,
   peerStoreId: storeOf("A"),
@@ -70,7 +70,7 @@ function textOf(verdict: CallVerdict): string {
   return verdict.type === "introduce" ? `introduce ${verdict.reason}` : verdict.type;
 }
 
-const unbound = { clusterId: null, configuration: null, isCommitted: false };
+const unbound = { clusterId: null, configuration: null, isCommittedMember: false };
 const stranger = { id: "X", storeId: storeOf("X"), clusterId: null, messages: [] };
 const unknown = { peerStoreId: null };
 const withOpenSlot = { ...unknown, configuration: configurationOf(["N", "A"], ["B"]) };
@@ -101,7 +101,7 @@ const cases: [what: string, given: Case, verdict: string][] = [
   ["the caller expects an unknown store here", { call: { toStoreId: "earlier" } }, "refuse wrong-store"],
   ["it expects another member's store", { call: { toStoreId: storeOf("B") } }, "introduce meant-for-another"],
   ["it expects a removed member's store", { call: { toStoreId: storeOf("C") }, self: withRemoved }, "introduce meant-for-another"],
-  ["it expects a member's store at an uncommitted node", { call: { toStoreId: storeOf("B") }, self: { isCommitted: false } }, "refuse wrong-store"],
+  ["it expects a member's store at an uncommitted node", { call: { toStoreId: storeOf("B") }, self: { isCommittedMember: false } }, "refuse wrong-store"],
   ["it expects an unknown store at a joiner", { call: { toStoreId: "earlier" }, self: { isJoiner: true } }, "introduce meant-for-another"],
   ["another cluster expects an unknown store at a complete one", { call: { ...foreign, toStoreId: "earlier" } }, "refuse foreign-cluster"],
   ["another cluster expects an unknown store at one with an open slot", { call: { ...foreign, toStoreId: "earlier" }, self: withOpenSlot }, "refuse wrong-store"],

@@ -24,11 +24,11 @@ const shaped =
 
 type Shape = Readonly<Record<string, Check>>;
 
-const HIGHEST_TERM = 2 ** 48;
+const MAX_TERM = 2 ** 48;
 const MAX_HEARTBEAT_MS = 60_000;
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 
-const term: Check = (value) => count(value) && (value as number) <= HIGHEST_TERM;
+const term: Check = (value) => count(value) && (value as number) <= MAX_TERM;
 
 const payload = (fields: Fields): boolean =>
   fields.data === undefined
