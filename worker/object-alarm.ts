@@ -1,35 +1,26 @@
 import type { AlarmReason } from "../shared/node/node-options.ts";
-import type { CallDepth } from "../shared/node/ports.ts";
+import { ObjectCallDepth } from "./call-depth.ts";
 import {
   BACKSTOP_MS,
-  DEPTH_RESET_THRESHOLD,
   FIRST_CATCH_UP_MS,
   FIRST_RETRY_MS,
   MAX_ALARM_TIME,
-  MAX_CALL_DEPTH,
   MAX_CATCH_UP_MS,
   MAX_RETRY_MS,
 } from "./defaults.ts";
 import type { ObjectStorage } from "./platform.ts";
 
-/**
- * The depth of nested calls: an alarm is the first event of its chain, while a request has already passed through the
- * Worker.
- */
-const DEPTH_OF_ALARM = 1;
-const DEPTH_OF_REQUEST = 2;
-
 type AlarmStorage = Pick<ObjectStorage, "setAlarm" | "deleteAlarm">;
 
 /**
  * An object's one alarm, which serves three purposes. It starts an evicted node that has a reason to run. It rings the
- * program's alarm (`defineObject`). And it restarts the platform's count of nested calls: a call counts as made by the
- * object's newest incoming event, so objects that call each other in turn get ever deeper, and the platform refuses a call
- * beyond a depth of 16. The earliest of the three times is stored.
+ * program's alarm (`defineObject`). And it restarts the platform's count of nested calls (call-depth.ts).
+ * The earliest of the three times is stored.
  *
  * Each change of the alarm is a billed row. Times are milliseconds since the epoch.
  */
-export class ObjectAlarm implements CallDepth {
+export class ObjectAlarm {
+  readonly callDepth = new ObjectCallDepth(() => this.#ringForDepth());
   readonly #storage: AlarmStorage;
   readonly #onError: (error: unknown) => void;
   #stored: number | null;
@@ -39,9 +30,6 @@ export class ObjectAlarm implements CallDepth {
   #isProvisional = false;
   /** Set while the alarm is to ring at once, because of the depth. */
   #resetAt: number | null = null;
-  #depth = DEPTH_OF_REQUEST;
-  /** Resumes the calls that wait because of the depth. */
-  readonly #heldCalls: (() => void)[] = [];
   /** The program's alarm time. undefined: the node has not reported it yet. */
   #programAt: number | null | undefined;
   /**
@@ -128,7 +116,7 @@ export class ObjectAlarm implements CallDepth {
     const isForDepth = this.#resetAt !== null && !isDue(this.#wakeAt) && !isDue(this.#programRingsAt);
     const programAt = this.#programAt === undefined ? 0 : this.#programAt;
     if (!isForDepth && isDue(programAt)) this.#programRingsAt = retryTime(Math.max(programAt!, since));
-    this.record(DEPTH_OF_ALARM);
+    this.callDepth.recordAlarm();
     this.#stored = null;
     this.#resetAt = null;
     if (!isForDepth) {
@@ -139,28 +127,10 @@ export class ObjectAlarm implements CallDepth {
     return !isForDepth;
   }
 
-  /** For a call that `withinDepthLimit` holds back, this is the greatest depth at which it may leave. */
-  get next(): number {
-    return this.#depth < MAX_CALL_DEPTH ? this.#depth + 1 : DEPTH_RESET_THRESHOLD;
-  }
-
-  /** Makes a call to another object. If it would be too deep, it waits until the count has restarted. */
-  withinDepthLimit<Result>(call: () => Promise<Result>): Promise<Result> {
-    if (this.#depth < MAX_CALL_DEPTH) return call();
-    return new Promise<void>((resume) => this.#heldCalls.push(resume)).then(call);
-  }
-
-  record(depth: number): void {
-    this.#depth = depth;
-    if (depth < DEPTH_RESET_THRESHOLD) for (const resume of this.#heldCalls.splice(0)) resume();
-    if (depth <= DEPTH_RESET_THRESHOLD) return;
+  #ringForDepth(): void {
     // The clock may have been set back since the alarm was set.
     this.#resetAt = Math.min(this.#resetAt ?? Number.POSITIVE_INFINITY, Date.now());
     this.#store();
-  }
-
-  recordRequest(): void {
-    this.record(DEPTH_OF_REQUEST);
   }
 
   #store(): void {

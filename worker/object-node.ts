@@ -6,6 +6,7 @@ import type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { NO_PROBE_HEADER } from "../shared/protocol/no-probe.ts";
 import { existingTables } from "../shared/storage/schema.ts";
+import type { ObjectCallDepth } from "./call-depth.ts";
 import { drain } from "./drain.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "./headers.ts";
 import type { Environment } from "./load-environment.ts";
@@ -123,8 +124,8 @@ export class ObjectNode<Machine extends StateMachine> {
     return this.#identified.identity;
   }
 
-  get callDepth(): ObjectAlarm {
-    return this.#alarm;
+  get callDepth(): ObjectCallDepth {
+    return this.#alarm.callDepth;
   }
 
   get isBlank(): boolean {
@@ -199,7 +200,7 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /** Answers clients. The Worker in front calls this with the node's name taken off the path. */
   async fetch(request: Request): Promise<Response> {
-    this.#alarm.recordRequest();
+    this.callDepth.recordRequest();
     const reply = (await this.#supervisor?.chaos?.answer(request)) ?? (await this.#answer(request));
     await drain(request);
     const { leader } = this;

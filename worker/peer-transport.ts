@@ -21,7 +21,7 @@ export interface PeerTransportOptions {
   /** This node's id. */
   readonly from?: string;
   readonly backoff?: PeerBackoff;
-  /** See `ObjectAlarm`. */
+  /** See `ObjectCallDepth`. */
   readonly callDepth?: { withinDepthLimit<Result>(call: () => Promise<Result>): Promise<Result> };
 }
 

@@ -4,8 +4,8 @@ import type { ExchangeBody } from "../../shared/node/ports.ts";
 import { packExchange } from "../../shared/node/wire/wire-packed.ts";
 import { AUTOMATIC_LEVEL } from "../../shared/raft/level.ts";
 import { Addresses } from "../../worker/addresses.ts";
+import { ObjectCallDepth } from "../../worker/call-depth.ts";
 import { readConfig } from "../../worker/config.ts";
-import { ObjectAlarm } from "../../worker/object-alarm.ts";
 import type { PeerObject } from "../../worker/peer-transport.ts";
 import { ObjectTransport } from "../../worker/peer-transport.ts";
 import { leaderOf, statusOf, stubOf } from "./support/cluster.ts";
@@ -65,11 +65,7 @@ describe("calls between objects", () => {
   });
 
   it("wait at the limit of depth, and are dropped if they time out there", async () => {
-    const callDepth = new ObjectAlarm(
-      { setAlarm: async () => {}, deleteAlarm: async () => {} },
-      null,
-      () => {},
-    );
+    const callDepth = new ObjectCallDepth(() => {});
     const exchange = vi.fn(async (body: ExchangeBody) => ({ status: 200, body }));
     const transport = new ObjectTransport({
       addresses,
@@ -80,7 +76,7 @@ describe("calls between objects", () => {
     callDepth.record(16);
     await expect(transport.post(B, "expired", 1)).rejects.toMatchObject({ failure: "timeout" });
     const held = transport.post(B, "held", LONG_MS);
-    callDepth.ring();
+    callDepth.recordAlarm();
     expect(await held).toEqual({ status: 200, body: "held" });
     expect(exchange).toHaveBeenCalledOnce();
   });
