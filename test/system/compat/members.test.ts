@@ -8,6 +8,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
 import { expectSound } from "./support/evidence.ts";
+import { untilAllApplied } from "./support/long-log.ts";
 import { leaderOf, mixedCluster, ReleasedNode, runRelease } from "./support/mixed-cluster.ts";
 import type { Release } from "./support/release.ts";
 import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
@@ -145,6 +146,30 @@ describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeo
       await expectSound(sandbox, cluster, writers);
     },
   );
+
+  test("a follower of 6143ac1 is backed up from its directory, and goes on", async ({ sandbox }) => {
+    const first = unpackRelease(sandbox, "first");
+    const cluster = await mixedCluster(sandbox, [first, first, first]);
+    cluster.start();
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    await follower.insist("SET x=before");
+    await untilAllApplied(cluster);
+    await follower.stop("SIGTERM");
+    await succeed(sandbox, PRESENT, "backup", "first.backup", "--data-dir", follower.dataDirectory);
+    follower.start();
+    await follower.started();
+    await follower.insist("SET x=after");
+    await untilAllApplied(cluster);
+
+    const restored = await newNode(sandbox, PRESENT, "R", []);
+    const place = ["--id", "R", "--data-dir", restored.dataDirectory, "--port", String(restored.port)];
+    await succeed(sandbox, PRESENT, "restore", "first.backup", ...place);
+    restored.start();
+    await restored.started();
+    await new Cluster([restored]).leader();
+    expect(await restored.get("x")).toBe("before");
+  });
 
   test.for(["second", "present"])(
     "a backup from a node of the %s release is restored by either release",
