@@ -84,6 +84,8 @@ export async function writeGroups({ url }: MiniflareEdge, round: number): Promis
       ask(`${url}/call/${name}/${method}`, "POST", JSON.stringify(argument), [status]);
     await handle("enter", { name: `${key}-first`, amount: 2 ** 40 });
     await handle("memo", String(round).repeat(20_000));
+    // An awake member stores its state with its next write. So each must apply the memo before the next entries arrive.
+    await untilLedgerApplied(url, name);
     await handle("enter", { name: `${key}-last`, amount: round });
     await handle("enter", { name: `${key}-last`, amount: -1 }, 409);
   };
@@ -107,17 +109,21 @@ export async function readGroups({ url }: MiniflareEdge, rounds: number): Promis
       if (JSON.stringify(await keysAt(member)) !== JSON.stringify(keys))
         throw new Error(`${name}${member} has other keys`);
     }
-    await until(`the members of the ledger ${name} have applied the same`, async () => {
-      const applied = ["A", "B", "C"].map(async (member) => {
-        const status = await ask(`${url}/ledgers/${name}/${member}/status?log=0`);
-        const { raft } = status as { raft: { appliedIndex: number; problem: unknown } };
-        if (raft.problem !== null) throw new Error(`${name}/${member}: ${JSON.stringify(raft.problem)}`);
-        return raft.appliedIndex;
-      });
-      return new Set(await Promise.all(applied)).size === 1;
-    });
+    await untilLedgerApplied(url, name);
   }
   return content;
+}
+
+async function untilLedgerApplied(url: string, name: string): Promise<void> {
+  await until(`the members of the ledger ${name} have applied the same`, async () => {
+    const applied = ["A", "B", "C"].map(async (member) => {
+      const status = await ask(`${url}/ledgers/${name}/${member}/status?log=0`);
+      const { raft } = status as { raft: { appliedIndex: number; problem: unknown } };
+      if (raft.problem !== null) throw new Error(`${name}/${member}: ${JSON.stringify(raft.problem)}`);
+      return raft.appliedIndex;
+    });
+    return new Set(await Promise.all(applied)).size === 1;
+  });
 }
 
 /** How many ledgers' objects of a stopped runtime have stored a state. */
