@@ -72,7 +72,7 @@ export class AddressChanges {
     const { network, monitor, counts } = this.#cluster;
     if (this.#hasMoved || machine.options.isObject || machine.process === null || !this.#knowsAll(machine))
       return;
-    if (this.#cluster.machines.some((one) => this.#hasOnlyItsList(one))) return;
+    if (this.#cluster.machines.some((one) => this.#wouldLose(one, machine))) return;
     this.#hasMoved = true;
     machine.crash(false);
     machine.address = this.unused();
@@ -83,11 +83,14 @@ export class AddressChanges {
   }
 
   /**
-   * A founder without entries accepts messages only from its listed addresses. After a move the operator must correct
-   * that list.
+   * A founder without an entry of the cluster identifies a node at its listed address, or by the entry of an abandoned
+   * founding. If any other node moves, the operator must correct the founder's peer list.
    */
-  #hasOnlyItsList({ id, joins, hasLostDisk }: SimulatedMachine): boolean {
-    return joins === null && !hasLostDisk && this.#cluster.monitor.logs.of(id).durable.log.length === 0;
+  #wouldLose({ id, joins, hasLostDisk }: SimulatedMachine, mover: SimulatedMachine): boolean {
+    const { logs } = this.#cluster.monitor;
+    if (joins !== null || hasLostDisk || logs.hasEntryOfCluster(id)) return false;
+    const slots = logs.of(id).durable.log.at(-1)?.configuration?.slots ?? [];
+    return !slots.some((slot) => slot.id === mover.id);
   }
 
   /**

@@ -294,11 +294,11 @@ export class MemberChanges {
     if (isInPlace && knowsIt && this.#random.chance(0.5)) machine.joins = null;
   }
 
-  /** Restarts with `--join` a founder that got no entry before all others left. It knows no address of its cluster. */
+  /** Restarts with `--join` a founder that got no entry of the cluster before all others left. It knows no member's address. */
   #redirectFounders(): void {
     const voters = this.#livingVoters();
     const founders = voters.filter((one) => !this.#added.includes(one));
-    if (founders.some(({ id }) => this.#cluster.monitor.logs.of(id).durable.log.length > 0)) return;
+    if (founders.some(({ id }) => this.#cluster.monitor.logs.hasEntryOfCluster(id))) return;
     const via = voters.find((one) => !founders.includes(one))?.address;
     for (const machine of founders) {
       if (via === undefined || machine.node === null || machine.joins?.via === via) continue;

@@ -63,6 +63,13 @@ export class LogInvariants {
     return this.committedLog.at(-1)?.configuration;
   }
 
+  /** Whether the node's disk has an entry of a founded cluster. An entry of a founding that never committed is none. */
+  hasEntryOfCluster(id: NodeId): boolean {
+    const { log, clusterId } = this.of(id).durable;
+    if (log.length === 0) return false;
+    return clusterId !== null || log[0]!.configuration?.clusterId === this.committedConfiguration?.clusterId;
+  }
+
   /** The highest commit index of all nodes. */
   get committedIndex(): LogIndex {
     return this.committedLog.length;

@@ -2,6 +2,8 @@ import { expect, test } from "vitest";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import { LogStore } from "../../../shared/storage/log-store.ts";
 import type { Machine } from "./support/machine.ts";
+import { addressOf } from "./support/machine.ts";
+import { join, remove, untilVoters } from "./support/members.ts";
 import { isCaughtUp, World } from "./support/world.ts";
 
 /** A node that takes its first entry for committed counts majorities without the open slots. It must not err in that. */
@@ -100,4 +102,63 @@ test("two of three founders that have not heard of the commit wait for the third
   expect(world.leaders).toEqual([]);
   await B.start();
   await world.until(() => world.machines.every((machine) => isCaughtUp(world, machine)));
+});
+
+/** A holds the entry of a founding that never committed. B and C found the cluster, and A gets its slot but no entry. */
+async function withAbandonedFounding(): Promise<[World, Machine, Machine, Machine]> {
+  const world = new World(["A", "B", "C"]);
+  const [A, B, C] = world.machines as [Machine, Machine, Machine];
+  found(world, A, "AC", 1);
+  logOf(C).saveHardState({ term: 1, votedFor: "C" });
+  for (const machine of [B, C]) await machine.start();
+  await world.answer(B.execute("SET x=1"));
+  world.fate = ({ body }, to) => (to === A && body.includes("AppendEntries") ? "lost" : "arrives");
+  await A.start();
+  await untilVoters(world, "A", "B", "C");
+  expect(A.raft).toMatchObject({ lastIndex: 1, clusterId: null });
+  A.crash();
+  world.heal();
+  return [world, A, B, C];
+}
+
+test("a founder with an abandoned founding catches up through --join after the other founders have left", async () => {
+  const [world, A, B, C] = await withAbandonedFounding();
+  for (const id of ["D", "E"]) await join(world, id, "B");
+  await untilVoters(world, "A", "B", "C", "D", "E");
+  for (const founder of [B, C]) {
+    await remove(world, world.machine("D"), founder.id);
+    founder.crash();
+  }
+  A.peers = ["D"];
+  A.joins = {};
+  await A.start();
+  await world.until(() => isCaughtUp(world, A));
+  expect([...A.store.dump()]).toEqual([...world.leader.store.dump()]);
+});
+
+async function moveAndLead(world: World, mover: Machine, other: Machine): Promise<void> {
+  for (const machine of [mover, other]) machine.crash();
+  mover.address = addressOf("elsewhere");
+  // Otherwise it would not find the mover in its peer list, and would pass on the leader's address.
+  other.listsIds = true;
+  world.fate = ({ from, body }) => (from === other && body.includes('"RequestVote"') ? "lost" : "arrives");
+  for (const machine of [mover, other]) await machine.start();
+  await world.until(() => mover.leads);
+}
+
+test("a founder with an abandoned founding catches up through a corrected --peers after the leader has moved", async () => {
+  const [world, A, B, C] = await withAbandonedFounding();
+  await moveAndLead(world, B, C);
+  A.peers = ["elsewhere", "C"];
+  await A.start();
+  await world.until(() => isCaughtUp(world, A));
+  expect([...A.store.dump()]).toEqual([...B.store.dump()]);
+});
+
+test("a founder follows a moved leader without a correction, if its abandoned founding names that leader", async () => {
+  const [world, A, B, C] = await withAbandonedFounding();
+  await moveAndLead(world, C, B);
+  await A.start();
+  await world.until(() => isCaughtUp(world, A));
+  expect([...A.store.dump()]).toEqual([...C.store.dump()]);
 });

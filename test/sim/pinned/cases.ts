@@ -258,6 +258,12 @@ const ANSWER_AT_OLD_ADDRESS: PinnedCase = {
   name: "all holds with the seed in which a leader moved and answered once more at its old address",
 };
 
+/** Equally rare. It fails if the operator takes that entry for one of the cluster. rival-foundings.test.ts has the remedies. */
+const ABANDONED_FOUNDING: PinnedCase = {
+  ...LOST_FOUNDER,
+  name: "all holds with the seed in which a founder had only the entry of an abandoned founding",
+};
+
 /** Equally rare. It fails if the evictions of awake founders outlast the faults (sim/faults/lulls.ts). */
 const LATE_FOUNDING: PinnedCase = {
   ...LOST_FOUNDER,
@@ -298,4 +304,5 @@ export const CASES: readonly PinnedCase[] = [
   WIPED_JOIN_ADDRESS,
   LATE_FOUNDING,
   ANSWER_AT_OLD_ADDRESS,
+  ABANDONED_FOUNDING,
 ];
