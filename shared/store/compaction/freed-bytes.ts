@@ -17,4 +17,9 @@ export class FreedBytes {
     this.bytes = Math.max(0, this.bytes + freed - taken);
     this.late = Math.max(0, this.late + freed - taken);
   }
+
+  copyFrom({ bytes, late }: FreedBytes): void {
+    this.bytes = bytes;
+    this.late = late;
+  }
 }

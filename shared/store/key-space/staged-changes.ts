@@ -1,4 +1,4 @@
-import type { FreedBytes } from "../compaction/freed-bytes.ts";
+import { FreedBytes } from "../compaction/freed-bytes.ts";
 import { extraOf, extraText, valueEntry } from "../keys/key-extra.ts";
 import type { KeyHead, KeyState } from "../keys/key-state.ts";
 import { isAbsent } from "../keys/key-state.ts";
@@ -36,6 +36,8 @@ export class StagedChanges {
   #staged: KeyRecord[] = [];
   /** Their fields from before the entry. null: the entry is never undone. */
   #saved: SavedRecord[] | null = null;
+  /** The freed bytes without the entry's changes. Valid while `#saved` is set. */
+  readonly #savedFreed = new FreedBytes();
   /** The prefixes that the entry has deleted. All keys that are left under them were put by the entry after that. */
   #emptied = new PrefixMap<string>();
   #puts = 0;
@@ -53,6 +55,7 @@ export class StagedChanges {
   /** Makes it possible to undo the entry's changes with `rollBack`. */
   keepForRollback(): void {
     this.#saved = [];
+    this.#savedFreed.copyFrom(this.#parts.freed);
   }
 
   /** Applies range tombstones to a record. Creating a range tombstone does not update the records under it. */
@@ -64,6 +67,8 @@ export class StagedChanges {
     else {
       scans.keep(record, deletedAt);
       this.#parts.freed.note(record.keyLength, record.valueLength, null);
+      // An earlier entry has deleted the key, and a rollback keeps that.
+      this.#savedFreed.note(record.keyLength, record.valueLength, null);
       record.markDeleted(deletedAt);
     }
     return record;
@@ -220,6 +225,7 @@ export class StagedChanges {
   rollBack(): void {
     this.#parts.cache.rollBack(this.#saved ?? []);
     this.#parts.deletions.rollback();
+    if (this.#saved !== null) this.#parts.freed.copyFrom(this.#savedFreed);
     this.#reset();
   }
 

@@ -1,0 +1,38 @@
+import { expect, test } from "vitest";
+import { Bench, del, put } from "../support.ts";
+
+/** The node compacts for space by `freedBytes`, so an entry that is rolled back must not change that count. */
+
+const LARGE = new Uint8Array(100_000);
+const MISMATCH = put("other", "x", { cas: 99 });
+
+const freedBy = (bench: Bench) => bench.store.reclaimer!.freedBytes;
+
+test("a refused batch frees nothing by its deletions", () => {
+  const bench = new Bench();
+  bench.operations([put("large", LARGE)]);
+  expect(bench.operations([del("large"), MISMATCH], true)).toMatchObject({ ok: false });
+  expect(freedBy(bench)).toBe(0);
+});
+
+test("a refused batch does not take up the space of an earlier deletion by its puts", () => {
+  const bench = new Bench();
+  bench.operations([put("large", LARGE)]);
+  bench.operations([del("large")]);
+  const freed = freedBy(bench);
+  expect(freed).toBeGreaterThan(LARGE.length);
+  expect(bench.operations([put("new", LARGE), MISMATCH], true)).toMatchObject({ ok: false });
+  expect(freedBy(bench)).toBe(freed);
+});
+
+test("a key under an earlier range tombstone counts as freed, although a refused batch came upon it first", () => {
+  const bench = new Bench({ deletedKeys: 1 }).atLevel(2);
+  bench.operations([put("dir/a", "1"), put("dir/b", LARGE)]);
+  bench.operations([del("dir/", { recurse: true })]);
+  expect(bench.operations([put("dir/b", "2"), MISMATCH], true)).toMatchObject({ ok: false });
+  const steps = bench.store.reclaimer!.release();
+  bench.flush();
+  while (!bench.storage.transactionSync(() => steps.next()).done);
+  expect(freedBy(bench)).toBeGreaterThan(LARGE.length);
+  expect(freedBy(bench)).toBeLessThan(2 * LARGE.length);
+});
