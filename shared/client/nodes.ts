@@ -64,6 +64,10 @@ export class Nodes {
     return time + Math.max(Date.now() - wall, performance.now() - monotonic);
   }
 
+  get knowsLogTime(): boolean {
+    return this.#logTime !== null;
+  }
+
   recordLogTime(time: number): void {
     this.#logTime = { time, wall: Date.now(), monotonic: performance.now() };
   }

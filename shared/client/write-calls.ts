@@ -1,5 +1,5 @@
 import type { CallId } from "../protocol/call-id.ts";
-import { createCallId, TIME_HEADER } from "../protocol/call-id.ts";
+import { createCallId, MIN_KEPT_MS, TIME_HEADER } from "../protocol/call-id.ts";
 import type { Exchanged } from "./exchange.ts";
 import type { KnownNode, Nodes } from "./nodes.ts";
 import type { RetryVerdict } from "./verdict.ts";
@@ -26,12 +26,22 @@ export type NextStep = "resend" | "last-round" | "retry";
  * can take effect.
  *
  * The write switches to another call, or to a plain request, only if its call has certainly had no effect, or if the
- * caller allows a second effect.
+ * caller allows a second effect. A copy that a proxy may have sent does not prevent the switch, but counts for the
+ * reported outcome.
  */
 export class WriteCalls {
   readonly #nodes: Nodes;
   #mayRepeat: boolean;
   #call: CallId | null = null;
+  /** When the current call was created, by the monotonic clock. */
+  #createdAt = 0;
+  /** The current call was dated by this machine's clock, because no reply had given the log's time yet. */
+  #isDateGuessed = false;
+  /**
+   * The calls that a node has refused for a reason of its own, such as a missing leader. A proxy may have sent the same
+   * request to another node first, so only the log can tell whether they took effect.
+   */
+  #unproven: readonly CallId[] = [];
   /** A request of the current call may have taken effect. */
   #isCallUnknown = false;
   /** A plain request, or one of an earlier call, may have taken effect. The current call cannot deduplicate that. */
@@ -45,8 +55,19 @@ export class WriteCalls {
     this.#mayRepeat = mayRepeat;
   }
 
+  /** The write may have taken effect, or may yet. */
   get isUnknown(): boolean {
-    return this.#isCallUnknown || this.isOtherUnknown;
+    return this.#isCallUnknown || this.isOtherUnknown || this.#unproven.length > 0;
+  }
+
+  /** The longest wait for one node. A wrong date must be found while the nodes still keep the call's id. */
+  get maxWaitMs(): number {
+    const mayCorrect = this.#call !== null && this.#isDateGuessed && this.#ageMs < MIN_KEPT_MS;
+    return mayCorrect ? MIN_KEPT_MS / 2 : Number.POSITIVE_INFINITY;
+  }
+
+  get #ageMs(): number {
+    return performance.now() - this.#createdAt;
   }
 
   get #mayLeaveCall(): boolean {
@@ -60,8 +81,11 @@ export class WriteCalls {
       this.#leaveCall();
       return null;
     }
+    if (this.#call !== null) return this.#call;
+    this.#createdAt = performance.now();
+    this.#isDateGuessed = !this.#nodes.knowsLogTime;
     const lifetimeMs = Math.min(remainingMs, MAX_LIFETIME_MS) + MARGIN_MS;
-    this.#call ??= createCallId(Math.ceil(this.#nodes.logTime() + lifetimeMs));
+    this.#call = createCallId(Math.ceil(this.#nodes.logTime() + lifetimeMs));
     return this.#call;
   }
 
@@ -86,7 +110,11 @@ export class WriteCalls {
   }
 
   /** A request with the current call was answered by an error. `hasTime`: the reply has the log's time. */
-  recordError(node: KnownNode, { code, status, outcome }: RetryVerdict, hasTime: boolean): NextStep {
+  recordError(
+    node: KnownNode,
+    { code, status, outcome, again, replyStatus }: RetryVerdict,
+    hasTime: boolean,
+  ): NextStep {
     // A program's own error may have any code. It has the log's time, and with 5xx the outcome `applied`.
     if (code === "result-lost" && outcome === "applied" && !hasTime) {
       this.#isCallUnknown = true;
@@ -94,6 +122,8 @@ export class WriteCalls {
       return "last-round";
     }
     if ((code === "call-expired" || code === "call-too-early") && status >= 500 && outcome !== "applied") {
+      if (hasTime && code === "call-expired") this.#recordExpired();
+      else this.#recordUnproven();
       if (!hasTime || !this.#mayLeaveCall) return "last-round";
       this.#leaveCall();
       return "resend";
@@ -101,15 +131,40 @@ export class WriteCalls {
     if (hasTime && outcome !== "unknown") {
       // The error is the call's result, so it holds for all of its requests.
       this.#isCallUnknown = false;
+      this.#recordProven();
       this.#leaveCall();
       return "retry";
     }
     if (outcome !== "none") return "retry";
+    // A refusal that is worth a retry is not one that every node would give.
+    if (again && replyStatus !== null) this.#recordUnproven();
     // The timeout is a write's only parameter, and it carries the call. So this error means that the node does not know
     // calls.
     if (code === "bad-parameter") node.plainUntil = performance.now() + PLAIN_WRITES_MS;
     else if (code === "older-members") this.#isLevelTooLow = true;
     else return "retry";
     return this.#mayLeaveCall ? "resend" : "last-round";
+  }
+
+  /**
+   * A node has applied the log beyond the call's end, and does not know its id. So the call has had no effect, unless the
+   * node has forgotten the id. Each of two facts rules that out: the call is younger than `MIN_KEPT_MS`, or it had expired
+   * before it was created. The first can fail at a restarted node, and the second if the leader's clock steps ahead. So a
+   * request that is known to be unanswered needs both.
+   */
+  #recordExpired(): void {
+    const isStillKept = this.#ageMs < MIN_KEPT_MS;
+    const wasNeverValid = this.#isDateGuessed && this.#nodes.logTime() - this.#ageMs > this.#call!.until;
+    if (isStillKept && wasNeverValid) this.#isCallUnknown = false;
+    if (isStillKept || wasNeverValid) this.#recordProven();
+    else this.#recordUnproven();
+  }
+
+  #recordUnproven(): void {
+    if (!this.#unproven.includes(this.#call!)) this.#unproven = [...this.#unproven, this.#call!];
+  }
+
+  #recordProven(): void {
+    this.#unproven = this.#unproven.filter((call) => call !== this.#call);
   }
 }

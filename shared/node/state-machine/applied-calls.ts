@@ -1,3 +1,4 @@
+import { MIN_KEPT_MS } from "../../protocol/call-id.ts";
 import { hashText } from "../../raft/encoding.ts";
 import type { LogIndex } from "../../raft/types.ts";
 import type { CallId, LogEntry } from "../../storage/entry.ts";
@@ -42,8 +43,6 @@ const RESULTS_ROW = `${CALL_MARK}results`;
 /** The longest outcome that is kept with its id, in characters. That of a put has about a hundred. */
 const MAX_SMALL_OUTCOME = 256;
 const MAX_CALLS_IN_ROW = 128;
-/** A caller whose clock is behind waits longer than its call's `until` shows. This is the client's default time limit. */
-const MIN_KEPT_MS = 10_000;
 
 /** A quiet node keeps this many calls in memory. */
 const MAX_QUIET_CALLS = 128;
@@ -78,6 +77,11 @@ export class AppliedCalls {
     for (const call of calls) this.#calls.set(call[0], call);
     this.#rows.set(node, { calls, until: boot, keptUntil: Number.NEGATIVE_INFINITY, state: "stored" });
     return true;
+  }
+
+  /** Keeps the loaded ids for `MIN_KEPT_MS` from `now`, because it is not known how long ago they were applied. */
+  keepLoaded(now: number): void {
+    for (const row of this.#rows.values()) row.keptUntil = now + MIN_KEPT_MS;
   }
 
   /** The number of ids that are kept. */
@@ -140,13 +144,13 @@ export class AppliedCalls {
   add({ id, until }: CallId, entry: LogEntry, result: unknown, now = Number.NEGATIVE_INFINITY): void {
     // A volatile state machine is given its entries again at a start.
     if (this.#find(id) !== undefined) return;
-    const { index, ordinal, term } = entry;
-    const text = outcomeToText({ index, ordinal, term, result }, this.#maxResultBytes);
+    const { index, ordinal, term, data } = entry;
+    const text = outcomeToText({ index, ordinal, term, schema: data.schema, result }, this.#maxResultBytes);
     const isSmall = text !== null && text.length <= MAX_SMALL_OUTCOME;
     const call: StoredCall = isSmall ? [id, index, until, text] : [id, index, until];
     if (text !== null && !isSmall) this.#largeResults.add(id, text);
     this.#calls.set(id, call);
-    const lifetimeMs = until - entry.data.time;
+    const lifetimeMs = until - data.time;
     const row = this.#openRow(lifetimeMs > MAX_CALL_MS ? "far" : "near", index);
     row.calls.push(call);
     row.until = Math.max(row.until, until);

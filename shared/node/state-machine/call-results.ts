@@ -7,6 +7,8 @@ export interface FirstOutcome {
   readonly index: LogIndex;
   readonly ordinal: number;
   readonly term: Term;
+  /** The schema of that entry. Earlier releases have not stored it. */
+  readonly schema?: number;
   readonly result: unknown;
 }
 
