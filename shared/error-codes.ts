@@ -66,6 +66,7 @@ type ListedCode =
   | "session-exists"
   | "locks-held"
   | "too-many-locks"
+  | "call-id-reused"
   | "older-members"
   | "last-voter"
   | "no-majority"

@@ -199,6 +199,8 @@ export type RaftEvent =
   | { readonly type: "deadline" }
   /** `awaitedBy`: the follower whose client waits for these entries. */
   | { readonly type: "propose"; readonly proposals: readonly Proposal[]; readonly awaitedBy?: NodeId }
+  /** Appends an empty entry. It is refused like a proposal. */
+  | { readonly type: "noop" }
   /** Asks for a read index. The answer is in `Work.reads` under the same id, which must not be 0. */
   | { readonly type: "read"; readonly readId: number }
   /** Ends the quiet state, because a client needs the cluster. Proposals and reads do so by themselves. */

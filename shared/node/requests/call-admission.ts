@@ -1,5 +1,7 @@
 import type { RaftLiteError } from "../../errors.ts";
+import { DELETION_SCHEMA } from "../../storage/deletion.ts";
 import type { CallId } from "../../storage/entry.ts";
+import { CHANGE_SCHEMA } from "../../storage/entry.ts";
 import { MAX_CALL_MS } from "../defaults.ts";
 import type { AppliedCalls } from "../state-machine/applied-calls.ts";
 import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusals.ts";
@@ -34,4 +36,9 @@ export function callRefusal(
   return calls.size >= maxCalls && calls.countBeyond(current) >= maxCalls
     ? tooManyCallsError(maxCalls)
     : null;
+}
+
+/** Whether an entry of the schema `logged` can be that of a command of the schema `sent`. An object logs a command as its change. */
+export function isSameKind(sent: number, logged: number): boolean {
+  return sent === logged || (logged === CHANGE_SCHEMA && sent !== DELETION_SCHEMA);
 }

@@ -133,6 +133,12 @@ export function callTooEarlyError(until: number, time: number): RaftLiteError {
   return new RaftLiteError("call-too-early", message, { status: 503, details: { outcome: "none", time } });
 }
 
+export function callIdReusedError(): RaftLiteError {
+  const message =
+    "this call id was already used for another kind of command, so this command was not executed: give each write a new random id";
+  return new RaftLiteError("call-id-reused", message, { status: 409, details: { outcome: "none" } });
+}
+
 export function tooManyCallsError(count: number): RaftLiteError {
   const message = `this node keeps the ids of ${count} recent writes, and has no room for more: try again soon`;
   return new RaftLiteError("overloaded", message, { status: 429 });
