@@ -1,10 +1,10 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { ChaosState } from "../../shared/protocol/chaos.ts";
 import { members } from "../../shared/util/json.ts";
-import { failure } from "../commands/command-command.ts";
 import type { JsonReply, JsonRequest } from "../support/http-json.ts";
 import { firstReached } from "../support/http-json.ts";
 import { readStatus } from "../support/node-report.ts";
+import { failure } from "../support/reply-text.ts";
 
 export type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonReply>;
 

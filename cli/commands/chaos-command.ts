@@ -12,10 +12,10 @@ import { answers, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
 import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
 import { firstReached, requestJson } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
+import { failure } from "../support/reply-text.ts";
 import { commandLine } from "../support/shell-text.ts";
 import { readNodeUrl } from "../support/trusted-ca.ts";
 import { withoutQuotes } from "../support/typed-words.ts";
-import { failure } from "./command-command.ts";
 
 const TIMEOUT_MS = 5000;
 /** All nodes of `npm start`, because the first may be the one that was stopped. */

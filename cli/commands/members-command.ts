@@ -5,8 +5,8 @@ import { callingCommand, clusterUrls, givenToken } from "../support/cluster-flag
 import type { JsonRequest } from "../support/http-json.ts";
 import { chooseNode, firstReached, requestJson } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
+import { failure } from "../support/reply-text.ts";
 import { textTable } from "../support/text-table.ts";
-import { failure } from "./command-command.ts";
 
 /** A leader that is to be removed hands over first. */
 const REMOVE_TIMEOUT_MS = 30_000;

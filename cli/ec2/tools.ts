@@ -2,10 +2,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import type { Issuer } from "../certs/issue.ts";
 import { createCa, issueCertificate } from "../certs/issue.ts";
-import { sendCommand } from "../commands/command-command.ts";
 import { membersAt } from "../commands/members-command.ts";
 import type { NodeReport } from "../support/node-report.ts";
 import { reportOf } from "../support/node-report.ts";
+import { sendCommand } from "../support/send-command.ts";
 import { trustCa } from "../support/trusted-ca.ts";
 import { loadBundle } from "./bundle/load-bundle.ts";
 import { operatorCidr } from "./client-cidr.ts";
@@ -33,7 +33,11 @@ export interface Tools {
   /** Asks a node for the members of its cluster. Throws RaftLiteErrors. */
   readonly members: (url: string) => Promise<readonly MemberStatus[]>;
   /** Sends one command to a node and prints the result. */
-  readonly sendCommand: typeof sendCommand;
+  readonly sendCommand: (
+    url: string,
+    cmd: string,
+    options: Parameters<typeof sendCommand>[2],
+  ) => Promise<void>;
   /** Aborted when the user ends a command that has no end of its own. */
   readonly stop: AbortSignal;
 }
@@ -55,7 +59,7 @@ export function realTools(stop: AbortSignal): Tools {
     trustCa,
     report: (url) => reportOf(url, null, REPORT_WITHIN_MS),
     members: (url) => membersAt(url, null),
-    sendCommand,
+    sendCommand: (url, cmd, options) => sendCommand([url], cmd, options),
     stop,
   };
 }

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
-import { failure, resultText } from "../../cli/commands/command-command.ts";
 import { assessCluster, clusterTable } from "../../cli/support/cluster-view.ts";
 import type { NodeReport } from "../../cli/support/node-report.ts";
 import { readStatus } from "../../cli/support/node-report.ts";
+import { failure, resultText } from "../../cli/support/reply-text.ts";
 import { textTable } from "../../cli/support/text-table.ts";
 
 const addresses: Record<string, string> = {

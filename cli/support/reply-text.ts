@@ -1,0 +1,27 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { printable } from "../../shared/text/printable.ts";
+import { members } from "../../shared/util/json.ts";
+import type { JsonReply } from "./http-json.ts";
+
+export const PERHAPS_DONE = " (it may have been carried out, or still be)";
+
+/** The node's problem+json as an error, with what it means for the command. */
+export function failure(url: string, { status, body }: JsonReply): RaftLiteError {
+  const problem = members(body);
+  const said = problem.detail ?? problem.error;
+  if (typeof said !== "string") {
+    return new RaftLiteError("no-node", `${url} is no node of ours: it answered HTTP ${status}`);
+  }
+  const code = typeof problem.code === "string" ? problem.code : "refused";
+  const notDone = problem.outcome === "none" ? " (it was not carried out)" : "";
+  const perhapsDone = said.includes("may have been carried out") ? "" : PERHAPS_DONE;
+  const outcome = problem.outcome === "unknown" ? perhapsDone : notDone;
+  return new RaftLiteError(code, `${said}${outcome}`);
+}
+
+/** The result on the first line, and on the second the command's place in the log. */
+export function resultText(body: unknown): string {
+  const { result, index, term, leader } = body as Record<string, unknown>;
+  const shown = typeof result === "string" ? result : JSON.stringify(result);
+  return `${printable(shown)}\n${printable(`(index ${index}, term ${term}, leader ${leader})`)}`;
+}

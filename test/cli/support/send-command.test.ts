@@ -1,0 +1,66 @@
+import { once } from "node:events";
+import type { RequestListener } from "node:http";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { sendCommand } from "../../../cli/support/send-command.ts";
+import { splitTimeout } from "../../../shared/protocol/call-id.ts";
+
+const RESULT = { ok: true, index: 0, term: 3, leader: "A", result: "OK" };
+const breaks: RequestListener = (request) => void request.socket.destroy();
+const answers =
+  (status: number, body: object): RequestListener =>
+  (_, response) =>
+    void response.writeHead(status).end(JSON.stringify(body));
+
+async function serve(...listeners: RequestListener[]) {
+  const ids: (string | undefined)[] = [];
+  const server = createServer((request, response) => {
+    ids.push(splitTimeout(request.url!).call?.id);
+    listeners.shift()!(request, response);
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  onTestFinished(() => {
+    write.mockRestore();
+    server.close();
+  });
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const send = () => sendCommand([url], "SET x=5", { token: null, json: true });
+  return { server, ids, send, printed: () => JSON.parse(String(write.mock.calls[0]![0])) };
+}
+
+test("a command whose response is lost is sent again with the same call id", async () => {
+  const { ids, send, printed } = await serve(breaks, answers(200, RESULT));
+  await send();
+  expect(ids).toEqual([expect.any(String), ids[0]]);
+  expect(printed()).toEqual(RESULT);
+});
+
+test("a node of an earlier release gets the command once, without a call id", async () => {
+  const { ids, send } = await serve(answers(400, { code: "bad-parameter" }), breaks);
+  await expect(send()).rejects.toThrow(/^cannot reach .* \(it may have been carried out/);
+  expect(ids).toEqual([expect.any(String), undefined]);
+});
+
+test("a refusal is printed as the node sent it", async () => {
+  const problem = { code: "unknown-verb", detail: "no such verb" };
+  const { send, printed } = await serve(answers(400, problem));
+  await expect(send()).rejects.toThrow(/^no such verb$/);
+  expect(printed()).toEqual(problem);
+});
+
+test("a refusal after a lost response is printed with an unknown outcome", async () => {
+  const { send, printed } = await serve(
+    breaks,
+    answers(507, { code: "storage-full", detail: "full", outcome: "none" }),
+  );
+  await expect(send()).rejects.toThrow("may have been carried out");
+  expect(printed()).toMatchObject({ code: "storage-full", outcome: "unknown" });
+});
+
+test("a closed port is reported without retries", async () => {
+  const { server, send } = await serve();
+  await once(server.close(), "close");
+  await expect(send()).rejects.toThrow("nobody listens there; name another node with --url");
+});
