@@ -84,7 +84,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
       node: () => this.#running?.node ?? null,
       stop: () => this.#stop(),
       start: () => state.blockConcurrencyWhile(() => this.#openSoon()),
-      forgetFailures: () => failures.forget(this.#key),
+      forgetFailures: () => this.forgetFailures(),
     });
   }
 
@@ -180,6 +180,11 @@ export class NodeSupervisor<Machine extends StateMachine> {
     this.#running = null;
     this.#refusal = this.#recordFailure(error);
     if (this.#removal === null) this.#state.abort("the node has failed");
+  }
+
+  /** Clears the backoff. If the object ends now, that does not count as a failure either. */
+  forgetFailures(): void {
+    failures.forget(this.#key);
   }
 
   get #hasTables(): boolean {
@@ -279,7 +284,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
   #recordRemoval(): RaftLiteError {
     const why = "was removed from its cluster: take it out of RAFT_NODES. A new node needs a new name";
     this.#removal = this.#unavailable(NOT_A_MEMBER, why);
-    failures.forget(this.#key);
+    this.forgetFailures();
     this.#alarm.setProgramTime(null);
     this.#log("log", `${this.#removal.message}`);
     return this.#removal;

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../errors.ts";
 import type { CallId } from "../storage/entry.ts";
 import { MAX_ERROR_PAUSE_MS, MEMBER_IDS, ROUND_PAUSE_MS } from "./defaults.ts";
 import { classifyError, forbidsRetry, unreachableError } from "./platform-error.ts";
+import { isReload } from "./reload.ts";
 import type { Stopwatch } from "./stopwatch.ts";
 import type { MemberProblem, ReplyVerdict } from "./verdict.ts";
 import { isInDoubt, isLasting, verdictOf } from "./verdict.ts";
@@ -126,7 +127,7 @@ export class Attempts<Answer> {
       waitMs,
       signal: abort.signal,
     };
-    const ended = (async () => await this.#request.send(attempt))().then(
+    const ended = this.#send(attempt).then(
       (reply) => {
         this.#pauses.delete(member);
         this.#end(member, reply);
@@ -140,6 +141,17 @@ export class Attempts<Answer> {
     this.#leaderless.delete(member);
     this.#lasting.delete(member);
     return ended;
+  }
+
+  /** A hot reload is no failure of the member, so the attempt is sent to it once more. */
+  async #send(attempt: MemberAttempt): Promise<MemberReply<Answer>> {
+    try {
+      return await this.#request.send(attempt);
+    } catch (error) {
+      if (!isReload(error) || this.#isClosed) throw error;
+      this.#mayHaveWritten = true;
+      return await this.#request.send(attempt);
+    }
   }
 
   allEnded(): Promise<unknown> {

@@ -1,6 +1,7 @@
 import type { ErrorCode } from "../../shared/error-codes.ts";
 import type { MemberAttempt, MemberReply } from "../../shared/groups/attempts.ts";
 import { unansweredError } from "../../shared/groups/attempts.ts";
+import { repeatAfterReload } from "../../shared/groups/reload.ts";
 import { clientCallOf } from "../../shared/http/call.ts";
 import { retryStatusOf } from "../../shared/http/consul/retry-status.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../../shared/http/limits.ts";
@@ -86,8 +87,9 @@ export async function forwardToMember(
   const url = call === undefined ? request.url : withParameters(request.url, { timeout: `${timeoutMs}` });
   const init = await repeatable(request, base);
   const asked = withCall(new Request(url, { ...init, signal: request.signal }), call);
+  const send = () => objects.stubOf(member).fetch(asked);
   try {
-    return bare(await objects.stubOf(member).fetch(asked));
+    return bare(await (isRead(request) ? repeatAfterReload(send) : send()));
   } catch (error) {
     throw unansweredError(!isRead(request), error);
   }

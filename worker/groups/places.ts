@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
 import type { HandleRequest, MemberAnswer, MemberRpc } from "../../shared/groups/member-rpc.ts";
 import { classifyError, forbidsRetry } from "../../shared/groups/platform-error.ts";
+import { isReload } from "../../shared/groups/reload.ts";
 import { OBJECT_BASE } from "../../shared/node/peers/discovery/object-addresses.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { makeConfiguration } from "../../shared/raft/configuration.ts";
@@ -77,7 +78,7 @@ export class GroupObjects {
         return await send();
       } catch (error) {
         // An attempt that is no longer needed ends with an error too.
-        if (signal?.aborted !== true) this.#recordFailure(id, error);
+        if (signal?.aborted !== true && !isReload(error)) this.#recordFailure(id, error);
         throw error;
       }
     };

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { GroupRequest, MemberAttempt, MemberReply } from "../../../shared/groups/attempts.ts";
 import { Failover } from "../../../shared/groups/failover.ts";
+import { RELOAD_REASON } from "../../../shared/groups/reload.ts";
 import { platformHost } from "../../../worker/groups/platform-host.ts";
 
 type Behaviour = (attempt: MemberAttempt) => Promise<MemberReply<string>>;
@@ -61,6 +62,13 @@ describe("the Worker", () => {
   it("goes on at once after an error of the platform and after a 503", async () => {
     const asked = ["A@0", "B@0", "C@0"];
     expect(await run([breaks, stopped, answers])).toMatchObject({ answer: "C", asked, timers: 0 });
+  });
+
+  it("repeats an attempt that a hot reload has ended, and does not know what became of the first", async () => {
+    const reloaded = vi.fn(stopped).mockRejectedValueOnce(new Error(RELOAD_REASON));
+    const { attempts, ...rest } = await run([reloaded, stopped, stopped], { timeoutMs: 100 });
+    expect(rest).toMatchObject({ answer: "node-unreachable unknown", asked: ["A@0", "A@0", "B@0", "C@0"] });
+    expect(attempts[1]!.call).toEqual(attempts[0]!.call);
   });
 
   it("asks a member ever more rarely after errors of the platform", async () => {

@@ -5,13 +5,31 @@ type MemberMethods = Record<string, (...args: unknown[]) => Promise<never>>;
 /** By the name of each object in the real namespace: makes the member that it holds. May throw. */
 export const memberMakers = new Map<string, (ctx: DurableObjectState) => object>();
 
+let reloads = 0;
+
+/** As under `vite dev`: each living object constructs a new member on the same state at its next event. */
+export function hotReload(): void {
+  reloads++;
+}
+
 /** An object that holds a member of any test's groups (stage.ts). So one binding serves all settings and state machines. */
 export class StagedMember extends DurableObject {
-  readonly #member: MemberMethods;
+  #current: MemberMethods;
+  #reloads = reloads;
 
   constructor(ctx: DurableObjectState, env: object) {
     super(ctx, env);
-    this.#member = memberMakers.get(ctx.id.name!)!(ctx) as MemberMethods;
+    this.#current = this.#construct();
+  }
+
+  #construct(): MemberMethods {
+    return memberMakers.get(this.ctx.id.name!)!(this.ctx) as MemberMethods;
+  }
+
+  get #member(): MemberMethods {
+    if (this.#reloads !== reloads) this.#current = this.#construct();
+    this.#reloads = reloads;
+    return this.#current;
   }
 
   override fetch(request: Request): Promise<Response> {

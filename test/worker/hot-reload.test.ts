@@ -1,0 +1,95 @@
+import { env } from "cloudflare:workers";
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { RELOAD_REASON } from "../../shared/groups/reload.ts";
+import { createRaftObject } from "../../worker/create-raft-object.ts";
+import { createRaftWorker } from "../../worker/create-raft-worker.ts";
+import { ids, ORIGIN } from "./support/cluster.ts";
+import { counter, eventually, Stage } from "./support/stage.ts";
+import type { StagedMember } from "./support/staged-member.ts";
+import { hotReload, memberMakers } from "./support/staged-member.ts";
+
+const logged = vi.spyOn(console, "error");
+
+afterEach(() => {
+  const lines = logged.mock.calls.splice(0).flat();
+  expect(lines.filter((line) => /has failed|next attempt/.test(line))).toEqual([]);
+});
+
+describe("a group after a hot reload", () => {
+  it("executes each command of busy clients once, and all members stay healthy", async () => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    const counts: number[] = [];
+    const client = async () => {
+      for (let sent = 0; sent < 20; sent++) if (counts.push(await room.add(1)) % 8 === 0) hotReload();
+    };
+    await Promise.all([client(), client()]);
+    expect(counts.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 40 }, (_, at) => at + 1));
+    expect(await room.count()).toBe(40);
+    for (const id of ids)
+      await eventually(
+        `${id} is healthy`,
+        async () => (await stage.ask(`/g/room/${id}/health`)).status === 200,
+      );
+  });
+
+  it("is still asked at A first, also while it is empty", async () => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    await room.count();
+    stage.takeAsked();
+    hotReload();
+    expect([await room.count(), stage.takeAsked()]).toEqual([0, "AA"]);
+    expect([await room.count(), stage.takeAsked()]).toEqual([0, "A"]);
+  });
+
+  it("names no member in a warning of its health", async () => {
+    const stage = new Stage();
+    await stage.put("key", "1");
+    await stage.silence();
+    hotReload();
+    const health = (await stage.ask("/g/room/health")).json();
+    expect([health.ok, health.warning]).toEqual([true, undefined]);
+  });
+});
+
+describe("the single cluster after a hot reload", () => {
+  const Node = createRaftObject(class {}) as unknown as new (state: object, env: object) => object;
+  const { STAGED } = env as unknown as { STAGED: DurableObjectNamespace<StagedMember> };
+
+  function clusterOf(id: string) {
+    const own = { RAFT: STAGED, RAFT_NODES: `${id}=do` };
+    const worker = createRaftWorker();
+    memberMakers.set(id, (state) => new Node(state, own));
+    return {
+      ask: async (init?: RequestInit) =>
+        await (await worker.fetch(new Request(`${ORIGIN}/v1/kv/key?raw`, init), own)).text(),
+      call: (retryUnknown: boolean) =>
+        worker.call(own, async (stub) => await (await stub.fetch(`${ORIGIN}/v1/kv/key?raw`)).text(), {
+          retryUnknown,
+        }),
+    };
+  }
+
+  it("keeps its data, and serves reads without a backoff", async () => {
+    const { ask } = clusterOf("reading");
+    for (const body of "1234") {
+      await ask({ method: "PUT", body });
+      hotReload();
+      expect(await ask()).toBe(body);
+    }
+  });
+
+  it("repeats no write, and a method only with retryUnknown", async () => {
+    const { ask, call } = clusterOf("writing");
+    await ask({ method: "PUT", body: "1" });
+    hotReload();
+    const problem = JSON.parse(await ask({ method: "DELETE" }));
+    expect(problem).toMatchObject({ code: "node-unreachable", outcome: "unknown" });
+    expect(await ask()).toBe("1");
+    hotReload();
+    expect(await call(true)).toBe("1");
+    hotReload();
+    await expect(call(false)).rejects.toThrow(RELOAD_REASON);
+  });
+});
