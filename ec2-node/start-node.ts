@@ -2,11 +2,13 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { RaftLiteError } from "../shared/errors.ts";
+import { credentialWarnings } from "../shared/http/access/credential-warnings.ts";
 import type { NodeEventSink } from "../shared/node/observe/events.ts";
 import { LogLines } from "../shared/node/observe/log-lines.ts";
 import { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
+import { warn } from "../shared/text/warn.ts";
 import { systemClock } from "./host.ts";
 import type { NodeSettings, RunningNode } from "./run-node.ts";
 import { runNode } from "./run-node.ts";
@@ -121,6 +123,10 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
         onRequestError: options.onRequestError,
       },
     );
+    for (const name of ["secret", "token"] as const) {
+      const given = settings[name];
+      credentialWarnings(name, typeof given === "function" ? given() : (given ?? "")).forEach(warn);
+    }
     return new HostedNode(running, stateMachine, atStop);
   } catch (error) {
     atStop();

@@ -1,5 +1,6 @@
 import { usageError } from "../shared/config/usage-error.ts";
 import { RaftLiteError } from "../shared/errors.ts";
+import { credentialWarnings } from "../shared/http/access/credential-warnings.ts";
 import type { Config } from "./config.ts";
 import { badConfiguration, readConfig } from "./config.ts";
 import { locationWarning } from "./locations.ts";
@@ -50,6 +51,8 @@ function checked(env: object, binding: string): Environment | RaftLiteError {
     const warn = warningOnce();
     const warning = locationWarning(config.nodes);
     if (warning !== null) warn(`RAFT_LOCATIONS: ${warning}`);
+    credentialWarnings("RAFT_SECRET", config.secret ?? "").forEach(warn);
+    credentialWarnings("RAFT_TOKEN", config.token ?? "").forEach(warn);
     return { config, objects, warn };
   } catch (error) {
     if (!(error instanceof RaftLiteError)) throw error;

@@ -5,6 +5,7 @@ import { httpError } from "../shared/http/http-error.ts";
 import type { AlarmReason } from "../shared/node/node-options.ts";
 import { NOT_A_MEMBER, REMOVED } from "../shared/node/peers/identity/peer-refusals.ts";
 import type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
+import { runnerOf } from "../shared/node/state-machine/hooks.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { existingTables } from "../shared/storage/schema.ts";
 import { printable } from "../shared/text/printable.ts";
@@ -265,7 +266,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
       this.#recordQuietOrRunning();
       running.node.cutOff(this.chaos?.isCutOff === true);
       running.start();
-      if (stateMachine.runner === undefined) this.#followAlarmTime(null);
+      if (runnerOf(stateMachine) === undefined) this.#followAlarmTime(null);
       this.#discover(running);
     } catch (error) {
       this.#refusal = this.#recordFailure(error);

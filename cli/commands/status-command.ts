@@ -23,7 +23,9 @@ export function statusCommand(): Command {
       const urls = givenUrls(command, words);
       const ask = (url: string) => reportOf(url, token, TIMEOUT_MS);
       const given = urls.length > 0 ? await Promise.all(urls.map(ask)) : await askLocalNodes(ask);
-      const reports = await withOtherMembers(given, token, TIMEOUT_MS);
+      const all = await withOtherMembers(given, token, TIMEOUT_MS);
+      // Scripts find the nodes that they have named by position.
+      const reports = [...given, ...all.filter((report) => !given.includes(report))];
       const view = assessCluster(reports);
       const { summary, exitCode } = statusVerdict(reports);
       const writesRefused = assessDisks(reports)?.writesRefused ?? false;

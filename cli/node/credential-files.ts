@@ -1,6 +1,8 @@
+import { credentialWarnings } from "../../shared/http/access/credential-warnings.ts";
 import { checkSuccessor, parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
+import { warn } from "../../shared/text/warn.ts";
 import { errorLine } from "../support/output.ts";
-import { checkBareSecrets, readCredentialFile } from "../support/secrets.ts";
+import { readCredentialFile } from "../support/secrets.ts";
 
 /** The file is read, not watched: a watch misses files that are replaced through a link, as Kubernetes does it. */
 const READ_EVERY_MS = 1000;
@@ -17,16 +19,16 @@ const DESCRIBE = {
 
 type CredentialFlag = keyof typeof DESCRIBE;
 
-/** The text of a node's file. Throws errors of one line. */
+/** The text of a node's file. Warns about doubtful content, and throws errors of one line. */
 export function readCredentials(flag: CredentialFlag, file: string): string {
+  const text = readValidText(flag, file);
+  credentialWarnings(`${flag} ${file}`, text).forEach(warn);
+  return text;
+}
+
+function readValidText(flag: CredentialFlag, file: string): string {
   const text = readCredentialFile(flag, file);
-  const source = `${flag} ${file}`;
-  // A token without a name stands alone on its line, as a secret does.
-  const bare =
-    flag === "--secret-file"
-      ? parseSecrets(source, text)
-      : parseTokens(source, text).flatMap(({ name, secret }) => (name === "" ? [secret] : []));
-  checkBareSecrets(source, bare);
+  DESCRIBE[flag](`${flag} ${file}`, text);
   return text;
 }
 
@@ -49,13 +51,14 @@ export function followCredentials(
   let complaint = "";
   const reread = (): void => {
     try {
-      const text = readCredentials(flag, file);
+      const text = readValidText(flag, file);
       checkSuccessor(inForce, text);
       // A half-written line may give other rights than the whole one, so a text counts only after two equal reads.
       if (text === readLast && (text !== inForce || complaint !== "")) {
         inForce = text;
         complaint = "";
         notify(`Read ${file} again: ${DESCRIBE[flag](flag, text)}`);
+        credentialWarnings(`${flag} ${file}`, text).forEach(warn);
       }
       readLast = text;
     } catch (error) {

@@ -1,17 +1,16 @@
 import { readFileSync } from "node:fs";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { parseSecrets, punctuationProblem, withoutBlanks } from "../../shared/http/access/credentials.ts";
+import { credentialWarnings } from "../../shared/http/access/credential-warnings.ts";
+import { parseSecrets, withoutBlanks } from "../../shared/http/access/credentials.ts";
+import { warn } from "../../shared/text/warn.ts";
 import { decodeText } from "../../shared/util/decode-text.ts";
-
-/** As in a .env file. In base64 only = follows =. */
-const VARIABLE = /^[A-Z_]*(?:TOKEN|SECRET)=[^=]/i;
-const HEADING = /^(?:token|secret|password|key|value|name)s?:?$/i;
 
 /** RAFT_SECRET; null where it is not set. An empty one is refused, because the user who set it wanted a guarded cluster. */
 export function secretOf(environment: string | undefined): string | null {
   if (environment === undefined) return null;
   const text = withoutLineEnd("RAFT_SECRET", environment);
   parseSecrets("RAFT_SECRET", text);
+  credentialWarnings("RAFT_SECRET", text).forEach(warn);
   return text;
 }
 
@@ -23,27 +22,11 @@ export function readToken(file: string | undefined): string | null {
   const secret = withoutBlanks(readCredentialFile("--token-file", file));
   // It is sent in an HTTP header.
   if (/^[\x21-\x7e]{1,4096}$/.test(secret)) {
-    checkBareSecrets(`--token-file ${file}`, [secret]);
+    credentialWarnings(`--token-file ${file}`, secret).forEach(warn);
     return secret;
   }
   const message = `--token-file ${file} must be one line of at most 4096 visible ASCII characters without spaces: the token alone`;
   throw new RaftLiteError("secret-malformed", message);
-}
-
-/**
- * Throws if the lines of a file, which are each read as a secret, contain more than secrets. Such a file looks right to
- * its author.
- */
-export function checkBareSecrets(source: string, lines: readonly string[]): void {
-  for (const line of lines) {
-    const problem =
-      punctuationProblem(line) ??
-      (VARIABLE.test(line) ? "has the name of a variable before the secret: write the secret alone" : null) ??
-      (lines.length > 1 && HEADING.test(line)
-        ? "has a heading, which would be a secret too: remove it"
-        : null);
-    if (problem !== null) throw new RaftLiteError("secret-malformed", `${source} ${problem}`);
-  }
 }
 
 /** The text of a file, without its last line end. Throws if there is none, or if its encoding leaves it in doubt. */
@@ -66,9 +49,11 @@ function decodeCredentials(source: string, bytes: Uint8Array): string {
   const text = decoded ?? new TextDecoder().decode(bytes);
   const refuse = (problem: string) =>
     new RaftLiteError("secret-malformed", `${source} ${problem}: save the file in the encoding UTF-8`);
-  if (text.includes("\0")) throw refuse("is binary, or UTF-16 without a byte order mark");
+  const lines = text.split(/\r\n?|\n/).map((line) => line.replace(/(^|\s)#.*/s, ""));
+  if (lines.some((line) => line.includes("\0")))
+    throw refuse("is binary, or UTF-16 without a byte order mark");
   if (decoded !== null) return text;
-  const at = text.split(/\r\n?|\n/).findIndex((line) => line.replace(/(^|\s)#.*/s, "").includes("\ufffd"));
+  const at = lines.findIndex((line) => line.includes("\ufffd"));
   if (at >= 0)
     throw refuse(`has a character in line ${at + 1} that is in another encoding, such as Windows-1252`);
   return text;

@@ -37,7 +37,7 @@ function* namesUnder(
   separator: string,
   after: string | null,
 ): Generator<string | null, void> {
-  const list = store.openList?.(prefix);
+  const list = typeof store.openList === "function" ? store.openList(prefix) : undefined;
   try {
     if (list !== undefined) return yield* list.names(separator, after);
     for (const key of store.scanKeys(prefix))

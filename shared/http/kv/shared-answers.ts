@@ -67,7 +67,8 @@ export class SharedAnswers {
   async reply(asked: ReadRequest, hasWaited: boolean): Promise<Response> {
     const context = this.#context;
     const { store, pacer } = context;
-    if (isList(asked.form) && store.openList === undefined) return await answerUnshared(context, asked);
+    if (isList(asked.form) && typeof store.openList !== "function")
+      return await answerUnshared(context, asked);
     const needed = store.lastChange;
     const text = JSON.stringify([asked.key, asked.form]);
     const question = getOrAdd(this.#questions, text, () => new Question(text));

@@ -1,5 +1,8 @@
 import { RaftLiteError } from "../../errors.ts";
+import { warn } from "../../text/warn.ts";
+import { isBuiltIn } from "../../util/built-in.ts";
 import type { NodeContext, Uses } from "../context/node-context.ts";
+import { runnerOf } from "../state-machine/hooks.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
 type ClaimContext = Uses<"applier" | "id" | "isRunning" | "log" | "options"> & Pick<NodeContext, "state">;
@@ -9,7 +12,8 @@ const owners = new WeakMap<StateMachine, ClaimContext>();
 
 /**
  * Resets a state machine that another node has opened before. Otherwise this node would apply the log on top of the
- * earlier state. Throws `bad-state-machine` if the state machine cannot be reset.
+ * earlier state. Throws `bad-state-machine` if a state machine of this package cannot be reset. A user's own class gets a
+ * warning instead, because its `open` may reset it.
  */
 export function claimStateMachine(context: ClaimContext): void {
   const { stateMachine, host } = context.options;
@@ -25,26 +29,33 @@ function takeOver(earlier: ClaimContext, { options, log }: ClaimContext): void {
   const hasEnded = earlier.state === "stopped" || earlier.state === "failed";
   // The platform replaces a Durable Object without stopping its node. A process may still run beside a copy of its data.
   const isReplaced = isSameData && (earlier.options.isDurableObject !== undefined || !earlier.isRunning);
-  if (!hasEnded && !isReplaced) throw usedError(`belongs to node ${earlier.id}`);
+  if (!hasEnded && !isReplaced) {
+    refuseOrWarn(stateMachine, `belongs to node ${earlier.id}`);
+    return;
+  }
   if (!hasEnded) earlier.state = "stopped";
   const { applied } = earlier.applier;
-  if (!stateMachine.volatile) {
-    // `open` loads the tables again, but only `close` discards what was never written to them.
-    if (stateMachine.close !== undefined) stateMachine.close();
-    else if (applied > (isSameData ? log : earlier.log).applied)
-      throw usedError("holds changes that an earlier node did not write, and has no `close`");
-  } else if (applied > 0) {
-    const why = "holds the state of an earlier node, and cannot be reset";
-    if (stateMachine.erase === undefined) throw usedError(why);
+  const { volatile } = stateMachine;
+  if (volatile && applied === 0) return;
+  const cannotReset = "holds the state of an earlier node, and cannot be reset";
+  // `open` loads the tables again, but only `close` discards what was never written to them.
+  if ((volatile ? stateMachine.erase : stateMachine.close) !== undefined) {
     try {
-      stateMachine.erase(storage, 0);
+      if (volatile) stateMachine.erase!(storage, 0);
+      else stateMachine.close!();
     } catch (cause) {
-      throw usedError(why, cause);
+      refuseOrWarn(stateMachine, cannotReset, cause);
     }
-  }
+  } else if (volatile) refuseOrWarn(stateMachine, cannotReset);
+  else if (applied > (isSameData ? log : earlier.log).applied)
+    refuseOrWarn(stateMachine, "holds changes that an earlier node did not write, and has no `close`");
 }
 
-function usedError(why: string, cause?: unknown): RaftLiteError {
+function refuseOrWarn(stateMachine: StateMachine, why: string, cause?: unknown): void {
   const message = `The state machine ${why}: make a new one for each start of a node`;
-  return new RaftLiteError("bad-state-machine", message, { cause });
+  if (isBuiltIn(stateMachine) || runnerOf(stateMachine) !== undefined)
+    throw new RaftLiteError("bad-state-machine", message, { cause });
+  warn(
+    `${message}. A reused instance applies commands twice, unless its \`open\` discards the earlier state`,
+  );
 }

@@ -15,6 +15,7 @@ import type {
 } from "../state-machine/command-runner.ts";
 import { decodeArgument, describeTyped, partsOf, TYPED_SCHEMA } from "../state-machine/command-text.ts";
 import type { MemoryStateMachine } from "../state-machine/define-state-machine.ts";
+import { RUNNER } from "../state-machine/hooks.ts";
 import { stateFromText } from "../state-machine/state-text.ts";
 import { isChange, PIECE_BYTES, readHead, writeChange } from "./change-entry.ts";
 import { ObjectChanges } from "./change-log.ts";
@@ -34,6 +35,8 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   readonly volatile = true;
   readonly version = ANY_VERSION;
   readonly knownLevel = LEVEL_WITH_CHANGES;
+  readonly [RUNNER]: CommandRunner = this;
+  /** For wrappers that forward the members of `StateMachine` by name. */
   readonly runner: CommandRunner = this;
   /** The simulator lowers it, so that small changes take several entries. */
   pieceBytes = PIECE_BYTES;

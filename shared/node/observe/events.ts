@@ -9,7 +9,7 @@ export type NodeTrace =
   /** The node answers; `port` is null where it has none of its own, `clientPort` given where clients have another. */
   | { readonly type: "started"; readonly port: number | null; readonly clientPort?: number }
   /**
-   * Comes before `started` if the data directory has an earlier state. `entries` counts clients' commands, as /status does.
+   * Comes after `started` if the data directory has an earlier state. `entries` counts clients' commands, as /status does.
    * A Durable Object does not report it, because it starts again after every eviction.
    */
   | {

@@ -8,7 +8,7 @@ import { bugText } from "../objects/bug-text.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { CommandRunner, EntryPlace, PreparedChange } from "../state-machine/command-runner.ts";
 import { partsOf } from "../state-machine/command-text.ts";
-import { knownLevelOf } from "../state-machine/common-version.ts";
+import { knownLevelOf, runnerOf } from "../state-machine/hooks.ts";
 import { STORAGE_FULL } from "./refusals.ts";
 
 type AppenderContext = Uses<
@@ -38,7 +38,7 @@ export class CommandAppender {
   constructor(context: AppenderContext, peers: AppenderPeers) {
     this.#context = context;
     this.#peers = peers;
-    this.#runner = context.options.stateMachine.runner;
+    this.#runner = runnerOf(context.options.stateMachine);
   }
 
   recordLeaderChange(): void {

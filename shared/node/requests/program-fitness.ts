@@ -1,6 +1,7 @@
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { ProgramProblem } from "../state-machine/command-runner.ts";
+import { runnerOf } from "../state-machine/hooks.ts";
 import type { UndecidedCommands } from "./undecided-commands.ts";
 
 type FitnessContext = Uses<"applier" | "options" | "raft" | "reporter">;
@@ -24,7 +25,7 @@ export class ProgramFitness {
   /** Why this node serves no client. A problem halfway through a replay does not count, because a later entry may end it. */
   get problem(): ProgramProblem | null {
     const { options, applier } = this.#context;
-    const problem = options.stateMachine.runner?.problem ?? null;
+    const problem = runnerOf(options.stateMachine)?.problem ?? null;
     return problem === null || applier.isBehind || !this.#undecided.isEmpty ? null : problem;
   }
 
@@ -38,7 +39,7 @@ export class ProgramFitness {
    */
   beforeAppend(leaderCommit: LogIndex, now: number): void {
     const { raft, options, applier } = this.#context;
-    const { runner } = options.stateMachine;
+    const runner = runnerOf(options.stateMachine);
     if (runner === undefined || raft.isDemoted) return;
     const isUnsure = !this.#undecided.isEmpty || applier.isBehind || leaderCommit > raft.lastIndex;
     if (isUnsure || runner.problem !== null) raft.step({ type: "demote", isDemoted: true }, now);

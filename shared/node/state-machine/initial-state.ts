@@ -1,50 +1,83 @@
-import { RaftLiteError } from "../../errors.ts";
+import { warn } from "../../text/warn.ts";
 
 /**
- * A state from `initial` that shares no object with any other. The objects that two calls of `initial` have in common are
- * the program's constants, and are copied. All others stay as they are, because a closure or a private field may refer
- * to them.
+ * Returns a function that makes a state from `initial`. The objects that two calls of `initial` have in common are the
+ * program's constants, and those of plain data are copied. All other objects stay as they are, because a closure or a private
+ * field may refer to them.
  *
- * Only the program can copy an object of a class, and what private fields and closures hold: `recode` does so with its
- * `encode` and `decode`. Without it a constant of a class throws `bad-definition`, unless it is frozen.
+ * A constant of a class, and a frozen constant that is no plain data, keep their identity and cause one warning. No snapshot
+ * can hold them, so a handler may compare with them. Only the program can copy them, and what private fields and closures
+ * hold: `recode` does so with its `encode` and `decode`.
  */
-export function unsharedState<State>(
+export function initialStateMaker<State>(
   initial: () => State,
   recode: ((state: State) => State) | undefined,
-): State {
-  const copier = new ConstantCopier(objectsIn(initial()));
-  const state = copier.unshare(initial()) as State;
-  const { uncopied, mayHideConstants } = copier;
-  if (recode !== undefined && (uncopied !== null || mayHideConstants)) return recode(state);
-  if (uncopied === null) return state;
-  const message =
-    `initial returns a shared object that cannot be copied, in an object of class ${uncopied.constructor?.name}: ` +
-    "make it inside initial, or give encode and decode";
-  throw new RaftLiteError("bad-definition", message, { status: 400 });
+): () => State {
+  let hasWarned = false;
+  return () => {
+    const constants = objectsIn(initial());
+    const root = initial();
+    const copier = new ConstantCopier(constants, root);
+    const state = copier.unshare(root) as State;
+    if (recode !== undefined && (copier.shared !== null || copier.mayHideConstants)) {
+      try {
+        return recode(state);
+      } catch {
+        // `encode` may rely on a field that the first command sets.
+      }
+    }
+    if (copier.shared !== null && !hasWarned) {
+      hasWarned = true;
+      warn(
+        `initial returns a constant of class ${copier.shared.constructor?.name ?? "Object"} that is not copied. ` +
+          "It is shared by all nodes and groups of this process, and must not be changed",
+      );
+    }
+    return state;
+  };
 }
 
-function objectsIn(state: unknown): ReadonlySet<unknown> {
-  const found = new Set(isObject(state) ? [state] : []);
+/** Whether an object is or holds a function, an accessor, a symbol, a regular expression or an object of a class. */
+function holdsCode(value: object): boolean {
+  return [...objectsIn(value)].some(
+    (object) =>
+      object instanceof RegExp ||
+      blankCopy(object) === null ||
+      fieldsOf(object).some(([, field]) => !("value" in field)) ||
+      partsOf(object).some((part) => typeof part === "function" || typeof part === "symbol"),
+  );
+}
+
+/** Frozen objects of classes cannot be changed, so sharing them needs no warning. */
+function isFrozenInstance(object: object): boolean {
+  return Object.isFrozen(object) && blankCopy(object) === null;
+}
+
+function partsOf(object: object): unknown[] {
+  const members = object instanceof Map ? [...object].flat() : object instanceof Set ? [...object] : [];
+  return [...fieldsOf(object).map(([, { value }]) => value), ...members];
+}
+
+function objectsIn(state: unknown): ReadonlySet<object> {
+  const found = new Set<object>(isObject(state) ? [state] : []);
   // The loop also visits what it adds.
-  for (const object of found) {
-    const fields = fieldsOf(object).map(([, { value }]) => value);
-    const members = object instanceof Map ? [...object].flat() : object instanceof Set ? [...object] : [];
-    for (const part of [...fields, ...members]) if (isObject(part)) found.add(part);
-  }
+  for (const object of found) for (const part of partsOf(object)) if (isObject(part)) found.add(part);
   return found;
 }
 
 class ConstantCopier {
-  /** An object that is still shared, or holds one that is. */
-  uncopied: object | null = null;
+  /** A constant that was not copied, and needs a warning. */
+  shared: object | null = null;
   /** The state has a function, or an object of a class. */
   mayHideConstants = false;
   readonly #constants: ReadonlySet<unknown>;
+  readonly #root: unknown;
   /** An object that stands at two places does so afterwards too. */
   readonly #done = new Map<object, object>();
 
-  constructor(constants: ReadonlySet<unknown>) {
+  constructor(constants: ReadonlySet<unknown>, root: unknown) {
     this.#constants = constants;
+    this.#root = root;
   }
 
   unshare(value: unknown): unknown {
@@ -57,10 +90,13 @@ class ConstantCopier {
     const isFrozen = Object.isFrozen(value);
     const blank = blankCopy(value);
     if (blank === null) this.mayHideConstants = true;
-    const own = ((isConstant || isFrozen) && blank) || value;
+    // Commands must be able to change the state itself, so a frozen root is copied.
+    const keepsIdentity =
+      isConstant && (blank === null || (isFrozen && value !== this.#root && holdsCode(value)));
+    const own = (!keepsIdentity && (isConstant || isFrozen) && blank) || value;
     this.#done.set(value, own);
-    if (isConstant && own === value && !isFrozen) this.uncopied = value;
-    else this.#fill(own, value);
+    if (!keepsIdentity) this.#fill(own, value);
+    else if (![...objectsIn(value)].every(isFrozenInstance)) this.shared ??= value;
     return own;
   }
 
@@ -70,7 +106,9 @@ class ConstantCopier {
       if (own === original && Object.is(value, field.value)) continue;
       const configurable = !(Array.isArray(own) && name === "length");
       const copy = "value" in field ? { ...field, value, writable: true, configurable } : field;
-      if (!Reflect.defineProperty(own, name, copy)) this.uncopied = own;
+      // A sealed object takes only the value. A frozen object of a class keeps its field.
+      if (!Reflect.defineProperty(own, name, copy) && !Reflect.defineProperty(own, name, { value }))
+        this.shared ??= [...objectsIn(field.value)].find((part) => this.#constants.has(part)) ?? null;
     }
     if (original instanceof Map && own instanceof Map) {
       const pairs = Array.from(original, ([key, value]) => [this.unshare(key), this.unshare(value)]);

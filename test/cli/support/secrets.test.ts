@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
-import { readCredentials } from "../../../cli/node/credential-files.ts";
+import { afterAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { followCredentials, readCredentials } from "../../../cli/node/credential-files.ts";
 import { readToken } from "../../../cli/support/secrets.ts";
 import { parseSecrets, parseTokens } from "../../../shared/http/access/credentials.ts";
 
@@ -38,6 +38,14 @@ function saved(content: string | Uint8Array): string {
   return join(directory, "saved");
 }
 
+const warned = vi.fn();
+beforeEach(() => void vi.spyOn(console, "warn").mockImplementation(warned.mockClear()));
+
+function expectWarned(cause: RegExp): void {
+  expect(warned).toHaveBeenCalledExactlyOnceWith(expect.stringMatching(cause));
+  expect(String(warned.mock.calls)).not.toContain(SECRET);
+}
+
 function expectRefused(read: () => unknown, cause: RegExp): void {
   expect(read).toThrow(cause);
   expect(read).not.toThrow(SECRET);
@@ -48,7 +56,7 @@ describe.each<[string, (file: string) => unknown]>([
   ["a node's token", (file) => readCredentials("--token-file", file)],
   ["a node's secret", (file) => readCredentials("--secret-file", file)],
 ])("%s", (_name, readFile) => {
-  test.each<[string | Uint8Array, RegExp]>([
+  test.each<[string, RegExp]>([
     [`"${SECRET}" \r\n`, /quotes/],
     [`'${SECRET}'\n`, /quotes/],
     [`"${SECRET}\n`, /quotes/],
@@ -62,7 +70,12 @@ describe.each<[string, (file: string) => unknown]>([
     [`admin,${SECRET},all\n`, /comma/],
     [`"shop";"${SECRET}";"write:shop/"\r\n`, /semicolon/],
     [`RAFT_TOKEN=${SECRET}\n`, /name of a variable/],
-    [`token\r\n${SECRET}\r\n`, /heading|one line/],
+  ])("is read whole from %j, with a warning", (content, cause) => {
+    expect(String(readFile(saved(content))).trim()).toBe(content.trim());
+    expectWarned(cause);
+  });
+
+  test.each<[Uint8Array, RegExp]>([
     [Buffer.from(`\xe9${SECRET}`, "latin1"), /line 1 .* Windows-1252: save the file in the encoding UTF-8/],
     [Buffer.from(SECRET, "utf16le"), /UTF-16 without a byte order mark/],
     [Buffer.from([0x73, 0xff, 0x00]), /binary/],
@@ -72,6 +85,7 @@ describe.each<[string, (file: string) => unknown]>([
 
   test.each([`k3,Q;"v9'Lp2+x7/Zr$4mW!a8&Tc`, "c2VjcmV0IHNlY3JldCBzZWNyZXQ="])("may be %s", (secret) => {
     expect(readFile(saved(`${secret}\n`))).toBe(secret);
+    expect(warned).not.toHaveBeenCalled();
   });
 });
 
@@ -86,20 +100,32 @@ describe("a list of tokens", () => {
 
   test.each<[string | Uint8Array, RegExp]>([
     [Buffer.from(`# x\nshop ${SECRET} write:b\xfccher/\n`, "latin1"), /line 2 .* another encoding/],
-    [`admin,${SECRET},all\nshop,${OTHER},write:shop/\n`, /line 1 .* no commas/],
+    [`admin,${SECRET},all\nshop,${OTHER},write:shop/\nci,x,all\n`, /line 1 .* no commas/],
     [`admin, ${SECRET}, all\n`, /line 1 .* no commas/],
-    [`admin|${SECRET}|all\n`, /line 1 .* spaces between/],
-    [`admin:${SECRET}:all\n`, /line 1 .* spaces between/],
-    [`admin "${SECRET}" all\n`, /line 1 .* quotes around/],
-    [`admin ${SECRET}; all\n`, /line 1 .* semicolon/],
-    [`shop ${SECRET} write:shop/;read:config/\n`, /word 3 .* semicolon/],
-    [`shop ${SECRET} write:"shop/"\n`, /word 3 .* quotes/],
   ])("is not read from %j", (content, cause) => {
     expectRefused(() => readList(content), cause);
   });
 
-  test("with commas is no token in a Worker or a program either", () => {
-    expectRefused(() => parseTokens("RAFT_TOKEN", `shop,${SECRET},write:shop/`), /no commas/);
+  test.each<[string, object[], RegExp]>([
+    [`admin|${SECRET}|all\n`, [{ secret: `admin|${SECRET}|all` }], /spaces between/],
+    [`admin:${SECRET}:all\n`, [{ secret: `admin:${SECRET}:all` }], /spaces between/],
+    [`token\r\n${SECRET}\r\n`, [{ secret: "token" }, { secret: SECRET }], /heading/],
+    [`admin "${SECRET}" all\n`, [{ secret: `"${SECRET}"` }], /line 1 .* quotes around/],
+    [`admin ${SECRET}; all # \0\n`, [{ secret: `${SECRET};` }], /line 1 .* semicolon/],
+    [`shop ${SECRET} write:a/;read:b/\n`, [{ write: ["a/;read:b/"] }], /word 3 .* semicolon/],
+    [`shop ${SECRET} write:"shop/"\n`, [{ write: ['"shop/"'] }], /word 3 .* quotes/],
+  ])("is read from %j as release 0.3 read it, with a warning", (content, tokens, cause) => {
+    expect(readList(content)).toMatchObject(tokens);
+    expectWarned(cause);
+  });
+
+  test("warns once when a changed file takes effect", () => {
+    const text = `admin ${SECRET}; all`;
+    vi.useFakeTimers();
+    const followed = followCredentials("--token-file", saved(text), OTHER, () => undefined);
+    vi.advanceTimersByTime(5000).useRealTimers();
+    expect(followed.text()).toBe(text);
+    expectWarned(/semicolon/);
   });
 });
 

@@ -13,24 +13,25 @@ test("a node says when it resumes, until the lab's page has deleted its data", a
     });
     expect((await running.ended()).code).toBe(0);
   };
-  /** Runs the node for one write, and gives its first line. */
-  const firstLine = async (env: NodeJS.ProcessEnv = {}) => {
+  /** Runs the node for one write, and gives the line after the one with its port. */
+  const secondLine = async (env: NodeJS.ProcessEnv = {}) => {
     const node = sandbox.node({ id: "A", port, words: ["--data-dir", directory], env });
     await node.start().line(/Started on port/);
     await node.insist("SET x=5");
     await node.stop();
-    return node.lines[0]!;
+    expect(node.lines[0]).toContain(`[Node A] Started on port ${port}`);
+    return node.lines[1]!;
   };
   const advice = `To start afresh, stop this node and run: rm -r ${directory}`;
 
   await clear();
-  expect(await firstLine()).toBe(`[Node A] Started on port ${port}`);
-  expect(await firstLine()).toBe(`[Node A] Resumes from ${directory} (term 1, 1 entry). ${advice}`);
-  const json = JSON.parse(await firstLine({ RAFT_LOG: "json" }));
+  expect(await secondLine()).not.toContain("Resumes");
+  expect(await secondLine()).toBe(`[Node A] Resumes from ${directory} (term 1, 1 entry). ${advice}`);
+  const json = JSON.parse(await secondLine({ RAFT_LOG: "json" }));
   expect(json).toMatchObject({ event: "resumed", directory, term: 2, entries: 2, advice });
-  expect(await firstLine({ RAFT_SERVICE: "1" })).toBe(
+  expect(await secondLine({ RAFT_SERVICE: "1" })).toBe(
     `[Node A] Resumes from ${directory} (term 3, 3 entries)`,
   );
   await clear();
-  expect(await firstLine()).toBe(`[Node A] Started on port ${port}`);
+  expect(await secondLine()).not.toContain("Resumes");
 });

@@ -14,10 +14,13 @@ test("one address shows all members with their releases, and a dead leader witho
   await cluster.converged();
   await dead.kill();
   const leader = await cluster.leader();
-  for (const { url } of cluster.running) {
+  for (const { id: asked, url } of cluster.running) {
     const { code, stdout } = await runRaftLite(sandbox, url, ["status"]);
     const rows = cells(stdout).slice(1, 4);
-    expect(rows.map((row) => [row[0], row[6], row[8]])).toEqual(
+    expect(rows[0]![0]).toBe(asked);
+    const json = JSON.parse((await runRaftLite(sandbox, "", ["status", "--json", url])).stdout);
+    expect(json.nodes[0].status.node).toBe(asked);
+    expect(rows.toSorted().map((row) => [row[0], row[6], row[8]])).toEqual(
       cluster.nodes.map(({ id }) =>
         id === dead.id ? [id, "-", "(nobody listens there)"] : [id, "0", RELEASE],
       ),

@@ -1,5 +1,8 @@
-import { expect, test } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
 import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
+
+const warned = vi.fn();
+beforeEach(() => void vi.spyOn(console, "warn").mockImplementation(warned.mockClear()));
 
 const stateOf = <State>(initial: () => State) => defineStateMachine({ initial, commands: {} }).create().state;
 
@@ -58,14 +61,12 @@ test("an erased state and an added field get copies too", () => {
   expect(machine.state.notes).not.toBe(notes);
 });
 
-test("a constant of the program's class is copied by its own form, or refused", () => {
+test("a constant of the program's class is copied by its own form, or shared", () => {
   class Basket {
     size = 0;
   }
   const empty = new Basket();
-  expect(() => stateOf(() => ({ empty }))).toThrow(
-    expect.objectContaining({ code: "bad-definition", message: expect.stringContaining("Basket") }),
-  );
+  expect(stateOf(() => ({ empty })).empty).toBe(empty);
   const { state } = defineStateMachine({
     initial: () => empty,
     commands: {},
@@ -76,6 +77,7 @@ test("a constant of the program's class is copied by its own form, or refused", 
   expect(state).not.toBe(empty);
   const frozen = Object.freeze(new Basket());
   expect(stateOf(() => frozen)).toBe(frozen);
+  expect(warned).toHaveBeenCalledExactlyOnceWith(expect.stringContaining("Basket"));
 });
 
 class Seats {
@@ -101,4 +103,48 @@ test.each([
   });
   shows.create().state.seats.list().pop();
   expect(shows.create().state.seats.list()).toEqual([1, 2]);
+});
+
+test.each<[string, object]>([
+  ["a function", { label: () => "open", tags: ["a"] }],
+  ["a nested function", { rules: new Map([["a", () => true]]) }],
+  [
+    "a getter",
+    {
+      get label() {
+        return "open";
+      },
+    },
+  ],
+  ["a symbol", { id: Symbol("open") }],
+  ["an object of a class", [new Seats([])]],
+  ["a class and plain data", Object.assign(new Seats([]), { tags: ["a"] })],
+])("a frozen constant with %s keeps its identity, with one warning", (_, constant) => {
+  Object.freeze(constant);
+  const defaults = { constant };
+  const program = defineStateMachine({ initial: () => ({ defaults }), commands: {} });
+  for (const { state } of [program.create(), program.create()]) {
+    expect(state.defaults).not.toBe(defaults);
+    expect(state.defaults.constant).toBe(constant);
+  }
+  expect(warned).toHaveBeenCalledExactlyOnceWith(expect.stringMatching(/shared.*must not be changed/));
+});
+
+test("frozen plain data, an unfrozen constant with a function, and a frozen root are copied without a warning", () => {
+  const root = Object.freeze({ plain: Object.freeze({ n: 0 }), open: { label: () => "" } });
+  const state = stateOf(() => root);
+  expect([state, state.plain].map(Object.isFrozen)).toEqual([false, false]);
+  expect(state.open).not.toBe(root.open);
+  expect(stateOf(() => Object.seal({ ...root })).plain).not.toBe(root.plain);
+  expect(warned).not.toHaveBeenCalled();
+});
+
+test("a program starts although its encode fails on the initial state", () => {
+  const { state } = defineStateMachine({
+    initial: () => ({ seats: new Seats([1]) }),
+    commands: {},
+    encode: () => JSON.parse(""),
+    decode: () => ({ seats: new Seats([]) }),
+  }).create();
+  expect(state.seats.list()).toEqual([1]);
 });
