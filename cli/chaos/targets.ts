@@ -4,6 +4,7 @@ import { members } from "../../shared/util/json.ts";
 import type { JsonReply, JsonRequest } from "../support/http-json.ts";
 import { firstReached } from "../support/http-json.ts";
 import { readStatus } from "../support/node-report.ts";
+import { isGivenServer, relayAt } from "../support/relay.ts";
 import { failure } from "../support/reply-text.ts";
 
 export type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonReply>;
@@ -45,6 +46,24 @@ export async function findCluster(ask: Ask, url: string, named: string | undefin
   return { nodes: targets.sort((a, b) => (a.id < b.id ? -1 : 1)), asked: status.node, leader: status.leader };
 }
 
+/** Replaces the nodes' own addresses by given URLs that lead to them, because only those get the token. */
+export async function atGivenUrls(
+  cluster: ChaosCluster,
+  given: readonly string[],
+  request: JsonRequest,
+): Promise<ChaosCluster> {
+  const isGiven = ({ urls }: ChaosTarget) => isGivenServer(given, urls[0]!);
+  if (cluster.nodes.every(isGiven)) return cluster;
+  const relays = (await Promise.all(given.map((url) => relayAt(url, request)))).filter((one) => one !== null);
+  const nodes = cluster.nodes.map((target) => {
+    const { id, urls } = target;
+    const relay = relays.find(({ node, workerUrl }) => node === id || workerUrl !== null);
+    if (relay === undefined || isGiven(target)) return target;
+    return { id, urls: urls.with(0, relay.workerUrl === null ? relay.url : `${relay.workerUrl}/${id}`) };
+  });
+  return { ...cluster, nodes };
+}
+
 /** A group may have the name of a member. Its own URL has no chaos routes. */
 async function isGroupUrl(ask: Ask, url: string): Promise<boolean> {
   return members((await ask(`${url}/chaos`, { method: "GET" })).body).code === "unknown-node";
@@ -71,9 +90,18 @@ function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string |
   return Promise.any(reads).catch(() => leader);
 }
 
-/** Empty where the node cannot be asked. */
-export async function stateOf(ask: Ask, { urls }: ChaosTarget): Promise<Partial<ChaosState>> {
-  const reply = await firstReached(urls, (url) => ask(`${url}/chaos`, { method: "GET" })).catch(() => null);
+/** Empty where the node cannot be asked. If the state `isNeeded`, `address-not-given` is thrown instead. */
+export async function stateOf(
+  ask: Ask,
+  { urls }: ChaosTarget,
+  isNeeded = false,
+): Promise<Partial<ChaosState>> {
+  const reply = await firstReached(urls, (url) => ask(`${url}/chaos`, { method: "GET" })).catch(
+    (error: RaftLiteError) => {
+      if (isNeeded && error.code === "address-not-given") throw error;
+      return null;
+    },
+  );
   return reply?.status === 200 ? members(reply.body) : {};
 }
 

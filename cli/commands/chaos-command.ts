@@ -8,10 +8,11 @@ import { CHAOS_ACTIONS } from "../../shared/protocol/chaos.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 import { members } from "../../shared/util/json.ts";
 import type { Ask, ChaosTarget } from "../chaos/targets.ts";
-import { answers, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
+import { answers, atGivenUrls, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
 import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
 import { firstReached, requestJson } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
+import { isGivenServer } from "../support/relay.ts";
 import { failure } from "../support/reply-text.ts";
 import { commandLine } from "../support/shell-text.ts";
 import { readNodeUrl } from "../support/trusted-ca.ts";
@@ -60,11 +61,11 @@ async function run(
   const problem = name === undefined ? null : nodeIdProblem(name);
   if (problem !== null) throw usageError(`${JSON.stringify(name)} ${problem}`);
   const token = givenToken(command);
-  const ask: Ask = (url, request) =>
-    requestJson(url, { method: "POST", token, timeoutMs: TIMEOUT_MS, ...request });
   const given = givenUrls(command);
   const asked = given.length > 0 ? given : DEFAULT_URLS.map((url) => readNodeUrl("--url", url));
-  const cluster = await firstReached(asked, (url) => findCluster(ask, url, name));
+  const ask = createAsk(asked, token);
+  const found = await firstReached(asked, (url) => findCluster(ask, url, name));
+  const cluster = token === null ? found : await atGivenUrls(found, asked, { token, timeoutMs: TIMEOUT_MS });
   const target = name === undefined ? null : await findTarget(ask, cluster, name);
   // A node that is stopped cannot be asked to start.
   const other = cluster.nodes.find((node) => node !== target)?.urls[0];
@@ -84,6 +85,17 @@ async function run(
     print([`To end it: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
 }
 
+/** Only the given servers get the token. Throws `address-not-given` if another one asks for it. */
+function createAsk(given: readonly string[], token: string | null): Ask {
+  return async (url, request) => {
+    const sent = isGivenServer(given, url) ? token : null;
+    const reply = await requestJson(url, { method: "POST", token: sent, timeoutMs: TIMEOUT_MS, ...request });
+    if (reply.status !== 401 || sent === token) return reply;
+    const message = `${new URL(url).origin} asks for the token, which goes only to addresses that you give: add it to --url`;
+    throw new RaftLiteError("address-not-given", message);
+  };
+}
+
 function connectionFlags(url: string, { tokenFile, ca }: ChaosFlags): string[] {
   return Object.entries({ "--url": url, "--token-file": tokenFile, "--ca": ca }).flatMap(([flag, value]) =>
     value ? [flag, value] : [],
@@ -99,7 +111,7 @@ async function endFault(
   line: (...words: string[]) => string,
 ): Promise<string[]> {
   const { field, word } = FAULTS[action];
-  const states = await Promise.all(nodes.map((node) => stateOf(ask, node)));
+  const states = await Promise.all(nodes.map((node) => stateOf(ask, node, target === null)));
   const faulty = nodes.filter((_, at) => states[at]![field] === true);
   if (target === null && states.every((state) => !(field in state))) throw noChaos(nodes[0]!.urls[0]!);
   if (target === null && faulty.length === 0) return [`No node is ${word}`];

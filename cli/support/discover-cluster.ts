@@ -1,11 +1,10 @@
 import { members } from "../../shared/util/json.ts";
-import { requestJson } from "./http-json.ts";
+import { replyOrReason, requestJson } from "./http-json.ts";
 import type { NodeReport, ReportedStatus } from "./node-report.ts";
-import { readStatus, reportOf } from "./node-report.ts";
+import { readHealth, readStatus, reportOf } from "./node-report.ts";
+import { isGivenServer, RELAY_TIMEOUT_MS, relayAt, relayedUrl } from "./relay.ts";
 
-/** A node gives a member 1.5 s to answer in its place. */
-const RELAY_TIMEOUT_MS = 3000;
-
+type ReportedPeer = ReportedStatus["peers"][number];
 type StatusAnswer = Extract<NodeReport, { readonly status: ReportedStatus }>;
 
 /** Adds a report for each member that `given` lacks. Members that were found are sorted in by their ids. */
@@ -26,7 +25,13 @@ export async function withOtherMembers(
     ({ url, status }) => status === null && !source.status.peers.some(({ address }) => address === url),
   );
   if (others.length <= silent.length) return given;
-  const found = await Promise.all(others.map((peer) => reportOfPeer(source, peer, token, timeoutMs)));
+  const urls = given.map(({ url }) => url);
+  const found = await Promise.all(
+    others.map((peer) => {
+      const ask = token === null || isGivenServer(urls, peer.address) ? reportOfPeer : reportByRelay;
+      return ask(source, peer, token, timeoutMs);
+    }),
+  );
   const idOf = ({ url, status }: NodeReport): string =>
     status?.node ?? source.status.peers.find(({ address }) => address === url)?.id ?? "~";
   return [...given, ...found].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1));
@@ -35,19 +40,53 @@ export async function withOtherMembers(
 /** Through a tunnel or a firewall, a member's address leads nowhere or to another node. Then `source` asks the member. */
 async function reportOfPeer(
   source: StatusAnswer,
-  { id, address: url }: ReportedStatus["peers"][number],
+  { id, address: url }: ReportedPeer,
   token: string | null,
   timeoutMs: number,
 ): Promise<NodeReport> {
   const direct = await reportOf(url, token, timeoutMs);
-  const isMember = (status: ReportedStatus | null): status is ReportedStatus =>
-    status?.node === id && (status.clusterId ?? source.status.clusterId) === source.status.clusterId;
-  if (id === null || isMember(direct.status)) return direct;
-  const relayUrl = `${source.url}/v1/observe?node=${encodeURIComponent(id)}`;
-  const relayed = await requestJson(relayUrl, { token, timeoutMs: RELAY_TIMEOUT_MS }).catch(() => null);
-  const status = relayed?.status === 200 ? readStatus(relayed.body) : null;
-  if (isMember(status)) return { url, status, healthy: false };
-  const isConfirmed = members(relayed?.body).code === "node-unreachable";
-  const reason = direct.status === null ? direct.reason : "another node answers there";
-  return { url, status: null, reason, ...(!isConfirmed && { isUnconfirmed: true }) };
+  if (id === null || isMember(source, id, direct.status)) return direct;
+  const relayed = await askThrough(source, id, token);
+  if (relayed.status !== null) return { url, status: relayed.status, healthy: false };
+  return { url, ...relayed, reason: direct.status === null ? direct.reason : "another node answers there" };
+}
+
+/** The member's address must not get the token. Only its /health is asked there, which is public. */
+async function reportByRelay(
+  source: StatusAnswer,
+  { id, address: url }: ReportedPeer,
+  token: string | null,
+  timeoutMs: number,
+): Promise<NodeReport> {
+  const [health, relayed] = await Promise.all([
+    replyOrReason(`${url}/health`, { timeoutMs }),
+    id === null ? { status: null } : askThrough(source, id, token),
+  ]);
+  if (relayed.status === null) {
+    const advice = `no answer through ${source.status.node}: give this address too`;
+    return { url, ...relayed, reason: typeof health === "string" ? health : advice };
+  }
+  const isOwn = typeof health !== "string" && members(health.body).node === id;
+  return { url, status: relayed.status, ...(isOwn ? readHealth(health) : { healthy: false }) };
+}
+
+async function askThrough(
+  source: StatusAnswer,
+  id: string,
+  token: string | null,
+): Promise<{ status: ReportedStatus } | { status: null; isUnconfirmed?: true }> {
+  const request = { token, timeoutMs: RELAY_TIMEOUT_MS };
+  const relay = await relayAt(source.url, request);
+  const reply = relay && (await requestJson(relayedUrl(relay, id, "/v1/observe"), request).catch(() => null));
+  const status = reply?.status === 200 ? readStatus(reply.body) : null;
+  if (isMember(source, id, status)) return { status };
+  return { status: null, ...(members(reply?.body).code !== "node-unreachable" && { isUnconfirmed: true }) };
+}
+
+function isMember(
+  { status: own }: StatusAnswer,
+  id: string,
+  status: ReportedStatus | null,
+): status is ReportedStatus {
+  return status?.node === id && (status.clusterId ?? own.clusterId) === own.clusterId;
 }

@@ -3,6 +3,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { DiskStatus } from "../../shared/text/disk-notice.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { members } from "../../shared/util/json.ts";
+import type { JsonReply } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
 
 /** The part of a node's /status that the command line uses. */
@@ -82,18 +83,17 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
       return { url, status: null, reason: printable(String(members(reply.body).detail)) };
     const status = reply.status === 200 ? readStatus(reply.body) : null;
     if (status === null) return { url, status: null, reason: `is no node of ours (HTTP ${reply.status})` };
-    const { reason, warning } = members(health.body);
-    const note = reason ?? warning;
-    return {
-      url,
-      status,
-      healthy: health.status === 200,
-      ...(typeof note === "string" && { healthNote: note }),
-    };
+    return { url, status, ...readHealth(health) };
   } catch (error) {
     const details = error instanceof RaftLiteError ? error.details : {};
     return { url, status: null, reason: String(details.reason ?? error) };
   }
+}
+
+export function readHealth({ status, body }: JsonReply): { healthy: boolean; healthNote?: string } {
+  const { reason, warning } = members(body);
+  const note = reason ?? warning;
+  return { healthy: status === 200, ...(typeof note === "string" && { healthNote: note }) };
 }
 
 /** null when `body` is not a node's status. Another program may be listening at that port. */

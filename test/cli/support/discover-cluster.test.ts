@@ -11,7 +11,7 @@ async function throughTunnel(relay: (id: string, status: object) => Response, ..
     port: 0,
     handler: async (request) => {
       const { pathname, searchParams } = new URL(request.url);
-      const id = searchParams.get("node")!;
+      const id = searchParams.get("node") ?? "A";
       if (pathname === "/v1/observe") return relay(id, statusOf(id));
       if (pathname === "/B/status") return Response.json(statusOf("B", "other"));
       return Response.json(statusOf("A"), { status: ["/status", "/health"].includes(pathname) ? 200 : 404 });
@@ -45,7 +45,7 @@ test("members that cannot be reached from here are asked by the node", async () 
 
 test("a member that the node cannot reach either is away", async () => {
   const relay = (id: string, status: object) =>
-    id === "B" ? Response.json(status) : Response.json({ code: "node-unreachable" }, { status: 502 });
+    id !== "C" ? Response.json(status) : Response.json({ code: "node-unreachable" }, { status: 502 });
   expect((await throughTunnel(relay)).summary).toBe("2 of 3 nodes follow A");
 });
 
@@ -56,4 +56,55 @@ test("a node of the first release asks no member, so its own health decides", as
 
 test("no member is added when as many addresses are given as there are members", async () => {
   expect((await throughTunnel((_, status) => Response.json(status), "/x", "/y")).count).toBe(3);
+});
+
+/** The reports of leader A and member B, with a token. B's address leads to a server that must not get the token. */
+async function withToken(observe: (path: string, statusOf: (id: string) => object) => object | null) {
+  const tokens: unknown[] = [];
+  const other = await listen({
+    host: "127.0.0.1",
+    port: 0,
+    handler: async ({ headers }) => {
+      tokens.push(headers.get("authorization"));
+      return Response.json({ node: "B", warning: "little space" });
+    },
+  });
+  onTestFinished(() => other.close(0));
+  const raft = { peers: [{ id: "B", address: other.url }] };
+  const statusOf = (node: string) => ({
+    node,
+    state: node === "A" ? "Leader" : "Follower",
+    term: 1,
+    leader: "A",
+    log: [],
+    commitIndex: -1,
+    raft,
+  });
+  const given = await listen({
+    host: "127.0.0.1",
+    port: 0,
+    handler: async ({ url }) => {
+      const { pathname } = new URL(url);
+      const body = pathname.endsWith("/observe") ? observe(pathname, statusOf) : statusOf("A");
+      return Response.json(body, { status: body === null ? 404 : 200 });
+    },
+  });
+  onTestFinished(() => given.close(0));
+  const reports = await withOtherMembers([await reportOf(`${given.url}/raft/A`, "t", 20_000)], "t", 20_000);
+  expect(tokens).toEqual([null]);
+  return reports;
+}
+
+test("with a token, a Worker is asked for a member under its id, and the member for its health", async () => {
+  const reports = await withToken((path, statusOf) => ({
+    ...statusOf(path.split("/")[2]!),
+    workerPath: "/raft",
+  }));
+  expect(reports[1]).toMatchObject({ status: { node: "B" }, healthy: true, healthNote: "little space" });
+});
+
+test("with a token and a node of the first release, a member's row asks for its address", async () => {
+  const reports = await withToken(() => null);
+  expect(reports[1]).toMatchObject({ status: null, reason: "no answer through A: give this address too" });
+  expect(assessCluster(reports).quorum).toBe(true);
 });
