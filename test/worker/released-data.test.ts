@@ -3,12 +3,14 @@ import { expect, inject, it } from "vitest";
 import type { Frame } from "../../shared/node/snapshots/frames.ts";
 import { SnapshotFrameReader } from "../../shared/node/snapshots/frames.ts";
 import { restoreBackup } from "../../shared/node/snapshots/restore.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { fromBase64 } from "../../shared/util/base64.ts";
 import { Addresses } from "../../worker/addresses.ts";
 import { readConfig } from "../../worker/config.ts";
 import { openNode } from "../../worker/running-node.ts";
 import { BACKUP_FORMATS, contentOf, FORMATS, restoredKeys } from "../system/compat/support/content.ts";
+import { ledgerObject } from "../system/compat/support/ledger-object.ts";
 import { testEnv } from "./support/cluster.ts";
 
 /** Given by test/system/compat/support/provide-tables.ts. */
@@ -17,6 +19,14 @@ interface Table {
   readonly sql: string;
   readonly rows: readonly (string | number | null | { readonly base64: string })[][];
 }
+
+const NEW_CLUSTER = {
+  id: "B",
+  address: "http://b.test",
+  clusterId: "c".repeat(32),
+  storeId: "5".repeat(32),
+  now: 0,
+};
 
 const given = inject as (name: string) => string;
 
@@ -44,18 +54,19 @@ async function* framesOf(backup: Response): AsyncGenerator<Frame, void> {
   yield* new SnapshotFrameReader().read(await backup.bytes());
 }
 
-/** Opens node B, and returns a function that asks it. */
-async function open(
+/** Opens node B, and does not start it. */
+function open(
   storage: DurableObjectStorage,
   nodes: string,
-): Promise<(path: string) => Promise<unknown>> {
+  stateMachine: StateMachine = new KeyValueStore(),
+): ReturnType<typeof openNode> {
   const config = readConfig({ RAFT_NODES: nodes });
-  const running = await openNode({
+  return openNode({
     identity: { id: "B", label: "B", config },
     addresses: new Addresses(config),
     storage,
     transport: { post: () => Promise.reject(new Error("there is no peer")) },
-    stateMachine: new KeyValueStore(),
+    stateMachine,
     fetch: undefined,
     quiet: false,
     resumesTerm: false,
@@ -64,31 +75,44 @@ async function open(
     onQuiet: () => undefined,
     onFatal: (error) => expect.unreachable(String(error)),
   });
-  return async (path: string) =>
-    await (await running.handle(new Request(`http://edge.example${path}`), "")).json();
 }
 
-it.each(FORMATS)("an object opens tables of format %i whole", async (format) => {
+function askerOf(running: Awaited<ReturnType<typeof open>>): (path: string) => Promise<unknown> {
+  return async (path) => await (await running.handle(new Request(`http://edge.example${path}`), "")).json();
+}
+
+it.each(FORMATS)("an object opens tables of format %s whole", async (format) => {
   await runInDurableObject(testEnv.PLAIN.getByName(`format-${format}`), async (_, { storage }) => {
     load(storage, await unpacked(`tables${format}`).json());
-    const ask = await open(storage, "A=do,B=do,C=do");
+    const ask = askerOf(await open(storage, "A=do,B=do,C=do"));
     expect(await contentOf(ask, format, "&stale")).toBe(given(`content${format}`));
   });
 });
 
-it.each(BACKUP_FORMATS)("an object's storage takes a backup of format %i whole", async (format) => {
+it.each(BACKUP_FORMATS)("an object's storage takes a backup of format %s whole", async (format) => {
   await runInDurableObject(testEnv.PLAIN.getByName(`backup-${format}`), async (_, { storage }) => {
-    const cluster = {
-      id: "B",
-      address: "http://b.test",
-      clusterId: "c".repeat(32),
-      storeId: "5".repeat(32),
-      now: 0,
-    };
-    await restoreBackup(storage, framesOf(unpacked(`backup${format}`)), new KeyValueStore(), cluster);
-    const ask = await open(storage, "B=do");
+    await restoreBackup(storage, framesOf(unpacked(`backup${format}`)), new KeyValueStore(), NEW_CLUSTER);
+    const ask = askerOf(await open(storage, "B=do"));
     expect(await ask("/v1/kv/?recurse&stale")).toEqual(
       restoredKeys(given(`content${format}`), expect.any(Number)),
     );
+  });
+});
+
+it.each(["tables", "backup"])("an object opens the %s of a defineObject in format 8 whole", async (kind) => {
+  await runInDurableObject(testEnv.PLAIN.getByName(`${kind}-8`), async (_, { storage }) => {
+    const { create, reads } = ledgerObject(false);
+    if (kind === "tables") load(storage, await unpacked("tables8").json());
+    else await restoreBackup(storage, framesOf(unpacked("backup8")), create(), NEW_CLUSTER);
+    const machine = create();
+    const running = await open(storage, "B=do", machine);
+    // The changes after the backup's state are applied when the new cluster commits them.
+    if (kind === "backup") running.start();
+    await expect
+      .poll(() => reads.reminder()(machine), { timeout: 20_000 })
+      .toEqual({ at: 1_700_000_000_000, rung: [], migrated: 1 });
+    const { entries, memos } = reads.all()(machine);
+    expect({ entries, memos: memos.map(({ length }) => length) }).toEqual(JSON.parse(given("content8")));
+    await running.node.stop();
   });
 });

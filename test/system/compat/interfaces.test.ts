@@ -7,6 +7,7 @@ import { simulate } from "../../../exports/sim.ts";
 import { KeyValueStore } from "../../../exports/store.ts";
 import { Bench } from "./interfaces/bench.ts";
 import * as first from "./interfaces/first-release.ts";
+import * as fourth from "./interfaces/fourth-release.ts";
 import * as second from "./interfaces/second-release.ts";
 import * as third from "./interfaces/third-release.ts";
 
@@ -18,6 +19,7 @@ describe.each([
   ["6143ac1", first],
   ["6b8edf9", second],
   ["b6b6f25", third],
+  ["c6d1566b", fourth],
 ])("interfaces implemented as commit %s defined them", (_commit, written) => {
   async function cluster(create: () => StateMachine) {
     const bench = new Bench();

@@ -3,23 +3,25 @@ import { join } from "node:path";
 import { Sandbox } from "../../support/process/sandbox.ts";
 import { keep } from "./support/keep.ts";
 import { ledgerNodes } from "./support/ledger-nodes.ts";
+import { unpackRelease } from "./support/release.ts";
 import { folderOf } from "./support/released-data.ts";
 
 /**
- * Makes released-data/format-8 again, with this checkout: `node test/system/compat/make-released-object.ts`. It is the directory and a
+ * Makes released-data/format-8 again, with c6d1566b: `node test/system/compat/make-released-object.ts`. It is the directory and a
  * backup of a converted ledger. Its stored state has a migration, and the changes after it have an alarm that is due, a refusal,
- * and several pieces. Once format 8 is released, the files must stay.
+ * and several pieces.
  */
 await using sandbox = new Sandbox();
+const release = unpackRelease(sandbox, "fourth");
 const folder = folderOf(8);
 const node = (await ledgerNodes(sandbox, "B")).node("B");
-await node.deploy("released");
+await node.deploy("released", release);
 await node.send("enter", { name: "logged", amount: 2 ** 40 });
-await node.deploy("converting");
+await node.deploy("converting", release);
 await node.send("enter", { name: "stored", amount: 1 });
 // The next state is stored only when the changes outweigh this one.
 await node.send("hugeMemo", 800_000);
-await node.deploy("hanging");
+await node.deploy("hanging", release);
 await node.send("enter", { name: "changed ключ", amount: -1 });
 await node.send("enter", { name: "logged", amount: 0 });
 await node.send("hugeMemo", 600_000);

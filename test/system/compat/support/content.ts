@@ -1,9 +1,13 @@
-/** The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9, 5 to 7 by b6b6f25. */
-export const FORMATS = [2, 3, 4, 5, 6, 7] as const;
+/** The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9, 5 to 7 by b6b6f25, 7 also by c6d1566b. */
+export const FORMATS = [2, 3, 4, 5, 6, 7, "7-c6d1566b"] as const;
 export type Format = (typeof FORMATS)[number];
 
+export function versionOf(format: Format): number {
+  return Number.parseInt(String(format), 10);
+}
+
 /** The newest format of each release that makes backups. Its data has one. */
-export const BACKUP_FORMATS: readonly Format[] = [4, 7];
+export const BACKUP_FORMATS: readonly Format[] = [4, 7, "7-c6d1566b"];
 
 /**
  * All that clients can see of a node's data, a line of JSON for each: keys with values, flags, indexes and locks, sessions, and
@@ -15,7 +19,7 @@ export async function contentOf(
   query = "",
 ): Promise<string> {
   const keys = (await ask(`/v1/kv/?recurse${query}`)) as object[];
-  const sessions = format < 4 ? [] : ((await ask(`/v1/session/list?${query}`)) as object[]);
+  const sessions = versionOf(format) < 4 ? [] : ((await ask(`/v1/session/list?${query}`)) as object[]);
   const { log } = (await ask(`/status?log=${format === 2 ? "all" : 30}`)) as { log: object[] };
   return [...keys, ...sessions, ...log].map((item) => `${JSON.stringify(item)}\n`).join("");
 }

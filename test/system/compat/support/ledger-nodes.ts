@@ -11,6 +11,7 @@ import type { Release } from "./release.ts";
 import { PRESENT } from "./release.ts";
 
 const MAIN = "test/system/compat/support/ledger-node.ts";
+const PROGRAM = [MAIN, "test/system/compat/support/ledger.ts", "test/system/compat/support/ledger-object.ts"];
 
 /** ledger.ts; ledger-object.ts with `legacy`, and without; the same with an alarm that never ends. */
 export type LedgerProgram = "released" | "converting" | "object" | "hanging";
@@ -39,8 +40,7 @@ export class LedgerNode extends ProcessNode {
   async deploy(program: LedgerProgram, release = PRESENT): Promise<void> {
     if (this.running) await this.stop();
     if (release.folder !== CHECKOUT)
-      for (const file of [MAIN, "test/system/compat/support/ledger.ts"])
-        cpSync(join(CHECKOUT, file), join(release.folder, file));
+      for (const file of PROGRAM) cpSync(join(CHECKOUT, file), join(release.folder, file));
     Object.assign(this.#installed, { program, release });
     this.start();
   }

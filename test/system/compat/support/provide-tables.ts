@@ -11,11 +11,11 @@ import { storedBackup, storedContent, unpackMember } from "./released-data.ts";
 /** Tests inside workerd read no files: they are given member B's tables as JSON, what they hold, and the backups. */
 export function setup({ provide }: TestProject): void {
   const give = provide as (name: string, value: string) => void;
-  for (const format of FORMATS) {
+  for (const format of [...FORMATS, 8] as const) {
     give(`tables${format}`, packed(JSON.stringify(readTables(format))));
     give(`content${format}`, storedContent(format));
   }
-  for (const format of BACKUP_FORMATS) give(`backup${format}`, packed(storedBackup(format)));
+  for (const format of [...BACKUP_FORMATS, 8] as const) give(`backup${format}`, packed(storedBackup(format)));
 }
 
 /** Every test file is sent all of this, and a log has megabytes. */
@@ -23,7 +23,7 @@ function packed(content: string | Uint8Array): string {
   return gzipSync(content).toString("base64");
 }
 
-function readTables(format: Format) {
+function readTables(format: Format | 8) {
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-test-"));
   try {
     unpackMember("B", directory, format);
