@@ -70,6 +70,10 @@ export class WriteCalls {
     return performance.now() - this.#createdAt;
   }
 
+  get #isCallUnproven(): boolean {
+    return this.#unproven.includes(this.#call!);
+  }
+
   get #mayLeaveCall(): boolean {
     return !this.#isCallUnknown || this.#mayRepeat;
   }
@@ -122,9 +126,12 @@ export class WriteCalls {
       return "last-round";
     }
     if ((code === "call-expired" || code === "call-too-early") && status >= 500 && outcome !== "applied") {
+      const wasUnproven = this.#isCallUnproven;
       if (hasTime && code === "call-expired") this.#recordExpired();
       else this.#recordUnproven();
       if (!hasTime || !this.#mayLeaveCall) return "last-round";
+      // The next call's condition may fail because of a forgotten copy of this one.
+      if (code === "call-expired" && wasUnproven && this.#isCallUnproven) this.isOtherUnknown = true;
       this.#leaveCall();
       return "resend";
     }
@@ -161,7 +168,7 @@ export class WriteCalls {
   }
 
   #recordUnproven(): void {
-    if (!this.#unproven.includes(this.#call!)) this.#unproven = [...this.#unproven, this.#call!];
+    if (!this.#isCallUnproven) this.#unproven = [...this.#unproven, this.#call!];
   }
 
   #recordProven(): void {
