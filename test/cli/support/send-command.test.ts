@@ -26,16 +26,19 @@ async function serve(...listeners: RequestListener[]) {
     server.close();
   });
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const send = () => sendCommand([url], "SET x=5", { token: null, json: true });
+  const send = (cmd = "SET x=5") => sendCommand([url], cmd, { token: null, json: true });
   return { server, ids, send, printed: () => JSON.parse(String(write.mock.calls[0]![0])) };
 }
 
-test("a command whose response is lost is sent again with the same call id", async () => {
-  const { ids, send, printed } = await serve(breaks, answers(200, RESULT));
-  await send();
-  expect(ids).toEqual([expect.any(String), ids[0]]);
-  expect(printed()).toEqual(RESULT);
-});
+test.each(["SET x=5", "GET ticket"])(
+  "%s is sent again with the same call id after a lost response",
+  async (cmd) => {
+    const { ids, send, printed } = await serve(breaks, answers(200, RESULT));
+    await send(cmd);
+    expect(ids).toEqual([expect.any(String), ids[0]]);
+    expect(printed()).toEqual(RESULT);
+  },
+);
 
 test("a node of an earlier release gets the command once, without a call id", async () => {
   const { ids, send } = await serve(answers(400, { code: "bad-parameter" }), breaks);
