@@ -25,7 +25,8 @@ export function makeConfiguration(parts: Configuration): Configuration {
 
 /** The voter or learner with that id. */
 export function findNode({ slots, learners }: Configuration, id: NodeId): Member | Learner | undefined {
-  return slots.find((one): one is Member => one.id === id) ?? learners?.find((one) => one.id === id);
+  for (const slot of slots) if (slot.id === id) return slot as Member;
+  return learners?.find((one) => one.id === id);
 }
 
 /** All voters that have been identified, and all learners. */

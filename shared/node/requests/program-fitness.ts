@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
-import type { ProgramProblem } from "../state-machine/command-runner.ts";
+import type { CommandRunner, ProgramProblem } from "../state-machine/command-runner.ts";
 import { runnerOf } from "../state-machine/hooks.ts";
 import type { UndecidedCommands } from "./undecided-commands.ts";
 
@@ -13,6 +13,7 @@ type FitnessContext = Uses<"applier" | "options" | "raft" | "reporter">;
 export class ProgramFitness {
   readonly #context: FitnessContext;
   readonly #undecided: UndecidedCommands;
+  readonly #runner: CommandRunner | undefined;
   /** A member that has asked this leader for a client. So its own program can read the state, as far as it knows. */
   #successor: NodeId | null = null;
   #reported: string | null = null;
@@ -20,12 +21,13 @@ export class ProgramFitness {
   constructor(context: FitnessContext, undecided: UndecidedCommands) {
     this.#context = context;
     this.#undecided = undecided;
+    this.#runner = runnerOf(context.options.stateMachine);
   }
 
   /** Why this node serves no client. A problem halfway through a replay does not count, because a later entry may end it. */
   get problem(): ProgramProblem | null {
-    const { options, applier } = this.#context;
-    const problem = runnerOf(options.stateMachine)?.problem ?? null;
+    const { applier } = this.#context;
+    const problem = this.#runner?.problem ?? null;
     return problem === null || applier.isBehind || !this.#undecided.isEmpty ? null : problem;
   }
 
@@ -38,8 +40,8 @@ export class ProgramFitness {
    * its start, or what it has missed, may find a problem there. So it does not ask for leadership. `poll` ends that.
    */
   beforeAppend(leaderCommit: LogIndex, now: number): void {
-    const { raft, options, applier } = this.#context;
-    const runner = runnerOf(options.stateMachine);
+    const { raft, applier } = this.#context;
+    const runner = this.#runner;
     if (runner === undefined || raft.isDemoted) return;
     const isUnsure = !this.#undecided.isEmpty || applier.isBehind || leaderCommit > raft.lastIndex;
     if (isUnsure || runner.problem !== null) raft.step({ type: "demote", isDemoted: true }, now);

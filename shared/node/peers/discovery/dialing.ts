@@ -34,8 +34,9 @@ export class Dialing {
     this.#askAt = ask;
   }
 
-  /** Asks the addresses that are due. */
-  dial(now: number): void {
+  /** Asks the addresses that are due. Returns when the next one is; Infinity if none is. */
+  dial(now: number): number {
+    let nextAt = Number.POSITIVE_INFINITY;
     for (const address of this.#discovery.addressesToAsk()) {
       let dial = this.#dials.get(address);
       if (!dial) {
@@ -43,15 +44,7 @@ export class Dialing {
         this.#dials.set(address, dial);
       }
       if (!dial.isInFlight && dial.nextAt <= now) this.#ask(address, dial);
-    }
-  }
-
-  /** When an address is to be asked next; Infinity when none is. */
-  get nextAt(): number {
-    let nextAt = Number.POSITIVE_INFINITY;
-    for (const address of this.#discovery.addressesToAsk()) {
-      const dial = this.#dials.get(address);
-      if (!dial?.isInFlight) nextAt = Math.min(nextAt, dial?.nextAt ?? Number.NEGATIVE_INFINITY);
+      if (!dial.isInFlight) nextAt = Math.min(nextAt, dial.nextAt);
     }
     return nextAt;
   }

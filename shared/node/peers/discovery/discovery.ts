@@ -53,7 +53,7 @@ export class Discovery {
 
   /** Addresses to ask which node is there. Rarely any, once every member is known. */
   addressesToAsk(): string[] {
-    // Called twice in every turn: no address is computed while there is none to ask.
+    // Called in every turn: no address is computed while there is none to ask.
     const addresses: string[] = [];
     // An object's name is its address, and its incarnation never changes, so there is nothing to ask a member.
     const trustsLog = this.#options.dialsMembers?.() === false && this.#own.isBoundVoter;
