@@ -12,14 +12,28 @@ export interface Stretch {
  * A run of entries of one term, linked to the run before it. Runs are immutable, so copies of a log share them. `jump`
  * leads to an earlier run, so that every run is found in logarithmically many steps (Myers, "An applicative random-access
  * stack", 1983).
+ *
+ * A class has a shape of its own in V8. A literal shares its shape with other literals, which can make V8 replace it. The code
+ * that reads a long-lived run of the old shape would then be deoptimised again and again.
  */
-interface LinkedTermRun {
+class LinkedTermRun {
   readonly first: LogIndex;
   readonly term: Term;
   readonly before: LinkedTermRun | null;
   readonly jump: LinkedTermRun | null;
   /** How many runs are before it. */
   readonly depth: number;
+
+  constructor(before: LinkedTermRun | null, first: LogIndex, term: Term) {
+    this.first = first;
+    this.term = term;
+    this.before = before;
+    this.depth = before === null ? 0 : before.depth + 1;
+    const far = before?.jump;
+    const isEven =
+      before != null && far != null && before.depth - far.depth === far.depth - (far.jump?.depth ?? 0);
+    this.jump = isEven ? far.jump : before;
+  }
 }
 
 /** The terms of a log, as far as they are known: from `first` to `last`. */
@@ -31,7 +45,7 @@ export class TermRuns {
 
   /** The terms of entries before the first run are not known; without a run, none up to `last` is. */
   constructor(runs: readonly RecordedRun[], last: LogIndex) {
-    for (const [first, term] of runs) this.#newest = runAfter(this.#newest, first, term);
+    for (const [first, term] of runs) this.#newest = new LinkedTermRun(this.#newest, first, term);
     this.first = runs[0]?.[0] ?? last + 1;
     this.last = last;
   }
@@ -59,7 +73,7 @@ export class TermRuns {
 
   /** Adds entries of one term at the end. */
   append(term: Term, last: LogIndex): void {
-    if (this.#newest?.term !== term) this.#newest = runAfter(this.#newest, this.last + 1, term);
+    if (this.#newest?.term !== term) this.#newest = new LinkedTermRun(this.#newest, this.last + 1, term);
     this.last = last;
   }
 
@@ -97,17 +111,4 @@ export class TermRuns {
     }
     return run;
   }
-}
-
-function runAfter(before: LinkedTermRun | null, first: LogIndex, term: Term): LinkedTermRun {
-  const far = before?.jump;
-  const isEven =
-    before != null && far != null && before.depth - far.depth === far.depth - (far.jump?.depth ?? 0);
-  return {
-    first,
-    term,
-    before,
-    jump: isEven ? far.jump : before,
-    depth: before === null ? 0 : before.depth + 1,
-  };
 }
