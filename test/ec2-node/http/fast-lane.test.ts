@@ -78,6 +78,10 @@ describe("which requests take it", () => {
     ["a watch of Consul's Go client", get("/v1/kv/a/?consistent=&dc=dc1&index=5&recurse=&wait=15000ms")],
     ["its list of keys", get("/v1/kv/a/?keys=&separator=%2F")],
     ["a watch of Python's clients", get("/v1/kv/a/?index=5&wait=10.0s&recurse=1&token=a-b&stale=True")],
+    ["a key that begins with a dot", get("/v1/kv/.a/..b/%2e%2e%2e?raw")],
+    ["a session's renewal", put(`/v1/session/renew/${crypto.randomUUID()}`, "")],
+    ["a probe", get("/health")],
+    ["a search for the leader", get("/status?log=0")],
     ["a deletion", get("/v1/kv/x").replace("GET", "DELETE")],
     ["credentials", get("/v1/kv/x", "authorization: Bearer t")],
     [
@@ -102,6 +106,11 @@ describe("which requests take it", () => {
     ["a segment that leads elsewhere", get("/v1/kv/../../status")],
     ["one that does in percent-encoding", get("/v1/kv/%2E%2e/x")],
     ["one further down", get("/v1/kv/a/%2e%2e/b")],
+    ["one at the end", get("/v1/kv/a/.")],
+    ["one before a query", get("/v1/kv/a/.%2E?raw")],
+    ["a session's route by another method", get("/v1/session/create")],
+    ["a probe by another method", put("/health")],
+    ["a status with a log", get("/status?log=05")],
     ["a backslash", get("/v1/kv/a\\b")],
     ["a fragment", get("/v1/kv/a#b")],
     ["what is not ASCII", get("/v1/kv/\u00e4")],
@@ -170,7 +179,7 @@ test("a connection goes over to node:http with the first other request, and noth
   const raw = dial(await serve());
   raw.send(command("SET x=1"));
   await raw.receive(/\}$/);
-  raw.send("GET /health HT");
+  raw.send("GET /health?other HT");
   raw.send("TP/1.1\r\nhost: n\r\n\r\n");
   await raw.receive(/"node":"A"\}$/);
   raw.send(command("SET x=2"));
@@ -179,7 +188,7 @@ test("a connection goes over to node:http with the first other request, and noth
 
 test("a request behind one of the lane may be another", async () => {
   const raw = dial(await serve());
-  raw.send(`${command("SET x=1")}GET /health HTTP/1.1\r\nhost: n\r\n\r\n`);
+  raw.send(`${command("SET x=1")}GET /health?other HTTP/1.1\r\nhost: n\r\n\r\n`);
   await raw.receive(/"node":"A"\}$/);
 });
 

@@ -161,7 +161,7 @@ test("the unread bytes of a connection that leaves the lane are not changed by o
       left.push(socket);
     },
   });
-  const odd = "GET /health HTTP/1.1\r\nhost: n\r\n\r\n";
+  const odd = "GET /metrics HTTP/1.1\r\nhost: n\r\n\r\n";
   const client = dial();
   client.send(odd);
   await expect.poll(() => left.length, { timeout: 20_000 }).toBe(1);

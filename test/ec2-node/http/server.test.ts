@@ -190,7 +190,9 @@ describe("whole requests behind the last answer of a connection", () => {
       },
     });
   }
-  const behind = [70_000, 65_536, 100_000].map((bytes) => put(bytes) + get("/v1/kv/z") + get("/health"));
+  const behind = [70_000, 65_536, 100_000].map(
+    (bytes) => put(bytes) + get("/v1/kv/z") + get("/health?other"),
+  );
 
   test("end nothing when one before them names no host", async () => {
     const { url, port } = await serve(slowNode());
@@ -209,10 +211,10 @@ describe("whole requests behind the last answer of a connection", () => {
     for (let round = 0; round < 15; round++) {
       const server = await serve(slowNode());
       const raw = new RawClient(server.port);
-      raw.send(get("/health"));
+      raw.send(get("/health?other"));
       await raw.receive(/\}$/);
       const closed = server.close(20);
-      raw.send(get("/health") + behind[round % behind.length]);
+      raw.send(get("/health?other") + behind[round % behind.length]);
       expect(await raw.end()).toMatch(/connection: close/i);
       await closed;
     }

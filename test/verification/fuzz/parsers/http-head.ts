@@ -13,6 +13,7 @@ const TARGETS = [
   "/v1/kv/app/a%20b/c.d",
   "/v1/kv/x?cas=5&flags=7",
   "/v1/kv/a/b?raw&timeout=2s",
+  "/v1/kv/.a/..b/...?raw",
   "/v1/txn",
   "/v1/txn?dc=dc1&stale=",
   "/v1/kv/x?index=5&wait=1m30.5s",
@@ -65,6 +66,7 @@ async function compare({ request, bodyBytes }: LaneHead & { type: "request" }, b
   );
   for (const [name, value] of Object.entries(theirs.headers)) equal(request.headers.get(name), value, shown);
   const path = request.target.split("?")[0]!;
+  equal(request.plainPath, path, shown);
   equal(unescape(new URL(`http://h${request.target}`).pathname), unescape(path), shown);
   const { searchParams } = new URL(request.url.replace(/\/\/[^/]*/, "//h"));
   const isLong = ["index", "recurse", "keys"].some((name) => searchParams.has(name));
