@@ -20,6 +20,9 @@ interface StoredOutcome extends FirstOutcome {
 /** The results share one row, which every flush with a new one rewrites. */
 const MAX_STORED_BYTES = 256 << 10;
 
+/** A small result has at most this many objects, each with at most this many fields or items. */
+const MAX_SMALL_PARTS = 16;
+
 const encoder = new TextEncoder();
 
 /** null: the outcome is longer than `maxLength`, or is not plain data. */
@@ -27,7 +30,9 @@ export function outcomeToText(outcome: FirstOutcome, maxLength: number): string 
   const stored: StoredOutcome = isLookalike(outcome.result) ? { ...outcome, isResult: true } : outcome;
   let text = "";
   try {
-    for (const part of stateToText(stored, true)) {
+    // Every node does this for every call. JSON.stringify is faster than the general writer, and leaves less garbage.
+    const parts = isSmallJson(outcome.result, []) ? [JSON.stringify(stored)] : stateToText(stored, true);
+    for (const part of parts) {
       text += part;
       if (text.length > maxLength) return null;
     }
@@ -35,6 +40,33 @@ export function outcomeToText(outcome: FirstOutcome, maxLength: number): string 
     return null;
   }
   return text;
+}
+
+/** Whether the value is small, and `stateToText` would write it as plain JSON. `seen`: the objects that came before it. */
+function isSmallJson(value: unknown, seen: object[]): boolean {
+  if (typeof value === "number") return Number.isFinite(value) && !Object.is(value, -0);
+  if (typeof value !== "object") return typeof value === "string" || typeof value === "boolean";
+  if (value === null) return true;
+  if (seen.includes(value) || seen.push(value) > MAX_SMALL_PARTS) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Array.prototype) return hasSmallItems(value as unknown[], seen);
+  if (prototype !== Object.prototype || Object.getOwnPropertySymbols(value).length > 0) return false;
+  const names = Object.keys(value);
+  if (names.length > MAX_SMALL_PARTS || "toJSON" in value) return false;
+  // A getter's descriptor has no value.
+  return names.every(
+    (name) =>
+      name[0] !== "$" &&
+      name !== "__proto__" &&
+      isSmallJson(Object.getOwnPropertyDescriptor(value, name)!.value, seen),
+  );
+}
+
+function hasSmallItems(items: readonly unknown[], seen: object[]): boolean {
+  if (items.length > MAX_SMALL_PARTS || Object.keys(items).length !== items.length) return false;
+  // Unlike `every`, the loop visits holes.
+  for (const item of items) if (!isSmallJson(item, seen)) return false;
+  return true;
 }
 
 export function outcomeFromText(text: string): FirstOutcome {
