@@ -6,6 +6,7 @@ import { rolldown } from "rolldown";
 import type { WriteEntry } from "tar";
 import { create } from "tar";
 import { licencesOf } from "./licences.ts";
+import { plainMembers } from "./plain-members.ts";
 
 /** Makes the bundle that instances are given (cli/ec2/bundle): the same bytes from the same sources. */
 
@@ -57,6 +58,7 @@ async function bundleProgram(): Promise<{ readonly code: string; readonly module
     input: join(SOURCES, "main.ts"),
     cwd: ROOT,
     platform: "node",
+    plugins: [plainMembers],
     onLog(level, log) {
       if (level === "warn") throw new Error(log.message);
     },

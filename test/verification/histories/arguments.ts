@@ -13,6 +13,8 @@ export type Arguments =
       readonly host: HistoryHost | "groups";
       /** Members change in every history. */
       readonly members: boolean;
+      /** The processes run the package's bundle, and not the sources. */
+      readonly bundled: boolean;
     }
   | { readonly type: "judge"; readonly file: string };
 
@@ -21,7 +23,7 @@ export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-export const usage = `usage: npm run histories [-- --count N --seed S --jobs J --edge|--mixed|--groups --members] | -- --judge FILE
+export const usage = `usage: npm run histories [-- --count N --seed S --jobs J --edge|--mixed|--groups --members --bundled] | -- --judge FILE
   --count N     so many histories, of seeds S to S+N-1 (10 unless given)
   --seed S      TEST_SEED, or 1, unless given
   --jobs J      so many at a time (2)
@@ -29,6 +31,7 @@ export const usage = `usage: npm run histories [-- --count N --seed S --jobs J -
   --mixed       of both kinds in one cluster
   --groups      of twenty groups, with evictions, deletions, lost answers and a member down; no call may fail
   --members     members join, are replaced and removed in every history, not in every fourth (not with --mixed or --groups)
+  --bundled     the processes run the command line as the package has it (not with --edge or --groups)
   --judge FILE  judges a recorded history, and runs none
 Seeds are whole numbers from 0 to 2147483647.`;
 
@@ -36,19 +39,10 @@ const maxSeeds = 2 ** 31;
 
 /** Throws UsageError. */
 export function parseArguments(args: readonly string[]): Arguments {
-  const { count, seed, jobs, judge, edge, mixed, groups, members = false } = flags(args);
+  const given = flags(args);
+  const { count, seed, jobs, judge, edge, mixed, groups, members = false, bundled = false } = given;
   if (judge !== undefined) {
-    if (
-      count !== undefined ||
-      seed !== undefined ||
-      jobs !== undefined ||
-      edge ||
-      mixed ||
-      groups ||
-      members
-    ) {
-      throw new UsageError("--judge FILE stands alone");
-    }
+    if (Object.keys(given).length > 1) throw new UsageError("--judge FILE stands alone");
     if (judge === "") throw new UsageError("--judge takes a file");
     return { type: "judge", file: judge };
   }
@@ -56,6 +50,7 @@ export function parseArguments(args: readonly string[]): Arguments {
   if (members && mixed) throw new UsageError("--members or --mixed, not both");
   if (groups && (edge || mixed || members))
     throw new UsageError("--groups goes with none of --edge, --mixed and --members");
+  if (bundled && (edge || groups)) throw new UsageError("--bundled goes with neither --edge nor --groups");
   const histories = count === undefined ? 10 : wholeNumber("--count", count, 1, 10_000);
   const last = maxSeeds - histories;
   const first = seed === undefined ? testSeed() : wholeNumber("--seed", seed, 0, last);
@@ -66,6 +61,7 @@ export function parseArguments(args: readonly string[]): Arguments {
     jobs: jobs === undefined ? 2 : wholeNumber("--jobs", jobs, 1, 16),
     host: groups ? "groups" : edge ? "edge" : mixed ? "mixed" : "process",
     members,
+    bundled,
   };
 }
 
@@ -78,6 +74,7 @@ interface Flags {
   readonly mixed?: boolean;
   readonly groups?: boolean;
   readonly members?: boolean;
+  readonly bundled?: boolean;
 }
 
 function flags(args: readonly string[]): Flags {
@@ -92,6 +89,7 @@ function flags(args: readonly string[]): Flags {
     mixed: flag,
     groups: flag,
     members: flag,
+    bundled: flag,
   };
   try {
     return parseArgs({ args: [...args], options }).values;

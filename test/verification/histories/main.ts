@@ -19,10 +19,12 @@ async function main(args: readonly string[]): Promise<number> {
     return 2;
   }
   if (parsed.type === "judge") return judge(parsed.file);
-  const { first, count, jobs, host, members } = parsed;
+  const { first, count, jobs, host, members, bundled } = parsed;
+  const program = bundled ? await (await import("./bundled.ts")).bundledProgram() : undefined;
   let next = first;
   let failed = 0;
-  const runOne = (seed: number) => (host === "groups" ? runOfGroups(seed) : run(seed, host, members));
+  const runOne = (seed: number) =>
+    host === "groups" ? runOfGroups(seed) : run(seed, host, members, program);
   const work = async () => {
     while (next < first + count) if (!(await runOne(next++))) failed++;
   };
@@ -32,21 +34,21 @@ async function main(args: readonly string[]): Promise<number> {
 }
 
 /** Returns whether it passed. */
-async function run(seed: number, host: HistoryHost, members: boolean): Promise<boolean> {
+async function run(seed: number, host: HistoryHost, members: boolean, program?: string): Promise<boolean> {
   // Only here: it brings workerd along, which takes longer to load than a history to check.
   const { runHistory } = await import("./run-history.ts");
-  const { history, failure, transcript, writes } = await runHistory(seed, host, members);
+  const { history, failure, transcript, writes } = await runHistory(seed, host, members, program);
   const verdict = verdictOn(history);
   console.log(describeVerdict(history, verdict));
   if (writes !== null) console.log(`  ${writes}`);
   if (failure !== null) console.log(`FAILED: ${failure}`);
   if (verdict.refutation === null && verdict.counts && failure === null) return true;
   mkdirSync(folder, { recursive: true });
-  const name = host === "process" ? `history-${seed}` : `${host}-history-${seed}`;
+  const name = `${program ? "bundled-" : ""}${host === "process" ? "" : `${host}-`}history-${seed}`;
   const file = join(folder, `${name}.json`);
   writeFileSync(file, historyText(history));
   writeFileSync(join(folder, `${name}.log`), transcript);
-  const flags = `${host === "process" ? "" : ` --${host}`}${members ? " --members" : ""}`;
+  const flags = `${host === "process" ? "" : ` --${host}`}${members ? " --members" : ""}${program ? " --bundled" : ""}`;
   console.log(`replay: npm run histories -- --seed ${seed} --count 1${flags}`);
   console.log(`judge it again: npm run histories -- --judge ${file}`);
   return false;

@@ -54,11 +54,16 @@ const MEMBERS_EVERY = 4;
 
 /**
  * Starts three real nodes and lets clients use them over HTTP while faults befall the nodes. What is done and in which
- * order follows from `seed`; how it falls out does not. `members`: they change at any seed.
+ * order follows from `seed`; how it falls out does not. `members`: they change at any seed. `program`: see `Sandbox`.
  */
-export function runHistory(seed: number, host: HistoryHost, members = false): Promise<HistoryRun> {
+export function runHistory(
+  seed: number,
+  host: HistoryHost,
+  members = false,
+  program?: string,
+): Promise<HistoryRun> {
   const changing = members || seed % MEMBERS_EVERY === 0 ? MEMBER_HARNESSES[host] : undefined;
-  return runHistoryOn(changing ?? HARNESSES[host], seed, host);
+  return runHistoryOn(changing ?? HARNESSES[host], seed, host, program);
 }
 
 /** The same with nodes of the caller's; `name` is a part of the seed. */
@@ -66,8 +71,9 @@ export async function runHistoryOn(
   open: OpenHistoryHarness,
   seed: number,
   name: string,
+  program?: string,
 ): Promise<HistoryRun> {
-  const sandbox = new Sandbox();
+  const sandbox = new Sandbox(program);
   const random = new Random(seed, `${name} history`);
   const recorder = new Recorder();
   const incarnations = new Incarnations();
