@@ -1,5 +1,6 @@
 import { LOCK_KEYS, QUEUE_KEYS } from "../protocol/own-keys.ts";
 import { checkPath, MAX_KEY_BYTES } from "./input.ts";
+import type { TxnOperation } from "./txn.ts";
 
 /** The keys of one lock. Each belongs to a session, and is deleted with it. */
 export interface LockKeys {
@@ -22,6 +23,8 @@ export interface LockKeys {
   readonly isShortened: boolean;
 }
 
+/** Consul's lock clients wait for a key with these flags, and fail at a key with others. */
+const CONSUL_LOCK_FLAGS = 0x2ddc_cbc0_58a5_0c18n;
 const SESSION_ID_BYTES = 36;
 const MAX_STEM_BYTES = MAX_KEY_BYTES - `${QUEUE_KEYS}markers/`.length - SESSION_ID_BYTES;
 const HASH_DIGITS = 16;
@@ -35,6 +38,14 @@ export function keysOfLock(name: string): LockKeys {
   const queue = (isShortened ? shortened(bytes) : guard) + QUEUE_KEYS;
   const [places, markers, tail] = [`${queue}places/`, `${queue}markers/`, `${queue}tail`];
   return { name, guard, places, markers, tail, isShortened };
+}
+
+/** The operations that acquire the lock for `session`. */
+export function lockOperations({ guard, name }: LockKeys, session: string, value: string): TxnOperation[] {
+  return [
+    { verb: "lock", key: guard, value, session },
+    { verb: "lock", key: name, value, session, flags: CONSUL_LOCK_FLAGS },
+  ];
 }
 
 /** The characters that fit, followed by the FNV-1a hash of all bytes. */

@@ -7,6 +7,7 @@ import { backoffMs, Limit, MAX_TIMER_MS, sleep } from "./limit.ts";
 import type { LockClient } from "./lock-client.ts";
 import type { LockKeys } from "./lock-keys.ts";
 import { keysOfLock } from "./lock-keys.ts";
+import { PASS_AFTER_MS, passIdleWaiter } from "./lock-passing.ts";
 import { hasPlaces, hasWaiters, LockWaiter } from "./lock-queue.ts";
 import { giveUp, releaseLock } from "./lock-release.ts";
 import type { Caller } from "./perform.ts";
@@ -96,7 +97,7 @@ export class LockAttempts {
 
   /** Resolves with null when the lock is taken or has waiters. */
   once(): Promise<Lock | null> {
-    return this.#finish(this.#takeIfUnwanted(hasWaiters));
+    return this.#finish(this.#takeIfUnwanted(() => this.#hasLiveWaiters()));
   }
 
   /**
@@ -184,6 +185,8 @@ export class LockAttempts {
     for (;;) {
       const waiter = await this.#freshWaiter();
       const isWanted = !waiter.mayHold && (await this.#isWanted(check));
+      // The session may have been replaced during a long check.
+      if (waiter !== this.#own?.waiter) continue;
       // A copy of the request that arrives when this call has a place must not take the lock out of turn.
       const guards = this.#mayQueue ? [{ verb: "check-not-exists", key: waiter.place } as const] : [];
       const found = isWanted ? "refused" : await waiter.acquire(signal, ...guards);
@@ -195,6 +198,16 @@ export class LockAttempts {
       const lock = found === "ended" ? null : this.#hold(found);
       if (lock !== null) return lock;
     }
+  }
+
+  /** Passes idle waiters while the call has time for it. Otherwise a dead one would keep `tryLock` out for two TTLs. */
+  async #hasLiveWaiters(): Promise<boolean> {
+    const { signal } = this.#limit;
+    while (await hasWaiters(this.#caller, this.#keys, signal)) {
+      if (this.#limit.remainingMs < PASS_AFTER_MS + TIDY_MS) return true;
+      if (!(await passIdleWaiter(this.#caller, await this.#freshWaiter(), signal))) return true;
+    }
+    return false;
   }
 
   async #isWanted(check: typeof hasWaiters): Promise<boolean> {
@@ -212,6 +225,10 @@ export class LockAttempts {
   async #advance(): Promise<Lock | WaitStep> {
     const waiter = await this.#freshWaiter();
     if (!waiter.isWaiting) return "waiting";
+    if (waiter.isStalled) {
+      waiter.isStalled = await passIdleWaiter(this.#caller, waiter, this.#limit.signal);
+      return "waiting";
+    }
     const holdMs = Math.max(1, renewalPeriodMs(this.#terms.ttlMs) - this.#own!.lease.ageMs());
     const found = await waiter.advance(Math.ceil(holdMs), this.#limit.signal);
     if (typeof found === "number") return this.#hold(found) ?? "waiting";

@@ -4,6 +4,11 @@ import type { HttpContext, RouteHandler } from "../context.ts";
 import { jsonArrayBody } from "../json-array.ts";
 import { requestOptions } from "../parameters.ts";
 import { freshReply, jsonText } from "../reply.ts";
+import { lockWaiters } from "./lock-waiters.ts";
+import type { SeenWaiter } from "./observe-reply.ts";
+
+/** The waiters are collected in one turn of the event loop. */
+const MAX_WAITERS = 1_000;
 
 /** A key that a session holds, or that its lock-delay still blocks. */
 export interface ListedLock {
@@ -23,17 +28,22 @@ export interface LocksReply {
   /** The leader's URL, if that is another node. */
   readonly leaderAddress: string | null;
   readonly locks: readonly ListedLock[];
+  /** Release 0.4 omits them. */
+  readonly waiters?: readonly SeenWaiter[];
 }
 
 /** GET /v1/locks: all locks that the caller may read. A long list is streamed, and is not of one moment. */
 export function locksRoute(context: HttpContext): RouteHandler {
-  const { node, host, pacer } = context;
+  const { node, store, host, pacer } = context;
   return async (request) => {
     await node.read(requestOptions(request));
     const { state, raft } = node.status(0);
     const leaderAddress = state === "Leader" ? null : raft.leaderAddress;
-    const around = { before: `{"leaderAddress":${jsonText(leaderAddress)},"locks":`, behind: "}" };
     await pacer.turn();
+    const around = {
+      before: `{"leaderAddress":${jsonText(leaderAddress)},"locks":`,
+      behind: `,"waiters":${jsonText(lockWaiters(store, request.access, MAX_WAITERS))}}`,
+    };
     return freshReply(host, jsonArrayBody(lockTexts(context, request.access), pacer, around));
   };
 }

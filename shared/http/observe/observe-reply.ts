@@ -30,6 +30,17 @@ export interface ObserveReply extends NodeStatus, HostFacts {
 export interface SeenLocks {
   readonly shown: readonly SeenLock[];
   readonly hasMore: boolean;
+  /** The first few waiters, if there are any. */
+  readonly waiters?: readonly SeenWaiter[];
+}
+
+/** A session in the queue of a client's lock. */
+export interface SeenWaiter {
+  /** A name that is too long for the queue's keys is cut, and ends with a hash. */
+  readonly lock: string;
+  /** The session's name. */
+  readonly holder: string;
+  readonly session: string;
 }
 
 export interface SeenLock {

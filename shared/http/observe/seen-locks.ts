@@ -4,6 +4,7 @@ import type { TakenKey } from "../../store/locks/locks.ts";
 import type { Access } from "../access/access.ts";
 import type { HttpContext, RoutedRequest, RouteHandler, StoreReader } from "../context.ts";
 import { badValue, parameter } from "../parameters.ts";
+import { lockWaiters } from "./lock-waiters.ts";
 import type { ListEnd, SeenLock, SeenLocks, SeenSession } from "./observe-reply.ts";
 import { listReply, PAGE_ITEMS } from "./page-list.ts";
 
@@ -14,15 +15,18 @@ const MAX_LOCKS_OBSERVED = 40;
 const MAX_LOCKS_SCANNED = 200;
 const HOLDER_LENGTH = 80;
 
-/** The first few locks, for GET /v1/observe; null when there are none. */
+/** The first few locks and waiters, for GET /v1/observe; null when there are none. */
 export function seenLocks(node: NodeApi, store: StoreReader, access: Access): SeenLocks | null {
   const shown: SeenLock[] = [];
+  const waiters = lockWaiters(store, access, MAX_LOCKS_OBSERVED);
+  const seen = { shown, ...(waiters.length > 0 && { waiters }) };
   let scanned = 0;
   for (const taken of store.takenKeys?.((key) => !isQueueKey(key) && access.may("read", key)) ?? []) {
-    if (++scanned > MAX_LOCKS_SCANNED || shown.length === MAX_LOCKS_OBSERVED) return { shown, hasMore: true };
+    if (++scanned > MAX_LOCKS_SCANNED || shown.length === MAX_LOCKS_OBSERVED)
+      return { ...seen, hasMore: true };
     if (taken !== null) shown.push(seenLock(node, taken));
   }
-  return shown.length === 0 ? null : { shown, hasMore: false };
+  return shown.length + waiters.length === 0 ? null : { ...seen, hasMore: false };
 }
 
 /** GET /v1/observe/locks: a page of the keys that are locked or in their lock-delay. */

@@ -163,6 +163,20 @@ test("locks shows each lock once, with the leader's time, and export skips the c
   expect((await kv("export", ".raft-lite/")).stdout).toBe("[]\n");
 });
 
+test("locks shows the waiters", async () => {
+  const held = await client.lock("jobs/b");
+  const next = client.lock("jobs/b", { holder: "second" });
+  const locks = async (...flags: string[]) =>
+    (await runRaftLite(sandbox, address, ["locks", ...flags])).stdout;
+  await until("the waiter is listed", async () => /^waits for .*\njobs\/b +second /m.test(await locks()));
+  expect(JSON.parse(await locks("--json"))[0]).toMatchObject({
+    lock: "jobs/b",
+    waiters: [{ holder: "second" }],
+  });
+  await held.release();
+  await (await next).release();
+});
+
 test("watch and the other commands go on when the leader is killed", async () => {
   const leader = await cluster.leader();
   const all = [leader, ...cluster.others(leader)].map(({ url }) => url).join();

@@ -90,7 +90,11 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     for (const waiter of waiters) expect(await waiter.ended()).toMatchObject({ code: 0 });
     const tokens = [first.token, ...waiters.map(({ stdout }) => Number(stdout)), last.token];
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
-    expect(await (await fetch(`${url}/v1/session/list`)).text()).not.toContain("in the queue");
+    // The killed waiter was passed, so its session may not have expired yet.
+    const sessions = async () =>
+      (await (await fetch(`${url}/v1/session/list`)).text()).match(/in the queue/g) ?? [];
+    expect((await sessions()).length).toBeLessThanOrEqual(1);
+    await until("the last session has expired", async () => (await sessions()).length === 0);
   });
 
   test("when the key is deleted, the command ends before the next holder begins", async () => {

@@ -1,0 +1,57 @@
+import type { Entry } from "./entry.ts";
+import { lockOperations } from "./lock-keys.ts";
+import type { LockWaiter } from "./lock-queue.ts";
+import { listQueue } from "./lock-queue.ts";
+import type { Caller } from "./perform.ts";
+
+/** Passing a first waiter that leaves the free lock untaken. Only its place is deleted: its session and the lock stay as they are. */
+
+/** The wait has several rounds, so that an outage of the cluster counts as one round at most. */
+const ROUNDS = 3;
+const ROUND_MS = 1_000;
+export const PASS_AFTER_MS = ROUNDS * ROUND_MS;
+
+/** Resolves with true if the first waiter has lost its place, or has left, while the lock stayed free. */
+export async function passIdleWaiter(caller: Caller, own: LockWaiter, signal: AbortSignal): Promise<boolean> {
+  const { name, guard, places, markers } = own.keys;
+  if (isHeld(await own.read([guard, name], signal)) || !(await canAcquire(own, signal))) return false;
+  const [first] = await listQueue(caller, markers, signal);
+  if (first === undefined || first.session === own.session) return false;
+  for (let round = 0; ; round++) {
+    const [marker, ...lock] = await own.read([first.key, guard, name], signal);
+    if (isHeld(lock)) return false;
+    if (marker?.modifyIndex !== first.modifyIndex) return true;
+    if (round === ROUNDS) break;
+    // A waiter's turn may come when the first one leaves. `tryLock` has its answer when the lock is taken.
+    if (own.mayBeQueued) await own.watch(first.key, first.modifyIndex, ROUND_MS, signal);
+    else {
+      const { rows, index } = await own.watch(guard, 0, 1, signal);
+      if (isHeld(rows) || (await own.watch(guard, index, ROUND_MS, signal)).rows[0]?.session) return false;
+    }
+  }
+  await own.write(
+    [
+      { verb: "check-index", key: first.key, index: first.modifyIndex },
+      { verb: "delete", key: first.key },
+      { verb: "delete", key: places + first.session },
+      { verb: "delete", key: own.keys.tail },
+    ],
+    signal,
+  );
+  return true;
+}
+
+function isHeld(entries: readonly Entry[]): boolean {
+  return entries.some(({ session }) => session);
+}
+
+/** No read shows a lock-delay. This transaction does, and changes nothing, because its last two checks exclude each other. */
+async function canAcquire(own: LockWaiter, signal: AbortSignal): Promise<boolean> {
+  const locks = lockOperations(own.keys, own.session, "");
+  const key = own.keys.guard;
+  const { errors } = await own.write(
+    [...locks, { verb: "get", key }, { verb: "check-not-exists", key }],
+    signal,
+  );
+  return errors.every(({ operation }) => operation >= locks.length);
+}

@@ -1,0 +1,53 @@
+import { isCount, members, parseJson } from "../util/json.ts";
+import type { Entry } from "./entry.ts";
+
+/** The values of a place in a lock's queue. Clients of release 0.4 read and write them too. */
+
+/** The value that a waiter writes to its place. */
+export interface PlaceRequest {
+  /** The value for the lock's keys. */
+  readonly holder: string;
+  /** The release may acquire the lock for this waiter. */
+  readonly takesHandOver: boolean;
+  /** The waiter may be watching its place, and not the marker ahead. */
+  readonly watchesPlace: boolean;
+}
+
+/** A place's `modifyIndex`, and the waiter's `holder` if it takes a hand-over. */
+export type KnownPlace = readonly [index: number, holder: string | null];
+
+/** The value that a release writes to the first waiter's place. */
+export interface Turn {
+  /** The sessions of some waiters behind it, in order, so that its own release need not list the queue. */
+  readonly upcoming: readonly string[];
+  /** The places of `upcoming`. Release 0.4 omits them. */
+  readonly known: readonly KnownPlace[];
+  /** How often in a row the lock has changed its holder without being free. */
+  readonly handOvers: number;
+}
+
+export function readRequest(place: Entry): PlaceRequest {
+  const { holder, takesHandOver, watchesPlace } = members(parseJson(place.value));
+  if (typeof holder !== "string") return { holder: "", takesHandOver: false, watchesPlace: false };
+  return { holder, takesHandOver: takesHandOver === true, watchesPlace: watchesPlace === true };
+}
+
+export function toKnownPlace(place: Entry): KnownPlace {
+  const { holder, takesHandOver, watchesPlace } = readRequest(place);
+  // Release 0.4, which never watches its place, asks for a hand-over even with a TTL of hours.
+  return [place.modifyIndex, takesHandOver && watchesPlace ? holder : null];
+}
+
+export function readTurn(place: Entry): Turn | null {
+  const { upcoming, known, handOvers } = members(parseJson(place.value));
+  if (!Array.isArray(upcoming) || !isCount(handOvers)) return null;
+  return {
+    upcoming: upcoming.filter((id) => typeof id === "string"),
+    known: Array.isArray(known) && known.every(isKnownPlace) ? known : [],
+    handOvers,
+  };
+}
+
+function isKnownPlace(value: unknown): value is KnownPlace {
+  return Array.isArray(value) && isCount(value[0]) && (value[1] === null || typeof value[1] === "string");
+}
