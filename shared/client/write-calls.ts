@@ -5,7 +5,7 @@ import type { KnownNode, Nodes } from "./nodes.ts";
 import type { RetryVerdict } from "./verdict.ts";
 
 /** Together with `MARGIN_MS` this stays below the longest lifetime that a node accepts (MAX_CALL_MS). */
-const MAX_LIFETIME_MS = 300_000;
+export const MAX_LIFETIME_MS = 300_000;
 /** Allows for an estimate of the log's time that is behind. */
 const MARGIN_MS = 5_000;
 /** For this time a node of an earlier release gets writes without a call id. After that it may have been upgraded. */
