@@ -145,6 +145,7 @@ type ListedCode =
   | "bad-nodes"
   | "bad-token"
   | "bad-fetch"
+  | "bad-ca"
   | "bad-timeout"
   | "bad-value"
   | "bad-flags"

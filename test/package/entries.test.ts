@@ -11,6 +11,11 @@ test("what the package offers is what public-api.txt says", async () => {
   await expect(publicApi(entryFiles())).toMatchFileSnapshot("public-api.txt");
 });
 
+test("both entries of the client export the same names", () => {
+  const namesOf = (entry: string) => publicApi({ entry: entryFiles()[entry]! }).match(/^ {2}[^:(\n]+/gm);
+  expect(namesOf("raft-lite/client/node")).toEqual(namesOf("raft-lite/client"));
+});
+
 interface Loaded {
   readonly files: readonly string[];
   /** Packages and `node:` modules. */
@@ -55,6 +60,12 @@ describe("importing an entry brings along no more than it needs", () => {
     expect(others.filter((name) => !name.startsWith("node:"))).toEqual(["itty-router", "srvx/node"]);
   });
 
+  test("raft-lite/client/node needs undici, and no server code", () => {
+    const loaded = load(files["raft-lite/client/node"]!);
+    expect(loaded.others).toEqual(["node:crypto", "node:tls", "undici"]);
+    expect(loaded.files.filter((file) => /\/(node|http|raft|store)\//.test(file))).toEqual([]);
+  });
+
   test("neither host nor simulator fails to import where SQLite is behind a flag", () => {
     for (const name of ["raft-lite/node-host", "raft-lite/sim"]) {
       expect(load(files[name]!).others).not.toContain("node:sqlite");
@@ -75,5 +86,5 @@ describe("importing an entry brings along no more than it needs", () => {
 test("every entry exists, and every file of exports/ is one", () => {
   const files = Object.values(entryFiles());
   expect(files.filter((file) => !existsSync(file))).toEqual([]);
-  expect(files).toHaveLength(10);
+  expect(files).toHaveLength(11);
 });

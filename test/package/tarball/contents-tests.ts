@@ -46,7 +46,7 @@ export function testContents(project: () => Project): void {
     const all = globSync("node_modules/**", { cwd: project().directory });
     const onDisk = all.reduce((sum, path) => sum + 512 * statSync(join(project().directory, path)).blocks, 0);
     console.log(`${onDisk} bytes on the disk with its dependencies`);
-    expect(onDisk).toBeLessThan(13_500_000);
+    expect(onDisk).toBeLessThan(15_500_000);
   });
 
   test("names no file that is not there", () => {
@@ -93,10 +93,10 @@ export function testContents(project: () => Project): void {
     expect([...bundled].filter((name) => !listed.has(name))).toEqual([]);
   });
 
-  test("depends on three packages, and these on none", () => {
+  test("depends on four packages, and these on none", () => {
     const packages = globSync("node_modules/*", { cwd: project().directory })
       .map((path) => relative("node_modules", path))
       .sort();
-    expect(packages).toEqual(["commander", "itty-router", "raft-lite", "srvx"]);
+    expect(packages).toEqual(["commander", "itty-router", "raft-lite", "srvx", "undici"]);
   });
 }

@@ -1,0 +1,154 @@
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import type { RequestListener } from "node:http";
+import { createServer } from "node:http";
+import { createServer as createTlsServer } from "node:https";
+import type { AddressInfo, Server, Socket } from "node:net";
+import { createServer as createTcpServer } from "node:net";
+import { promisify } from "node:util";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
+import { poolTransport } from "../../../ec2-node/client/pool-transport.ts";
+import { createClient } from "../../../exports/client-node.ts";
+import { Limit } from "../../../shared/client/limit.ts";
+
+const STORED = JSON.stringify({ ok: true, results: [{ ok: true, ModifyIndex: 7 }] });
+const store: RequestListener = (_request, response) => response.end(STORED);
+
+async function listen(server: Server, scheme = "http") {
+  const sockets: Socket[] = [];
+  server.on("connection", (socket) => sockets.push(socket)).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  onTestFinished(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  return { url: `${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}`, sockets };
+}
+
+async function tlsServer(host: string) {
+  const ca = await createCa();
+  const handler = vi.fn(store);
+  return { ca: ca.cert, handler, server: createTlsServer(await issueCertificate(ca, [host], 1), handler) };
+}
+
+function limitOf(ms: number): Limit {
+  const limit = new Limit(ms);
+  onTestFinished(() => limit.dispose());
+  return limit;
+}
+
+test("a request has the prefix, the token and the body, and a reply may come in parts after a 103", async () => {
+  const seen: unknown[] = [];
+  const { url } = await listen(
+    createServer(async (request, response) => {
+      const { ops } = JSON.parse(Buffer.concat(await request.toArray()).toString());
+      seen.push(request.url?.split("?")[0], request.headers.authorization, ops);
+      response.writeEarlyHints({ link: "</a>; rel=preload" });
+      response.write(STORED.slice(0, 9), () => response.end(STORED.slice(9)));
+    }),
+  );
+  const client = createClient({ nodes: [`${url}/A`], token: "secret" });
+  expect(await client.put("ä", "€")).toEqual({ ok: true, modifyIndex: 7 });
+  expect(seen).toEqual(["/A/v1/kv", "Bearer secret", [{ put: "ä", value: "€" }]]);
+});
+
+test("clients share their connections, and a call creates no Request or signal", async () => {
+  const { url, sockets } = await listen(
+    createServer((_request, response) => response.writeHead(404, { "X-Consul-Index": 3 }).end()),
+  );
+  onTestFinished(() => void vi.unstubAllGlobals());
+  for (const name of ["fetch", "Request", "AbortController"]) vi.stubGlobal(name, undefined);
+  for (let call = 0; call < 10; call++)
+    expect(await createClient({ nodes: [`${url}/A`, `${url}/B`] }).get("k", { stale: true })).toBeNull();
+  vi.unstubAllGlobals();
+  expect(sockets.length).toBeLessThanOrEqual(2);
+});
+
+test("an idle connection keeps no process alive", async () => {
+  const { url } = await listen(createServer({ keepAliveTimeout: 600_000 }, store));
+  const program = `import { createClient } from "${new URL("../../../exports/client-node.ts", import.meta.url)}";
+    console.log(String((await createClient({ nodes: ["${url}"] }).put("k", "v")).modifyIndex));`;
+  const words = ["--experimental-strip-types", "--input-type=module", "-e", program];
+  expect((await promisify(execFile)(process.execPath, words, { timeout: 25_000 })).stdout).toBe("7\n");
+}, 30_000);
+
+test.each<[string, (socket: Socket) => void]>([
+  ["closes the connection", (socket) => socket.destroy()],
+  ["resets the connection", (socket) => socket.resetAndDestroy()],
+  ["does not speak HTTP", (socket) => socket.end("hello\r\n\r\n")],
+  ["sends half a body", (socket) => socket.end("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf")],
+])("a request is lost, and not repeated, if the server %s", async (_name, breakOff) => {
+  for (const method of ["GET", "PUT", "POST"] as const) {
+    const handler = vi.fn<RequestListener>(({ socket }) => breakOff(socket)).mockImplementationOnce(store);
+    const { url, sockets } = await listen(createServer(handler));
+    const transport = poolTransport(undefined);
+    // The second request reuses the connection, and the third opens one.
+    for (const type of ["reply", "lost", "lost"]) {
+      expect(await transport(url, { method, target: "/" }, limitOf(20_000), vi.fn())).toMatchObject({ type });
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    expect([handler.mock.calls.length, sockets.length]).toEqual([3, 2]);
+  }
+});
+
+test("a request whose connection is refused was never sent", async () => {
+  const server = createServer();
+  const { url } = await listen(server);
+  await once(server.close(), "close");
+  const sent = poolTransport(undefined)(url, { method: "POST", target: "/" }, limitOf(20_000), vi.fn());
+  expect(await sent).toMatchObject({ type: "unsent", cause: { code: "ECONNREFUSED" } });
+});
+
+test("a request that timed out during the handshake is not sent afterwards", async () => {
+  const { ca, server, handler } = await tlsServer("127.0.0.1");
+  const gate = createTcpServer();
+  const { url } = await listen(gate, "https");
+  const connected = once(gate, "connection");
+  const sent = poolTransport(ca)(url, { method: "POST", target: "/" }, limitOf(20), vi.fn());
+  expect(await sent).toMatchObject({ type: "unsent" });
+  const [socket] = await connected;
+  server.emit("connection", socket);
+  await once(socket, "close");
+  expect(handler).not.toHaveBeenCalled();
+});
+
+test("an abort closes the connection, and leaves a write's outcome unknown", async () => {
+  const stop = new AbortController();
+  const { url, sockets } = await listen(createServer(() => stop.abort()));
+  const put = createClient({ nodes: [url] }).put("k", "v", { signal: stop.signal });
+  await expect(put).rejects.toMatchObject({ code: "aborted", outcome: "unknown" });
+  await expect.poll(() => sockets[0]!.destroyed, { timeout: 10_000 }).toBe(true);
+});
+
+test("ca is text or bytes, and only its own client trusts it", async () => {
+  const { ca, server, handler } = await tlsServer("127.0.0.1");
+  const nodes = [(await listen(server, "https")).url];
+  for (const given of [ca, Buffer.from(ca)])
+    expect((await createClient({ nodes, ca: given }).put("k", "v")).ok).toBe(true);
+  await expect(createClient({ nodes, timeoutMs: 200 }).put("k", "v")).rejects.toThrow();
+  expect(handler).toHaveBeenCalledTimes(2);
+});
+
+test("a server with another authority's or another host's certificate gets no request", async () => {
+  const { ca, server, handler } = await tlsServer("other.test");
+  const { url } = await listen(server, "https");
+  for (const trusted of [ca, (await createCa()).cert]) {
+    const sent = poolTransport(trusted)(url, { method: "POST", target: "/" }, limitOf(20_000), vi.fn());
+    expect(await sent).toMatchObject({
+      type: "unsent",
+      cause: { message: expect.stringMatching(/certificate/) },
+    });
+  }
+  expect(handler).not.toHaveBeenCalled();
+});
+
+test.each([
+  [{ ca: "certs/ca.pem" }, "not its path"],
+  [{ ca: 5 as never }, "no PEM certificate"],
+  [{ ca: "", fetch }, "only one of the two"],
+])("a ca that cannot work is refused: %j", (options, words) => {
+  expect(() => createClient({ nodes: ["https://127.0.0.1"], ...options })).toThrow(
+    expect.objectContaining({ code: "bad-ca", message: expect.stringContaining(words) }),
+  );
+});
