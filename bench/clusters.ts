@@ -1,13 +1,14 @@
 import type { ChildProcess } from "node:child_process";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, statfsSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
 import type { ReservedPorts } from "../cli/lab/harness/ports.ts";
 import { reservePorts } from "../cli/lab/harness/ports.ts";
-import { createClient } from "../shared/client/client.ts";
+import type { Client } from "../shared/client/client.ts";
 import { until } from "../test/support/process/until.ts";
 import { Child } from "./child.ts";
 import { sum } from "./figures.ts";
@@ -32,6 +33,14 @@ type Answer = Readonly<Record<string, unknown>>;
 export interface LockUser {
   lock(name: string): Promise<{ release(): Promise<unknown> }>;
   end?(): Promise<unknown>;
+}
+
+/** A client of a product's library for Node. */
+export interface Library {
+  put(key: string, value: string): Promise<unknown>;
+  /** Linearizable. Resolves with null for an absent key. */
+  get(key: string): Promise<unknown>;
+  close?(): void;
 }
 
 /** A cluster of three processes on this machine, which end with it (`await using`). Members are numbers from 0. */
@@ -59,6 +68,9 @@ export abstract class BenchCluster {
 
   /** A contender for the product's own kind of lock. */
   abstract lockUser(member: number): Promise<LockUser>;
+
+  /** Absent if no library of the product is measured. */
+  library?(member: number): Promise<Library>;
 
   /** Whether the product has such requests. */
   serves(workload: Workload): boolean {
@@ -241,7 +253,15 @@ export class RaftLiteCluster extends BenchCluster {
     return true;
   }
 
-  async lockUser(member: number): Promise<LockUser> {
+  lockUser(member: number): Promise<LockUser> {
+    return this.library(member);
+  }
+
+  /** The client of the package that the nodes run. Releases before 0.5 have no entry for Node. */
+  override async library(member: number): Promise<Client> {
+    const { exports } = JSON.parse(readFileSync(join(this.checkout, "package.json"), "utf8"));
+    const entry: string = (exports["./client/node"] ?? exports["./client"]).default;
+    const { createClient } = await import(pathToFileURL(join(this.checkout, entry)).href);
     return createClient({ nodes: [`http://127.0.0.1:${this.port(member)}`] });
   }
 }

@@ -12,7 +12,7 @@ const USAGE = `npm run bench -- commits [--with HEAD,HEAD~5,FOLDER] [--beside et
 
 A put to the package of this checkout, and to those of other commits or checkouts. All take turns in short rounds, because a
 machine's speed changes within seconds. The figures are means. V8 compiles the nodes' code during the seconds of --warm-up.
---library sends the puts through createClient, and --follower sends them to a follower. Linux only.`;
+--library sends the puts through each package's client or etcd3, and --follower sends them to a follower. Linux only.`;
 
 const flags = readFlags(USAGE, {
   with: "HEAD",
@@ -33,7 +33,7 @@ const measure = flags.library ? measureLibrary : measureOnce;
 
 const samples = await withClusters(contendersOf(flags, USAGE), async (clusters) => {
   for (const cluster of clusters) {
-    const seconds = cluster.warmsUp ? flags["warm-up"] : 2;
+    const seconds = cluster.warmsUp || flags.library ? flags["warm-up"] : 2;
     await cluster.createKeys(KEY_COUNT);
     await measure(cluster, scenario, 1000 * seconds);
   }

@@ -48,6 +48,14 @@ const SECTIONS: Readonly<Record<string, readonly Line[]>> = {
     line("from the start to the first write", "start", "firstWriteCpuMs"),
     line("a put in the first second, 64 clients", "start", "serversUs"),
   ],
+  "Through a client library on Node, 64 callers: Raft Lite's own, and etcd3": [
+    line("puts a second", "library put", "perSecond", "puts a second through a Node library"),
+    line("linearizable gets a second", "library get", "perSecond"),
+    line("processor time of a put at the client", "library put", "clientUs"),
+    line("processor time of a get at the client", "library get", "clientUs"),
+    line("processor time of a put at the servers", "library put", "serversUs"),
+    line("processor time of a get at the servers", "library get", "serversUs"),
+  ],
   Latency: [
     line("a put, one client", "lone put", "p50Ms"),
     line("a put, 64 clients", "put", "p50Ms"),

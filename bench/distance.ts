@@ -4,7 +4,8 @@ import type { Scenario } from "./requests.ts";
 import { FEW_KEYS, PUT, READ } from "./requests.ts";
 import type { Load } from "./results.ts";
 import { ROUND_TRIP_MS } from "./results.ts";
-import { fillKeys, measureOnce, warmUpOf } from "./speed.ts";
+import type { Pace } from "./speed.ts";
+import { fillKeys, measureOnce, warmUpOf, warmUpWith } from "./speed.ts";
 
 /** Latency when the members are a round trip apart, and the clients are next to the member that they call. */
 
@@ -16,22 +17,22 @@ const SCENARIOS: readonly (readonly [Load, Scenario])[] = [
 ];
 /** Many clients, so that the code of all members is compiled soon. */
 const WARM_UP: Scenario = { ...PUTS, clients: 96, at: "all" };
-const WARM_UP_MS = 2000;
 /** Short rounds are enough, because the time is spent waiting and varies little. */
 const ROUND_MS = 500;
 
 export async function measureDistance(
   recorder: Recorder,
   clusters: readonly BenchCluster[],
-  rounds: number,
+  pace: Pace,
+  firstWarmUpMs: number,
 ): Promise<void> {
   await recorder.prepare("the distant loads", clusters, async (cluster) => {
     await fillKeys(cluster, FEW_KEYS);
-    await measureOnce(cluster, WARM_UP, warmUpOf(cluster, WARM_UP_MS));
+    await measureOnce(cluster, WARM_UP, warmUpOf(cluster, firstWarmUpMs));
   });
   for (const [name, scenario] of SCENARIOS) {
-    const able = clusters.filter((cluster) => cluster.serves(scenario.workload));
-    await recorder.measure(name, able, rounds, async (cluster) => {
+    const able = await warmUpWith(recorder, name, clusters, scenario, pace);
+    await recorder.measure(name, able, pace.rounds, async (cluster) => {
       const sample = await measureOnce(cluster, scenario, ROUND_MS);
       if (scenario === PUTS && sample.p50Ms < 0.9 * ROUND_TRIP_MS)
         throw new Error("the members bypass the relay");

@@ -1,39 +1,76 @@
-import { createClient } from "../shared/client/client.ts";
 import type { BenchCluster } from "./clusters.ts";
 import { MEMBERS } from "./clusters.ts";
-import { cpuUsOf } from "./process-usage.ts";
+import { quantiles } from "./figures.ts";
+import type { Recorder } from "./recorder.ts";
 import type { Scenario } from "./requests.ts";
-import { KEY_COUNT, VALUE_BYTES } from "./requests.ts";
-import type { Sample } from "./speed.ts";
+import { KEY_COUNT, keyOf, PUT, READ, randomText, VALUE_BYTES } from "./requests.ts";
+import type { Load } from "./results.ts";
+import type { Pace, Sample } from "./speed.ts";
+import { LEAD_IN_MS, sampleOf } from "./speed.ts";
 
-/** As `measureOnce`, with puts of the client library. It runs in this process, and limits the rate. */
+/** Puts and gets as a program on Node makes them: all callers share one client of the product's library. */
+
+const SCENARIOS: readonly (readonly [Load, Scenario])[] = [
+  ["library put", { workload: PUT, clients: 64, at: "leader" }],
+  ["library get", { workload: READ, clients: 64, at: "leader" }],
+];
+
+export async function measureLibraries(
+  recorder: Recorder,
+  clusters: readonly BenchCluster[],
+  { rounds, roundMs, warmUpMs }: Pace,
+): Promise<void> {
+  const able = clusters.filter((cluster) => cluster.library !== undefined);
+  for (const [name, scenario] of SCENARIOS) {
+    // Every library runs on V8, so each gets the whole warm-up.
+    await recorder.prepare(name, able, (cluster) => measureLibrary(cluster, scenario, 2 * warmUpMs));
+    await recorder.measure(name, able, rounds, (cluster) => measureLibrary(cluster, scenario, roundMs));
+  }
+}
+
+/** As `measureOnce`, through the library. It runs in this process. */
 export async function measureLibrary(
   cluster: BenchCluster,
-  { clients, at }: Scenario,
+  { workload, clients, at }: Scenario,
   roundMs: number,
 ): Promise<Sample> {
   const leader = await cluster.ready();
-  const member = at === "follower" ? (leader + 1) % MEMBERS.length : leader;
-  const client = createClient({ nodes: [`http://127.0.0.1:${cluster.port(member)}`] });
-  const value = "x".repeat(VALUE_BYTES);
-  await client.put("first", value);
-  const usage = () => [cluster.cpuUs(), cpuUsOf(process.pid)];
-  const before = usage();
-  const startedAt = performance.now();
+  const term = await cluster.term();
+  const client = await cluster.library?.(at === "follower" ? (leader + 1) % MEMBERS.length : leader);
+  if (client === undefined) throw new Error(`the benchmark has no library for ${cluster.name}`);
+  const text = randomText(VALUE_BYTES);
+  let puts = 0;
+  const call = async (): Promise<void> => {
+    const key = keyOf(Math.floor(Math.random() * KEY_COUNT));
+    if (!workload.isRead) await client.put(key, `${puts++}${text}`.slice(0, VALUE_BYTES));
+    else if ((await client.get(key)) === null) throw new Error(`${key} is absent`);
+  };
+  try {
+    await callInLoops(call, clients, LEAD_IN_MS);
+    const [beforeUs, ownBefore, startedAt] = [cluster.cpuUs(), process.cpuUsage(), performance.now()];
+    const latencies = await callInLoops(call, clients, roundMs);
+    const elapsedMs = performance.now() - startedAt;
+    const { user, system } = process.cpuUsage(ownBefore);
+    const serversUs = cluster.cpuUs() - beforeUs;
+    if ((await cluster.term()) !== term) throw new Error("an election under load");
+    const [p50Ms = 0, p99Ms = 0] = quantiles(latencies, 0.5, 0.99);
+    const counts = { count: latencies.length, failed: 0, failure: null };
+    return sampleOf({ ...counts, elapsedMs, p50Ms, p99Ms, cpuUs: user + system }, serversUs);
+  } finally {
+    client.close?.();
+  }
+}
+
+/** Resolves with the milliseconds of each call. */
+async function callInLoops(call: () => Promise<void>, loops: number, forMs: number): Promise<number[]> {
+  const endAt = performance.now() + forMs;
   const latencies: number[] = [];
-  const putInLoop = async () => {
-    for (let sentAt = performance.now(); sentAt < startedAt + roundMs; sentAt = performance.now()) {
-      await client.put(
-        `key-${Math.floor(Math.random() * KEY_COUNT)}`,
-        `${sentAt}${value}`.slice(0, VALUE_BYTES),
-      );
+  const loop = async (): Promise<void> => {
+    for (let sentAt = performance.now(); sentAt < endAt; sentAt = performance.now()) {
+      await call();
       latencies.push(performance.now() - sentAt);
     }
   };
-  await Promise.all(Array.from({ length: clients }, putInLoop));
-  const count = latencies.sort((a, b) => a - b).length;
-  const [serversUs = 0, clientUs = 0] = usage().map((us, at) => (us - before[at]!) / count);
-  const perSecond = (1000 * count) / (performance.now() - startedAt);
-  const [p50Ms = 0, p99Ms = 0] = [0.5, 0.99].map((share) => latencies[Math.floor(share * count)]);
-  return { perSecond, p50Ms, p99Ms, serversUs, clientUs };
+  await Promise.all(Array.from({ length: loops }, loop));
+  return latencies;
 }

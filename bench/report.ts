@@ -7,7 +7,7 @@ import type { Results } from "./results.ts";
 const USAGE = `npm run bench -- report FILE [FILE…]
 
 Rewrites the figures in README.md, docs/benchmarks.md and docs/performance.svg. FILE is what npm run bench -- --json FILE wrote.
-The loads of a later file replace those of the first, so a part can be repeated with --only.`;
+The loads of a later file replace those of the first, so a part can be repeated with --only. The contenders of --with are left out.`;
 
 function read(file: string): Results {
   try {

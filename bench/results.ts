@@ -32,6 +32,8 @@ export type Load =
   | "put at all members"
   | "lone put"
   | "read"
+  | "library put"
+  | "library get"
   | "transaction"
   | "batch"
   | "watchers"

@@ -7,6 +7,7 @@ import { measureDistance } from "./distance.ts";
 import { fillCompileCache, measureStarts } from "./first-write.ts";
 import { readFlags, refuse } from "./flags.ts";
 import { measureGaps } from "./gaps.ts";
+import { measureLibraries } from "./library-load.ts";
 import { measureLocks } from "./locks.ts";
 import { measureMemory } from "./memory.ts";
 import { Recorder } from "./recorder.ts";
@@ -18,14 +19,24 @@ import { printTable } from "./tables.ts";
 import { measureTransactions } from "./transactions.ts";
 import { measureWatchers } from "./watchers.ts";
 
-const PARTS = ["speed", "transactions", "watchers", "locks", "start", "distance", "gaps", "memory"] as const;
+const PARTS = [
+  "speed",
+  "library",
+  "transactions",
+  "watchers",
+  "locks",
+  "start",
+  "distance",
+  "gaps",
+  "memory",
+] as const;
 type Part = (typeof PARTS)[number];
 
 const USAGE = `npm run bench -- [--quick] [--only PART,PART] [--beside etcd,zookeeper,consul] [--with COMMIT,FOLDER]
                  [--rounds 4] [--seconds 1] [--runs 3] [--json FILE]
 
 Packs and installs this checkout. Three nodes of that package take turns with three members of each other product. It takes
-about ten minutes. Linux only. A product that is not installed is skipped:
+about twelve minutes. Linux only. A product that is not installed is skipped:
 ${HOW_TO_INSTALL}.
   --quick    one short round of everything, with hardly a warm-up
   --only     some of ${PARTS.join(", ")}
@@ -87,10 +98,11 @@ try {
 } catch (error) {
   refuse(`--json: ${(error as Error).message}`, USAGE);
 }
-if (has("speed", "transactions", "watchers", "locks")) {
+if (has("speed", "library", "transactions", "watchers", "locks")) {
   await withFresh(async (clusters) => {
     await recorder.prepare("all loads", clusters, (cluster) => warmUp(cluster, FIRST_WARM_UP_MS));
     if (has("speed")) await measureSpeed(recorder, clusters, pace);
+    if (has("library")) await measureLibraries(recorder, clusters, pace);
     if (has("transactions")) await measureTransactions(recorder, clusters, pace);
     if (has("watchers")) await measureWatchers(recorder, clusters, { ...pace, rounds: fewRounds });
     if (has("locks")) await measureLocks(recorder, clusters, { ...pace, rounds: fewRounds });
@@ -98,7 +110,11 @@ if (has("speed", "transactions", "watchers", "locks")) {
 }
 if (has("start", "memory")) await recorder.prepare("the start", contenders, fillCompileCache);
 if (has("start")) await measureStarts(recorder, contenders, flags.runs);
-if (has("distance")) await withFresh((all) => measureDistance(recorder, all, fewRounds), ROUND_TRIP_MS);
+if (has("distance"))
+  await withFresh(
+    (all) => measureDistance(recorder, all, { ...pace, rounds: fewRounds }, FIRST_WARM_UP_MS),
+    ROUND_TRIP_MS,
+  );
 if (has("gaps")) await withFresh((all) => measureGaps(recorder, all, flags.runs));
 if (has("memory")) await measureMemory(recorder, contenders, quick);
 

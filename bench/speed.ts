@@ -18,7 +18,7 @@ export interface Pace {
 export type Sample = Pick<Figures, "perSecond" | "p50Ms" | "p99Ms" | "serversUs" | "clientUs">;
 
 /** Load before every round, while the clients connect. */
-const LEAD_IN_MS = 150;
+export const LEAD_IN_MS = 150;
 const SHORT_WARM_UP_MS = 300;
 const REQUESTS_WITHIN_MS = 100_000;
 
