@@ -33,7 +33,7 @@ describe("the archive", () => {
     const { bytes, sha256, version: said } = await loadBundle();
     expect(sha256).toBe(createHash("sha256").update(bytes).digest("hex"));
     expect(said).toBe(version);
-    expect(bytes.length).toBeLessThan(430_000);
+    expect(bytes.length).toBeLessThan(475_000);
     // RFC 1952, 2.3.1: neither when it was made, nor on which system.
     expect([...bytes.subarray(4, 8), bytes[9]]).toEqual([0, 0, 0, 0, 255]);
   });

@@ -2,36 +2,43 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { IncomingMessage } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
 import { startNode } from "../../../ec2-node/start-node.ts";
-import { createClient } from "../../../exports/client.ts";
+import * as overFetch from "../../../exports/client.ts";
+import * as overPool from "../../../exports/client-node.ts";
 import { KeyValueStore } from "../../../exports/store.ts";
 import { Sandbox } from "../../support/process/sandbox.ts";
 
-test("the client's writes, reads, locks and probes never reach node:http", async () => {
-  const seen: unknown[] = [];
-  const note = (message: unknown) => seen.push((message as { request: IncomingMessage }).request.url);
-  subscribe("http.server.request.start", note);
-  onTestFinished(() => void unsubscribe("http.server.request.start", note));
-  await using sandbox = new Sandbox();
-  const [port] = await sandbox.ports(1);
-  const node = await startNode({
-    id: "A",
-    port: port!,
-    dataDir: sandbox.folder("A"),
-    stateMachine: new KeyValueStore(),
-  });
-  sandbox.atEnd(() => node.stop());
-  const nodes = [`http://127.0.0.1:${port}`];
-  const client = createClient({ nodes });
+test.each([
+  ["client", overFetch],
+  ["client/node", overPool],
+])(
+  "the writes, reads, locks and probes of raft-lite/%s never reach node:http",
+  async (_entry, { createClient }) => {
+    const seen: unknown[] = [];
+    const note = (message: unknown) => seen.push((message as { request: IncomingMessage }).request.url);
+    subscribe("http.server.request.start", note);
+    onTestFinished(() => void unsubscribe("http.server.request.start", note));
+    await using sandbox = new Sandbox();
+    const [port] = await sandbox.ports(1);
+    const node = await startNode({
+      id: "A",
+      port: port!,
+      dataDir: sandbox.folder("A"),
+      stateMachine: new KeyValueStore(),
+    });
+    sandbox.atEnd(() => node.stop());
+    const nodes = [`http://127.0.0.1:${port}`];
+    const client = createClient({ nodes });
 
-  await client.put(".a/b", "1");
-  await client.update(".a/b", () => "2");
-  expect(await client.list(".a/")).toHaveLength(1);
-  await client.delete(".a/b");
-  await Promise.all([1, 2, 3].map(async () => (await createClient({ nodes }).lock("job")).release()));
-  await client.health();
-  await client.leader();
-  await client.status({ log: 0 });
-  await (await fetch(`${nodes[0]}/metrics`)).text();
+    await client.put(".a/b", "1");
+    await client.update(".a/b", () => "2");
+    expect(await client.list(".a/")).toHaveLength(1);
+    await client.delete(".a/b");
+    await Promise.all([1, 2, 3].map(async () => (await createClient({ nodes }).lock("job")).release()));
+    await client.health();
+    await client.leader();
+    await client.status({ log: 0 });
+    await (await fetch(`${nodes[0]}/metrics`)).text();
 
-  expect(seen).toEqual(["/metrics"]);
-});
+    expect(seen).toEqual(["/metrics"]);
+  },
+);

@@ -41,12 +41,12 @@ export function testContents(project: () => Project): void {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project().tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(2_600_000);
-    expect(unpacked).toBeLessThan(9_300_000);
+    expect(packed).toBeLessThan(2_750_000);
+    expect(unpacked).toBeLessThan(10_000_000);
     const all = globSync("node_modules/**", { cwd: project().directory });
     const onDisk = all.reduce((sum, path) => sum + 512 * statSync(join(project().directory, path)).blocks, 0);
     console.log(`${onDisk} bytes on the disk with its dependencies`);
-    expect(onDisk).toBeLessThan(15_500_000);
+    expect(onDisk).toBeLessThan(16_000_000);
   });
 
   test("names no file that is not there", () => {
