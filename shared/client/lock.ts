@@ -42,6 +42,8 @@ type WaitStep = "waiting" | "refused";
 export const STOP_WITHIN_MS = 3_000;
 const MAX_LOCK_DELAY_MS = 60_000;
 const MAX_HOLDER_LENGTH = 256;
+/** A waiter checks the lock this long before its timeout, which leaves the time to pass an idle waiter. */
+const LAST_CHECK_MS = PASS_AFTER_MS + 750;
 
 /**
  * If Consul's `TTL` or `LockDelay` were ignored, the lock would be protected for a different time than its holder
@@ -229,7 +231,9 @@ export class LockAttempts {
       waiter.isStalled = await passIdleWaiter(this.#caller, waiter, this.#limit.signal);
       return "waiting";
     }
-    const holdMs = Math.max(1, renewalPeriodMs(this.#terms.ttlMs) - this.#own!.lease.ageMs());
+    const renewInMs = Math.max(1, renewalPeriodMs(this.#terms.ttlMs) - this.#own!.lease.ageMs());
+    const checkInMs = this.#limit.remainingMs - LAST_CHECK_MS;
+    const holdMs = checkInMs > 0 ? Math.min(renewInMs, checkInMs) : renewInMs;
     const found = await waiter.advance(Math.ceil(holdMs), this.#limit.signal);
     if (typeof found === "number") return this.#hold(found) ?? "waiting";
     if (found !== "ended") return found;
