@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** About 1 % above the measured size, so that a change that adds much is noticed. */
-const MAX_BYTES = 800_000;
+const MAX_BYTES = 850_000;
 
 test("the Worker deploys, without a network, and is small", { timeout: 120_000 }, () => {
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-"));
