@@ -4,6 +4,7 @@ import type { SentCommand } from "./command-sender.ts";
 import type { LabWrite } from "./convergence.ts";
 import { CommitLag, differenceOf, leaderOf } from "./convergence.ts";
 import type { Exchange } from "./exchange.ts";
+import { withPrintedError } from "./failures/printed-errors.ts";
 import { LabFindings } from "./findings.ts";
 import type { LabHarness } from "./harness/harness.ts";
 import { IDS, WAYS } from "./harness/harness.ts";
@@ -267,7 +268,9 @@ export class LabCluster {
       }
       if (this.now < endMs) continue;
       if (await this.#isMisunderstood(sent))
-        return this.#giveUpWrites(`${exchange.request} gave ${text}, and no log has the command`);
+        return this.#giveUpWrites(
+          `it only guessed ${exchange.request}, which gave ${text}, and no log has the command`,
+        );
       this.findings.timedOut.add("serves");
       const roles = await this.observer.until((samples) => rolesText(this.#connected(samples)));
       throw new LabViolation(
@@ -280,7 +283,7 @@ export class LabCluster {
 
   #giveUpWrites(why: string): null {
     this.findings.sender.obstacle = why;
-    this.findings.notes.add(`The lab could make no write: ${why}.`);
+    this.findings.notes.add(`The lab could make no write: ${withPrintedError(why, this.observer)}.`);
     return null;
   }
 

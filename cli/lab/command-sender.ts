@@ -33,6 +33,7 @@ const UNKNOWN_ROUTE = "/no-such-route";
 const NO_ROUTE = [404, 405, 501];
 const OTHER_FIELDS = [400, 422];
 const RAFT_WORDS = /leader|majority|quorum|commit|replicat|time.?out/i;
+const MAX_GUESSES = 4;
 
 type ReplyOrReason = JsonReply | string;
 
@@ -50,6 +51,12 @@ export class CommandSender {
   route: string | null = null;
   /** Why no command can be sent. null: that is not known. */
   obstacle: string | null = null;
+  /**
+   * The last request that reached a node while the form of commands was unknown, after those directly before it that got no
+   * reply. Any of them may have ended the node.
+   */
+  guesses: readonly string[] = [];
+  #unanswered: readonly string[] = [];
   readonly #routes: readonly string[];
   #fields: readonly (readonly string[])[];
   #spellings = SPELLINGS;
@@ -78,12 +85,14 @@ export class CommandSender {
         let first: { readonly reply: ReplyOrReason; readonly sent: SentCommand } | undefined;
         for (const spelling of this.#spellings) {
           const body = bodyOf(command, fields, spelling);
-          const reply = await replyOrReason(url + route + query, { body, timeoutMs });
+          const reply = await this.#post(url, route + query, body, timeoutMs);
           const sent = sentCommand(route + query, body, reply);
           if (this.route !== null) return sent;
           if (!first && (await this.#isAbsent(url, route, reply, sent, timeoutMs))) continue routes;
           if (sent.outcome !== "failed")
             [this.route, this.#fields, this.#spellings] = [route, [fields], [spelling]];
+          // The node has ended, so the request that matters is the one that it got.
+          if (first && isRefused(reply)) return { ...first.sent, isUnexplained: false };
           if (!sent.isUnexplained) return sent;
           first ??= { reply, sent };
         }
@@ -94,6 +103,17 @@ export class CommandSender {
     }
     this.obstacle = obstacle;
     return { outcome: "no-route", text: obstacle, path: "", body: "", isUnexplained: true };
+  }
+
+  async #post(url: string, path: string, body: unknown, timeoutMs: number): Promise<ReplyOrReason> {
+    const reply = await replyOrReason(url + path, { body, timeoutMs });
+    if (this.route !== null || isRefused(reply)) return reply;
+    const request = `POST ${path} ${JSON.stringify(body)}`;
+    const isAnswered = typeof reply !== "string";
+    this.#unanswered = isAnswered ? [] : [...new Set([...this.#unanswered, request])].slice(-MAX_GUESSES);
+    if (!isAnswered) this.guesses = this.#unanswered;
+    else if (path !== UNKNOWN_ROUTE) this.guesses = [request];
+    return reply;
   }
 
   /** Programs on http.server often close the connection at an unknown route, or answer 200. */
@@ -111,10 +131,7 @@ export class CommandSender {
     }
     const reaction = (given: ReplyOrReason, to: string) =>
       JSON.stringify(typeof given === "string" ? given : [given.status, given.body]).replaceAll(to, "");
-    this.#toUnknownRoute ??= reaction(
-      await replyOrReason(url + UNKNOWN_ROUTE, { body: {}, timeoutMs }),
-      UNKNOWN_ROUTE,
-    );
+    this.#toUnknownRoute ??= reaction(await this.#post(url, UNKNOWN_ROUTE, {}, timeoutMs), UNKNOWN_ROUTE);
     // A node that hangs, or has ended, treats all routes alike too.
     return !isSilent(reply) && reaction(reply, route) === this.#toUnknownRoute;
   }
@@ -132,6 +149,10 @@ function sentCommand(path: string, body: unknown, reply: ReplyOrReason): SentCom
     typeof reply === "string" ? { outcome: "failed", text: reply } : readAnswer(reply);
   const isUnexplained = answer.outcome === "failed" && !isSilent(reply) && !RAFT_WORDS.test(answer.text);
   return { ...answer, path, body: JSON.stringify(body), isUnexplained };
+}
+
+function isRefused(reply: ReplyOrReason): boolean {
+  return typeof reply === "string" && /nobody listens|refused/i.test(reply);
 }
 
 /** No reply came, and the node did not close the connection either. */

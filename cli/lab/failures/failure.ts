@@ -7,11 +7,13 @@ import { RULES } from "../rules.ts";
 import type { Program } from "../scenario.ts";
 import { faultyAppend, unansweredWrite } from "./append-causes.ts";
 import { failingHandler } from "./handler-causes.ts";
+import { causeInOutput, guessedRequest } from "./side-causes.ts";
 import { appendOfOldTerm, leaderThatStays } from "./term-causes.ts";
 import {
   doubleVote,
   failedElections,
   leaderWithoutVote,
+  splitVote,
   voteForOldLog,
   voteOfCandidate,
 } from "./vote-causes.ts";
@@ -28,7 +30,7 @@ const unsafeAppend: CauseFinder = (cluster) => {
 
 const FINDERS: Partial<Record<RuleName, readonly CauseFinder[]>> = {
   "one-leader": [doubleVote, voteOfCandidate, voteForOldLog, leaderWithoutVote],
-  "elects-leader": [doubleVote, leaderThatStays, failingHandler, failedElections],
+  "elects-leader": [doubleVote, leaderThatStays, failingHandler, splitVote, failedElections],
   serves: [faultyAppend, unansweredWrite],
   "majority-commits": [unsafeAppend],
   "leader-is-complete": [voteForOldLog],
@@ -39,20 +41,26 @@ const FINDERS: Partial<Record<RuleName, readonly CauseFinder[]>> = {
 
 const ABOUT_VOTES: readonly RuleName[] = ["one-leader", "elects-leader", "leader-is-complete"];
 
-export function failureOf(cluster: LabCluster, violation: LabViolation, { isInMemory }: Program): Failure {
+export function failureOf(
+  cluster: LabCluster,
+  violation: LabViolation,
+  { isInMemory, isOwn }: Program,
+): Failure {
   // A node that has forgotten its term wins that term again, or votes in it again.
   const loss = violation.rule === "one-leader" && !isInMemory ? cluster.loss : null;
   const cause: Cause | undefined = loss
     ? { rule: "survives-restart", text: `Before that: ${loss.message}.`, hint: loss.details.cause?.hint }
     : (violation.details.cause ?? findCause(cluster, violation.rule));
   const code = cause?.rule ?? violation.rule;
+  const guess = isOwn ? undefined : guessedRequest(cluster, violation);
+  const printed = causeInOutput(cluster, `${violation.message} ${cause?.text}`, violation.details.node);
   return {
     code,
     evidence: violation.message,
-    cause: cause?.text ?? null,
+    cause: [guess?.text, cause?.text, printed?.text].filter(Boolean).join(" ") || null,
     exchanges: exchangesOf(cluster, loss ?? violation, code, cause),
     ...RULES[code],
-    hint: cause?.hint ?? RULES[code].hint,
+    hint: [guess?.hint, printed?.hint, cause?.hint ?? RULES[code].hint].filter(Boolean).join(" "),
   };
 }
 

@@ -1,6 +1,7 @@
 import type { EndedCall } from "../calls/traffic.ts";
 import type { LabCluster } from "../cluster.ts";
 import type { Cause } from "../rules.ts";
+import { printedError } from "./printed-errors.ts";
 
 /** This many failed calls in a row are no accident. */
 const CALLS_IN_A_ROW = 4;
@@ -24,10 +25,10 @@ export function isError({ reply, status }: EndedCall): boolean {
 
 export function causeOfError({ observer }: LabCluster, call: EndedCall, before: string): Cause {
   const { to, status, request } = call;
-  const printed = observer.journal.lastErrorOf(to);
+  const printed = printedError(observer, to);
   const text = `${before} ${to} answered the last ${status === null ? "not at all" : `with HTTP ${status}`}.`;
   return {
-    text: printed === undefined ? text : `${text} It printed: ${printed}`,
+    text: printed?.id === to ? `${text} It printed: ${printed.text}` : text,
     calls: [call],
     hint: NO_ROUTE.includes(status ?? 0)
       ? `The caller uses ${request.route}, and the server has no such route. Compare the two spellings.`

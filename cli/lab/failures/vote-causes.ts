@@ -1,8 +1,12 @@
+import type { EndedCall } from "../calls/traffic.ts";
 import type { LabCluster } from "../cluster.ts";
 import type { Cause } from "../rules.ts";
 import type { Sample } from "../status.ts";
 import { indexOf, logEnd } from "../status.ts";
 import { inTerm, seconds } from "../words.ts";
+
+/** A candidate's own request may pass the lab this long after it has refused another's. */
+const ASKS_WITHIN_MS = 100;
 
 export function doubleVote({ observer: { traffic } }: LabCluster): Cause | undefined {
   const [first, second] = traffic.doubleVote() ?? [];
@@ -44,6 +48,41 @@ export function leaderWithoutVote({ observer: { traffic, last } }: LabCluster): 
   };
 }
 
+/** Candidates of one term are right to refuse each other. The fault is then in the election timer. */
+export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | undefined {
+  const { traffic, journal, patienceMs } = observer;
+  const requests = traffic.ofType("vote");
+  const last = requests.at(-1);
+  if (last?.reply?.isYes !== false) return undefined;
+  const { term } = last.request;
+  const phases = connectedIds.map((id) => journal.phaseOf(id));
+  const sinceMs = Math.max(...phases.map(({ atMs }) => atMs));
+  const isSplit =
+    phases.every((phase) => phase.state === "Candidate" && (phase.term ?? term) === term) &&
+    !traffic.votes.some(({ request }) => request.term === term);
+  const termBeganMs = requests.find(({ request }) => request.term === term)!.atMs;
+  if (isSplit && now - Math.max(sinceMs, termBeganMs) > patienceMs / 4) {
+    return {
+      text: `${connectedIds.join(", ")} have been candidates${inTerm(term)} since ${seconds(sinceMs)}. Each has voted for itself, so the vote is split.`,
+      calls: [last],
+      hint: "Look at the election timer. A candidate that has not won must stand again in a new term: after a new random timeout it raises its term, votes for itself and asks again.",
+    };
+  }
+  const isRefusedByRival = ({ to, request, reply, endMs }: EndedCall): boolean =>
+    reply?.isYes === false &&
+    requests.some(
+      (own) => own.from === to && own.request.term === request.term && own.atMs <= endMs + ASKS_WITHIN_MS,
+    );
+  // The calls of the newest term may still be under way.
+  const earlier = requests.filter(({ request }) => request.term !== term).slice(-6);
+  if (earlier.length < 6 || !earlier.every(isRefusedByRival)) return undefined;
+  return {
+    text: "The nodes became candidates at the same time, term after term. Each had voted for itself, so the votes were split.",
+    calls: earlier.slice(-1),
+    hint: "Look at the election timer. Each node must draw a new random timeout before it stands again in a new term, from a range that is much longer than a call.",
+  };
+}
+
 export function failedElections({ observer: { traffic, safety } }: LabCluster): Cause | undefined {
   const requests = traffic.ofType("vote").slice(-6);
   const last = requests.at(-1);
@@ -62,7 +101,9 @@ export function failedElections({ observer: { traffic, safety } }: LabCluster): 
   return {
     text: `The last ${requests.length} requests for a vote were refused, the last by ${last.to}${inTerm(last.request.term)}.`,
     calls: [last],
-    hint: `In the handler of ${route}, a higher term must clear votedFor before the vote is decided. Election timeouts must be random.`,
+    hint: requests.every(({ request, reply }) => (reply!.term ?? 0) > request.term!)
+      ? `The voters had a higher term, so they were right to refuse. Look where the candidate reads the reply of ${route}: it must take over a higher term.`
+      : `In the handler of ${route}, a higher term must clear votedFor before the vote is decided, and a log that equals the node's own is new enough. Election timeouts must be random.`,
   };
 }
 

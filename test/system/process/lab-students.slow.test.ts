@@ -117,7 +117,10 @@ describe.concurrent("the lab", () => {
     const edit = ["        index, term =", '        request["operation"]\n        index, term ='] as const;
     const source = sourceOf({ ...PLAIN, server: "Flask" }, false, [edit]);
     const { code, notes } = await judge(sandbox, PLAIN, source, "--scenarios", "1,2", "--patience", "3");
-    expect([code, notes.join()]).toEqual([3, expect.stringMatching(/could make no write.*HTTP 500/)]);
+    expect([code, notes.join()]).toEqual([
+      3,
+      expect.stringMatching(/could make no write: it only guessed.*HTTP 500.*printed: KeyError/),
+    ]);
   });
 
   test("names both faults of a program", async ({ sandbox }) => {
@@ -193,6 +196,15 @@ describe.concurrent("the lab", () => {
     expect(code).toBe(3);
     expect(notes.join()).toContain("found no form of the peer list");
     expect(markdown).toContain("no call of a node reached a peer");
+  });
+
+  test("quotes the error that has kept a program from calling its peers", async ({ sandbox }) => {
+    const source = sourceOf(PLAIN, false, [
+      ["threading.excepthook = on_exception", ""],
+      ["for peer in PEERS:", "for peer in OTHERS:"],
+    ]);
+    const { summary } = await judge(sandbox, PLAIN, source, "--scenarios", "1", "--patience", "3");
+    expect(summary).toContain("printed: NameError: name 'OTHERS' is not defined");
   });
 
   test("blames a program that never stands for election", async ({ sandbox }) => {

@@ -1,0 +1,55 @@
+import { IDS } from "../harness/harness.ts";
+import type { Line } from "../journal.ts";
+import type { Observer } from "../observer.ts";
+
+export interface PrintedError extends Line {
+  /** The error has ended a thread, while the node went on running. */
+  readonly hasEndedThread: boolean;
+}
+
+const EXCEPTION = /\w(Error|Exception)\b|^(Error|Exception|panic):/;
+const COMPLAINT = /\b(error|exception|panicked)\b(?!["']|\W*(none|null|nil|false|0)\b)/i;
+const THREAD_END = /^Exception in thread|Task exception was never retrieved/;
+/** Python prints these lines around an error. */
+const FRAME =
+  /^(Exception in thread [^"]*:$|Exception (occurred|happened) during|Traceback|future: )|above exception|never retrieved/;
+/** The lab's crashes and partitions cause these errors in correct programs too. */
+const FAILED_CALL =
+  /connect|refused|ECONN|EPIPE|broken ?pipe|timed out|timeout ?error|urlopen|fetch failed|hang up|abort|unreachable/i;
+/** Neither a partition nor a slow machine causes these errors. */
+export const CODING_ERROR = /\b(Name|UnboundLocal|Reference|Syntax|Indentation|Import|ModuleNotFound)Error\b/;
+
+/** The error of this cluster's nodes that most likely explains a failure. Among equals it is the newest, of `node` if it has one. */
+export function printedError({ journal, traffic }: Observer, node?: string): PrintedError | undefined {
+  // The journal also has the lines of earlier clusters.
+  const sinceMs = Math.min(traffic.calls[0]?.atMs ?? journal.now, ...IDS.map((id) => traffic.startedAt(id)));
+  const weight = ({ id, text, hasEndedThread }: PrintedError): number =>
+    4 * Number(hasEndedThread) + 2 * Number(EXCEPTION.test(text)) + Number(id === node);
+  return IDS.flatMap((id) => errorsIn(journal.lines.filter((line) => line.id === id && line.atMs >= sinceMs)))
+    .sort((a, b) => weight(a) - weight(b) || a.atMs - b.atMs)
+    .at(-1);
+}
+
+/** Adds a printed error to a reason that has no full stop, unless the reason quotes it already. */
+export function withPrintedError(reason: string, observer: Observer, node?: string): string {
+  const error = printedError(observer, node);
+  return !error || reason.includes(error.text) ? reason : `${reason}. ${error.id} printed: ${error.text}`;
+}
+
+function errorsIn(lines: readonly Line[]): PrintedError[] {
+  const errors: PrintedError[] = [];
+  let hasEndedThread = false;
+  for (const [at, line] of lines.entries()) {
+    const { text } = line;
+    hasEndedThread ||= THREAD_END.test(text);
+    if (/^\s/.test(text) || FRAME.test(text)) continue;
+    const endsTraceback =
+      hasEndedThread && /^\s/.test(lines[at - 1]?.text ?? "") && /^[\w.]+(:|$)/.test(text);
+    if (!endsTraceback && !EXCEPTION.test(text) && !COMPLAINT.test(text)) continue;
+    if (hasEndedThread || CODING_ERROR.test(text) || !FAILED_CALL.test(text))
+      errors.push({ ...line, hasEndedThread });
+    // Of chained exceptions, the last one has ended the thread.
+    hasEndedThread &&= /above exception/.test(lines[at + 1]?.text ?? "");
+  }
+  return errors;
+}

@@ -1,0 +1,39 @@
+import type { LabCluster } from "../cluster.ts";
+import type { Cause, LabViolation, RuleName } from "../rules.ts";
+import { indexOf, isCommand } from "../status.ts";
+import { seconds } from "../words.ts";
+import { printedError } from "./printed-errors.ts";
+
+/** Causes outside the calls between the nodes. They are told beside the cause that the calls show. */
+
+const AFTER_A_COMMAND: readonly RuleName[] = ["answers", "serves", "keeps-committed", "catches-up"];
+
+/** The failure has followed a command whose form the program has not been seen to understand. */
+export function guessedRequest(cluster: LabCluster, { rule }: LabViolation): Cause | undefined {
+  const { findings, observer, lastCommand } = cluster;
+  const { guesses } = findings.sender;
+  if (!lastCommand || findings.hasJudgedWrite || guesses.length === 0 || !AFTER_A_COMMAND.includes(rule))
+    return undefined;
+  const { command } = lastCommand;
+  const isInLog =
+    [...observer.last.values()].some((node) => !node.isLogInferred && indexOf(node, command) !== null) ||
+    observer.traffic.calls.some(({ request }) => request.entries.some((entry) => isCommand(entry, command)));
+  // A program may append any text, and exit when it applies it.
+  if (isInLog && !observer.hasExit) return undefined;
+  return {
+    text: `The lab only guessed the form of a command, and sent ${guesses.join(", then ")}.`,
+    hint: 'If the program expects another request, its Raft may be correct: read the field "cmd" or "command", name the route with --command-route, and answer an unknown request with 400 or 404.',
+  };
+}
+
+/** `told`: the evidence and the cause so far, which may quote the error already. */
+export function causeInOutput({ observer }: LabCluster, told: string, node?: string): Cause | undefined {
+  const error = printedError(observer, node);
+  if (error === undefined || told.includes(error.text)) return undefined;
+  return {
+    text: `At ${seconds(error.atMs)} ${error.id} printed: ${error.text}`,
+    hint: error.hasEndedThread
+      ? `An exception has ended a thread of ${error.id} (${error.text}). Correct that first.`
+      : undefined,
+  };
+}
