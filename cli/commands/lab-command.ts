@@ -16,13 +16,27 @@ interface LabFlags extends Omit<LabOptions, "patienceMs"> {
   readonly jobs?: string;
 }
 
+const EXAMPLES = `
+Examples:
+  See how Raft Lite handles crashes and partitions:
+    raft-lite lab
+
+  Test your own program. The lab fills in the braces for each node:
+    raft-lite lab --cmd "${EXAMPLE_TEMPLATE}"
+
+  Test only its election and its replication:
+    raft-lite lab --scenarios 1,2 --cmd "${EXAMPLE_TEMPLATE}"
+
+  Grade a class that has a folder for each student (the script is in docs/start/class.md):
+    raft-lite lab --each submissions --cmd "node examples/start-submission.mjs {submission} {dir} {id} {port} {peers}"`;
+
 /** `raft-lite lab`: runs the course's scenarios, and checks the program that they run on. */
 export function labCommand(): Command {
   return new Command("lab")
     .description(
       "run the lab's scenarios on three fresh nodes and write the report; exit code 1: failed, 3: not judged",
     )
-    .addOption(new Option("--edge", "on Durable Objects").conflicts("cmd"))
+    .addOption(new Option("--edge", "run the nodes as Durable Objects").conflicts("cmd"))
     .option("--out <dir>", "where report.html and report.md go", "lab-report")
     .option(
       "--cmd <template>",
@@ -44,6 +58,7 @@ export function labCommand(): Command {
     .option("--in-memory", "the program need not keep anything over a restart")
     .option("--patience <seconds>", "how long the program gets at least to elect, commit or catch up", "12")
     .option("--json", "print the result as JSON")
+    .addHelpText("after", EXAMPLES)
     .action(runFlags);
 }
 

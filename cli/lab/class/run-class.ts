@@ -1,11 +1,11 @@
 import { availableParallelism } from "node:os";
 import { resolve } from "node:path";
 import type { LabResult } from "../report/result.ts";
-import type { RuleName } from "../rules.ts";
 import { ClassFiles } from "./class-files.ts";
 import type { ClassResult, ClassRow, Submission } from "./class-result.ts";
 import { judgedRow, totalsOf, unjudgedRow } from "./class-result.ts";
 import { runLabChild } from "./lab-child.ts";
+import { mayComeFromLoad } from "./load-doubt.ts";
 import { MachineLoad } from "./machine-load.ts";
 import { localWord, withSubmission } from "./submission-template.ts";
 import { findSubmissions } from "./submissions.ts";
@@ -24,8 +24,6 @@ export interface ClassOptions {
 }
 
 const MAX_DEFAULT_JOBS = 8;
-/** A correct program can break these rules if it gets too little time. */
-const TIMED_RULES: readonly RuleName[] = ["starts", "answers", "elects-leader", "serves", "catches-up"];
 const PORT_IN_USE = /EADDRINUSE|address already in use|only one usage of each socket|WinError 10048/i;
 const STARVED = "the machine was overloaded";
 
@@ -57,7 +55,7 @@ class ClassRun {
     ({ submissions: this.#submissions, notes: this.#notes } = findSubmissions(directory, out));
     const word = localWord(template);
     this.#sharesDirectory = word !== undefined;
-    if (this.#sharesDirectory && !/\b(cd|pushd) /i.test(template)) {
+    if (this.#sharesDirectory && !/\b(cd|pushd) |\{dir\}/i.test(template)) {
       this.#notes.push(
         `All submissions run in the current directory, because the command names ${word}. If they write files, begin it with "cd {dir} &&" and use absolute paths.`,
       );
@@ -98,7 +96,7 @@ class ClassRun {
     const result = typeof outcome === "string" ? null : outcome;
     if (signal.aborted && result === null) return false;
     let row = typeof outcome === "string" ? unjudgedRow(submission, outcome) : judgedRow(submission, outcome);
-    const doubt = submission.obstacle === null && doubtOf(row, result, this.#load.wasStarved(beganAt));
+    const doubt = submission.obstacle === null && doubtOf(row, outcome, this.#load.wasStarved(beganAt));
     if (doubt && hasCompany) {
       onProgress(`${row.submission}: will be judged again alone, because ${doubt}`);
       return true;
@@ -152,9 +150,8 @@ class ClassRun {
 }
 
 /** Why the machine, and not the submission, may have caused a result. */
-function doubtOf({ verdict, codes }: ClassRow, result: LabResult | null, wasStarved: boolean): string | null {
+function doubtOf({ verdict }: ClassRow, outcome: LabResult | string, wasStarved: boolean): string | null {
   if (verdict === "passed") return null;
-  if (PORT_IN_USE.test(JSON.stringify(result))) return "a port was in use";
-  const isTimed = verdict === "not judged" || codes.some((code) => TIMED_RULES.includes(code));
-  return wasStarved && isTimed ? STARVED : null;
+  if (PORT_IN_USE.test(JSON.stringify(outcome))) return "a port was in use";
+  return wasStarved && mayComeFromLoad(outcome) ? STARVED : null;
 }

@@ -2,6 +2,9 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
 import type { ClassResult } from "../../../cli/lab/class/class-result.ts";
+import { mayComeFromLoad } from "../../../cli/lab/class/load-doubt.ts";
+import { STUDENTS, sourceOf } from "../../cli/lab/students/programs.ts";
+import { CLASS_TEMPLATE, START_SCRIPT, START_SCRIPT_PATH } from "../../support/class-guide.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
@@ -59,6 +62,31 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     expect(read(sandbox, "class/out/index.html_/report.html")).toContain("ended without a result (SIGKILL)");
     expect(JSON.parse(read(sandbox, "class/out/anna/result.json")).verdict).toBe("failed");
     expect(readdirSync(sandbox.directory)).toEqual(["class"]);
+  });
+
+  test("starts a class with the guide's command and script", async ({ sandbox }) => {
+    sandbox.folder("examples");
+    writeFileSync(join(sandbox.directory, START_SCRIPT_PATH), START_SCRIPT);
+    const byPosition = STUDENTS.find(({ quirk }) => quirk === "by position")!;
+    const sources = {
+      anna: sourceOf(STUDENTS[6]!, false),
+      ben: sourceOf({ ...byPosition, server: "http.server" }, false),
+      cem: "import no_such_library",
+    };
+    for (const [name, source] of Object.entries(sources))
+      writeFileSync(join(sandbox.folder(`class/${name}/lab 3/src`), `raft of ${name}.py`), source);
+    const words = ["--json", "--in-memory", "--scenarios", "1-3", "--cmd", CLASS_TEMPLATE];
+    const running = sandbox.raftLite("lab", ["lab", "--each", "class", ...words]);
+    await running.ended(170_000);
+    expect(JSON.parse(running.stdout) as ClassResult).toMatchObject({
+      notes: [],
+      submissions: [
+        { verdict: "passed" },
+        { verdict: "passed" },
+        { verdict: "not judged", summary: expect.stringContaining("no_such_library") },
+      ],
+    });
+    expect(mayComeFromLoad(JSON.parse(read(sandbox, "lab-report/cem/result.json")))).toBe(false);
   });
 
   test("judges a submission again alone if a port was in use", async ({ sandbox }) => {

@@ -1,0 +1,95 @@
+import { spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { describe, expect } from "vitest";
+import { labCommand } from "../../../../cli/commands/lab-command.ts";
+import { CLASS_TEMPLATE, START_SCRIPT, START_SCRIPT_PATH } from "../../../support/class-guide.ts";
+import { IS_WINDOWS } from "../../../support/machine.ts";
+import type { Sandbox } from "../../../support/process/sandbox-test.ts";
+import { CHECKOUT, test } from "../../../support/process/sandbox-test.ts";
+
+type Files = Record<string, string>;
+
+const hasPython = spawnSync(IS_WINDOWS ? "python" : "python3", ["--version"]).status === 0;
+const SERVER = "def serve(): HTTPServer(request_vote)\n";
+const ECHO = "import sys\npeers = sys.argv[1:]\nprint(*peers)\n";
+const reading = (...options: string[]): string =>
+  `import argparse\np = argparse.ArgumentParser()\n${options.map((one) => `p.add_argument(${one})\n`).join("")}p.parse_args()\n${ECHO}`;
+const MAIN = reading('"--id"', '"--port"', '"--peers"');
+const NODE = SERVER + MAIN;
+const USUAL = "--id A --port 1 --peers B=x";
+
+function start(sandbox: Sandbox, files: Files) {
+  for (const [path, text] of Object.entries(files))
+    writeFileSync(join(sandbox.folder(join("Zoë O'Neil", dirname(path))), basename(path)), text);
+  writeFileSync(join(sandbox.directory, "start.mjs"), START_SCRIPT);
+  const words = ["start.mjs", "Zoë O'Neil", sandbox.folder("own"), "A", "1", "B=x"];
+  const run = spawnSync(process.execPath, words, { cwd: sandbox.directory, encoding: "utf8" });
+  return { code: run.status, lines: (run.stdout + run.stderr).replaceAll("\\", "/").trim().split(/\r?\n/) };
+}
+
+test("the checkout has the guide's script, and the help has the guide's command", () => {
+  expect(readFileSync(join(CHECKOUT, START_SCRIPT_PATH), "utf8")).toBe(START_SCRIPT);
+  const help: string[] = [];
+  labCommand()
+    .configureOutput({ writeOut: (text) => help.push(text) })
+    .outputHelp();
+  expect(help.join("")).toContain(`raft-lite lab --each submissions --cmd "${CLASS_TEMPLATE}"`);
+});
+
+describe.skipIf(!hasPython)("the guide's start script", () => {
+  test.for<[string, Files]>([
+    ["in a deep folder with spaces", { "lab 3/src/My Raft (1).PY": NODE }],
+    ["without an extension", { raft: `#!/usr/bin/env python3\n${NODE}`, NOTES: NODE }],
+    [
+      "among clutter",
+      { "lab/raft.py": NODE, "__MACOSX/a.py": NODE, "._a.py": NODE, "e/pyvenv.cfg": "", "e/Lib/a.py": NODE },
+    ],
+    ["in a folder that is a virtual environment", { "raft.py": NODE, "pyvenv.cfg": "" }],
+    ["beside a client and a launcher", { "src/raft.py": NODE, "send.py": `${MAIN}# vote`, "run.py": MAIN }],
+    ["beside tests and backups", { "raft.py": NODE, "test_it.py": "import raft", "old/a.py": NODE }],
+    [
+      "beside the server of another lab",
+      { "lab3/node.py": NODE, "lab2/node.py": NODE.replace("vote", "time") },
+    ],
+    ["that imports its server", { "main.py": `import node\n${MAIN}`, "node.py": SERVER }],
+    ["that only imports", { "launch.py": "import raft.node", "raft/node.py": NODE }],
+    ["in a package", { "a/raft/__main__.py": `from . import core\n${MAIN}`, "a/raft/core.py": SERVER }],
+  ])("finds a program %s", ([, files], { sandbox }) => {
+    expect(start(sandbox, files)).toEqual({ code: 0, lines: [`Starting ${Object.keys(files)[0]}`, USUAL] });
+  });
+
+  test.for([
+    ["A 1 B=x", ECHO],
+    ["A 1 --peers B=x", reading('"id"', '"port"', '"--peers"')],
+    ["--node_id 1 --port 1 --nodes 2=x", reading('"--node_id", type=int', '"--port"', '"--nodes"')],
+    [
+      `${USUAL} --host 127.0.0.1 --data-dir .`,
+      reading(..."id port peers host data-dir".split(" ").map((name) => `"--${name}"`)),
+    ],
+  ] as const)("passes the arguments as %s", ([words, source], { sandbox }) => {
+    expect(start(sandbox, { "a.py": source }).lines[1]).toBe(words);
+  });
+
+  test("names the files that are as good as its choice", ({ sandbox }) => {
+    expect(start(sandbox, { "a2.py": NODE, "b.py": NODE }).lines[0]).toBe("Starting b.py, not a2.py");
+  });
+
+  test("runs JavaScript in the node's directory, and passes its exit code on", ({ sandbox }) => {
+    const { code, lines } = start(sandbox, { "a.js": "console.log(process.cwd()); process.exitCode = 7;" });
+    expect([code, basename(lines[1]!)]).toEqual([7, "own"]);
+  });
+
+  test("finds the flags of parseArgs, which have no dashes", ({ sandbox }) => {
+    const source = `require("node:util").parseArgs({ strict: false, options: { name: { type: "string" } } });
+      console.log(...process.argv.slice(2));`;
+    expect(start(sandbox, { "a.cjs": source }).lines[1]).toBe("--name A --port 1 --peers B=x");
+  });
+
+  test("says that a submission has no program", ({ sandbox }) => {
+    expect(start(sandbox, { "lab.zip": "" })).toEqual({
+      code: 1,
+      lines: [expect.stringContaining("unpack")],
+    });
+  });
+});
