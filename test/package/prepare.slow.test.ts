@@ -67,3 +67,26 @@ test("a global install inside the clone says the same, also under a Node that ru
   expect(status).toBe(1);
   expect(stderr).toMatch(/^raft-lite[^\n]*npm pack[^\n]*\n$/);
 });
+
+test.for([".", "cli"])(
+  "npx in the folder %s says to run npm ci, and works after it",
+  { timeout: 120_000 },
+  (folder) => {
+    const bare = mkdtempSync(join(directory, "bare-"));
+    for (const file of ["package.json", "scripts", "bin", "cli", "ec2-node", "shared"])
+      cpSync(file, join(bare, file), { recursive: true });
+    const npx = (NODE_OPTIONS: string) =>
+      spawnSync("npx", ["--offline", "--no-update-notifier", "raft-lite", "status", "--help"], {
+        cwd: join(bare, folder),
+        env: { PATH: process.env.PATH, HOME: directory, NODE_OPTIONS },
+        encoding: "utf8",
+      });
+    for (const options of ["--no-experimental-strip-types", ""])
+      expect(npx(options)).toMatchObject({
+        status: 1,
+        stderr: expect.stringMatching(/^raft-lite.*npm ci.*\n$/),
+      });
+    symlinkSync(resolve("node_modules"), join(bare, "node_modules"));
+    expect(npx("")).toMatchObject({ status: 0, stderr: "" });
+  },
+);
