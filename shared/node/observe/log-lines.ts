@@ -2,6 +2,7 @@ import { printable } from "../../text/printable.ts";
 import type { EntryCounts } from "./entry-rate.ts";
 import { EntryRate } from "./entry-rate.ts";
 import type { EntryStep, NodeEvent } from "./events.ts";
+import { LateWakes } from "./late-wakes.ts";
 import { isDetail, logText, shorten } from "./log-text.ts";
 import { RefusalFilter } from "./refusal-filter.ts";
 
@@ -28,6 +29,7 @@ export class LogLines {
   readonly #options: LogLinesOptions;
   readonly #rate = new EntryRate();
   readonly #refusals = new RefusalFilter();
+  readonly #lateWakes = new LateWakes();
   /** What the next summary says beside its counts. */
   #leading = false;
   #ordinal = -1;
@@ -48,19 +50,28 @@ export class LogLines {
 
   #admit({ now, trace }: NodeEvent): boolean {
     if ("ordinal" in trace && !this.#rate.admit(STEPS[trace.type], now)) return false;
+    if (trace.type === "late-wake") return this.#lateWakes.admit(trace.lateMs, now);
     return trace.type === "refused" ? this.#refusals.admit(trace, now) : !isDetail(trace);
   }
 
   /** An `EntryCounter`: counts commands when there are too many to show. */
   count(step: EntryStep, count: number, ordinal: number, leader: boolean, now: number): boolean {
-    this.poll(now);
+    this.#sumUpEntries(now, false);
     if (!this.#rate.count(step, count)) return false;
     this.#note(step, ordinal, leader);
     return true;
   }
 
-  /** Writes the summary of entries that were too many to show, when it is due or with `force`. To be called now and then. */
+  /** Writes the summaries of entries and of late wake-ups, when they are due or with `force`. To be called now and then. */
   poll(now: number, force = false): void {
+    this.#sumUpEntries(now, force);
+    const late = this.#lateWakes.summary(now, force);
+    if (late === null) return;
+    const text = `Late wake-ups in ${Math.round(late.elapsedMs / 1000)} s: ${late.count} more, up to ${late.maxLateMs} ms late`;
+    this.#write(`[Node ${this.#options.id}] ${text}`, () => ({ event: "late-wakes", ...late }));
+  }
+
+  #sumUpEntries(now: number, force: boolean): void {
     const counts = this.#rate.summary(now, force);
     if (counts === null) return;
     this.#write(this.#summaryText(counts), () => ({

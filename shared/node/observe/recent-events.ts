@@ -25,6 +25,7 @@ const FREQUENT: ReadonlySet<RecentTrace["type"]> = new Set([
   "entry-committed",
   "entry-applied",
   "pre-candidate",
+  "late-wake",
   "no-majority",
   "refused",
 ]);

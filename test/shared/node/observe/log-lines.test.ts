@@ -320,3 +320,30 @@ test("commands are counted at once as soon as they are too many to be read, and 
   expect(log.count("applied", 1, 35, false, 5000)).toBe(false);
   expect(log.lines.at(-1)).toContain("15 applied (index=34)");
 });
+
+describe("late wake-ups", () => {
+  const late = (lateMs: number): NodeEvent["trace"] => ({ type: "late-wake", lateMs });
+
+  test("get one line a minute, and their own line again after a minute without any", () => {
+    const log = logOf("A");
+    for (let second = 0; second < 70; second++) log.report(1000 * second, late(300 - second));
+    log.poll(120_000);
+    log.poll(180_000);
+    log.report(181_000, late(150));
+    expect(log.lines).toEqual([
+      "[Node A] Woke up 300 ms late",
+      "[Node A] Late wake-ups in 60 s: 59 more, up to 299 ms late",
+      "[Node A] Late wake-ups in 60 s: 10 more, up to 240 ms late",
+      "[Node A] Woke up 150 ms late",
+    ]);
+  });
+
+  test.each([
+    [false, ["late-wake", "late-wakes", "stopped"]],
+    [true, ["late-wake", "late-wake", "late-wake", "stopped"]],
+  ])("are not lost at a stop (verbose: %s)", (verbose, events) => {
+    const log = logOf("A", { format: "json", verbose });
+    log.report(0, late(200), late(200), late(200), { type: "stopped" });
+    expect(log.lines.map((line) => JSON.parse(line).event)).toEqual(events);
+  });
+});

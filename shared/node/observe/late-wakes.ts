@@ -1,0 +1,40 @@
+const SUMMARY_EVERY_MS = 60_000;
+
+interface LateWakeSummary {
+  readonly count: number;
+  readonly maxLateMs: number;
+  readonly elapsedMs: number;
+}
+
+/** Limits late wake-ups to one log line a minute. Under a CPU limit they occur several times a second. */
+export class LateWakes {
+  #loggedAt = Number.NEGATIVE_INFINITY;
+  #count = 0;
+  #maxLateMs = 0;
+
+  /** Whether this wake-up gets its own line. Otherwise it is counted for the next summary. */
+  admit(lateMs: number, now: number): boolean {
+    if (now - this.#loggedAt >= SUMMARY_EVERY_MS) {
+      this.#loggedAt = now;
+      return true;
+    }
+    this.#count++;
+    this.#maxLateMs = Math.max(this.#maxLateMs, lateMs);
+    return false;
+  }
+
+  /** Takes the counted wake-ups, a minute after the last line or with `force`. */
+  summary(now: number, force: boolean): LateWakeSummary | null {
+    const elapsedMs = now - this.#loggedAt;
+    if (this.#count === 0 || (elapsedMs < SUMMARY_EVERY_MS && !force)) return null;
+    const summary = {
+      count: this.#count,
+      maxLateMs: Math.round(this.#maxLateMs),
+      elapsedMs: Math.round(elapsedMs),
+    };
+    this.#loggedAt = now;
+    this.#count = 0;
+    this.#maxLateMs = 0;
+    return summary;
+  }
+}
