@@ -24,6 +24,9 @@ interface FaultTarget {
   forgetFailures(): void;
 }
 
+/** The message of a chaos route's 404. wrangler does not pass its own environment on to a Worker. */
+export const CHAOS_IS_OFF = "the chaos routes need RAFT_CHAOS=1: run npx wrangler dev --var RAFT_CHAOS:1";
+
 /** The faults that a user can cause at one object: GET /chaos and POST /chaos/ACTION, for a token with all rights. */
 export class ObjectChaos {
   readonly #state: ObjectState;

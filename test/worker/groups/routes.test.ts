@@ -107,6 +107,7 @@ describe("before it calls an object, the Worker", () => {
     const stage = new Stage({ settings: { RAFT_CHAOS: "0" } });
     expect(problemOf(await stage.ask("/g/room/D/status"))).toBe("404 unknown-node");
     expect(problemOf(await stage.ask("/g/room/A/chaos/stop", { method: "POST" }))).toBe("404 unknown-route");
+    expect(JSON.stringify(await stage.ask("/g/room/A/chaos"))).toContain("--var RAFT_CHAOS:1");
     expect(problemOf(await stage.ask("/g/room/v1/kv/key?timeout=61s"))).toBe("400 bad-parameter");
     expect(problemOf(await stage.ask("/g/room?timeout=soon", DELETE))).toBe("400 bad-parameter");
     expect(stage.calls).toEqual([]);
