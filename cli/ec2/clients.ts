@@ -12,18 +12,21 @@ export type AwsClients = Awaited<ReturnType<typeof openClients>>;
 /**
  * Clients with the credentials, the region and the endpoint that the AWS CLI would find: environment, `~/.aws`, single
  * sign-on, an instance's role. `region` overrides what the SDK finds. Throws a usage error where no region is set.
+ * A request is given up after `silenceMs` without a byte, also in the middle of its response.
  */
-export async function openClients(region: string | undefined) {
+export async function openClients(region: string | undefined, silenceMs: number = 60_000) {
   // AWS_DEFAULT_REGION is read by AWS's other SDKs, but not by the one for JavaScript.
   const wanted = region ?? process.env.AWS_REGION ?? process.env.AWS_DEFAULT_REGION;
   if (wanted && !/^[a-z]{2,}(?:-[a-z]+)+-\d+$/.test(wanted)) {
     throw usageError(`--region: "${wanted}" is not a region of AWS, such as us-east-1`);
   }
+  // The SDK's `requestTimeout` only prints a warning.
+  const requestHandler = { connectionTimeout: 10_000, socketTimeout: silenceMs };
   const settings = {
     ...(wanted && { region: wanted }),
-    credentials: findCredentials,
+    credentials: findCredentials(requestHandler),
     maxAttempts: 4,
-    requestHandler: { connectionTimeout: 10_000, requestTimeout: 60_000 },
+    requestHandler,
   };
   const hasOwnEndpoint = Boolean(process.env.AWS_ENDPOINT_URL || process.env.AWS_ENDPOINT_URL_S3);
   const ec2 = new EC2(settings);

@@ -5,6 +5,12 @@ import { RaftLiteError } from "../../shared/errors.ts";
 
 type CredentialProvider = ReturnType<typeof fromIni>;
 
+/** In milliseconds, as the SDK's request handler takes them. */
+interface Timeouts {
+  readonly connectionTimeout: number;
+  readonly socketTimeout: number;
+}
+
 /** The SDK's message after all sources of its default chain have failed, for any reason. */
 export const NO_SOURCE = "Could not load credentials from any providers";
 
@@ -12,10 +18,12 @@ export const NO_SOURCE = "Could not load credentials from any providers";
  * Finds credentials in the order of the AWS CLI. The SDK's default chain differs in two ways. It prefers AWS_PROFILE to keys
  * in the environment. And after a source has failed, it drops the reason and tries the next, which may be another account's.
  */
-export const findCredentials: CredentialProvider = (caller) =>
-  fromFirstSource(caller).catch((error: Error) => {
-    throw isFinalRefusal(error) ? asSourceError(error) : error;
-  });
+export function findCredentials(timeouts: Timeouts): CredentialProvider {
+  return (caller) =>
+    fromFirstSource(caller, timeouts).catch((error: Error) => {
+      throw isFinalRefusal(error) ? asSourceError(error) : error;
+    });
+}
 
 /** STS has refused a role, or a token's file cannot be read. Errors of the network and throttling stay, so they are retried. */
 function isFinalRefusal(error: Error & { $fault?: string; path?: string }): boolean {
@@ -28,21 +36,38 @@ function asSourceError(cause: Error): Error {
   return Object.assign(new Error(message, { cause }), { name: "CredentialsProviderError" });
 }
 
-const fromFirstSource: CredentialProvider = async (caller) => {
+async function fromFirstSource(
+  caller: Parameters<CredentialProvider>[0],
+  timeouts: Timeouts,
+): ReturnType<CredentialProvider> {
   const keys = keysInEnvironment();
   if (keys !== null) return keys;
   const named = process.env.AWS_PROFILE;
+  // The client for single sign-on does not inherit the caller's timeouts.
+  const options = { clientConfig: { requestHandler: timeouts } };
   try {
-    return await fromIni()(caller);
+    return await fromIni(options)(caller);
   } catch (ofProfile) {
     const hasNone = `Could not resolve credentials using profile: [${named || "default"}]`;
     if (!(ofProfile instanceof Error && ofProfile.message.startsWith(hasNone))) throw ofProfile;
     // A profile may hold only a region.
-    return (usesContainer() ? fromHttp() : defaultProvider())(caller).catch((error: Error) => {
+    const found = usesContainer() ? fromContainer(timeouts) : defaultProvider(options)(caller);
+    return found.catch((error: Error) => {
       throw named && error.message === NO_SOURCE ? ofProfile : error;
     });
   }
-};
+}
+
+/** The SDK never gives up this request. After its own timeout it only prints a warning, so that timeout is the longer one. */
+function fromContainer({ connectionTimeout, socketTimeout }: Timeouts): ReturnType<CredentialProvider> {
+  const withinMs = Math.min(connectionTimeout, socketTimeout);
+  const { promise: expired, reject } = Promise.withResolvers<never>();
+  const timer = setTimeout(
+    () => reject(asSourceError(new Error("the container's endpoint does not answer"))),
+    withinMs,
+  );
+  return Promise.race([fromHttp({ timeout: 10 * withinMs })(), expired]).finally(() => clearTimeout(timer));
+}
 
 function keysInEnvironment(): Awaited<ReturnType<CredentialProvider>> | null {
   const accessKeyId = process.env.AWS_ACCESS_KEY_ID;
