@@ -24,7 +24,7 @@ export interface LockKeys {
 }
 
 /** Consul's lock clients wait for a key with these flags, and fail at a key with others. */
-const CONSUL_LOCK_FLAGS = 0x2ddc_cbc0_58a5_0c18n;
+export const CONSUL_LOCK_FLAGS = 0x2ddc_cbc0_58a5_0c18n;
 const SESSION_ID_BYTES = 36;
 const MAX_STEM_BYTES = MAX_KEY_BYTES - `${QUEUE_KEYS}markers/`.length - SESSION_ID_BYTES;
 const HASH_DIGITS = 16;

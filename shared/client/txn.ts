@@ -46,7 +46,7 @@ export function txnCall(operations: readonly TxnOperation[]): ClientCall<TxnResu
     // A `cas` is no guard here: a put of an unchanged value keeps its index, so a second copy would pass too.
     safety: operations.every(({ verb }) => /^(get|check)/.test(verb)) ? "read" : "write",
     ask: "leader",
-    read: readResult,
+    read: readTxnResult,
   };
 }
 
@@ -69,7 +69,7 @@ function encode(operation: TxnOperation): object {
   return { KV: { Verb: verb, Key: key, Value, Flags: flagDigits(flags), Index: index, Session: session } };
 }
 
-function readResult({ status, headers, body }: Reply): CallResponse<TxnResult> | null {
+export function readTxnResult({ status, headers, body }: Reply): CallResponse<TxnResult> | null {
   const { Results, Errors } = members(parseRows(body));
   if (status === 409 && Array.isArray(Errors)) {
     const errors = Errors.map(members).map(({ OpIndex, What }) => ({

@@ -114,7 +114,7 @@ function safetyOf(operations: readonly Operation[], atomic: boolean): RetrySafet
   return isSafe ? "guarded-write" : "write";
 }
 
-function readResults({ status, body }: Reply, count: number): CallResponse<BatchResult> | null {
+export function readResults({ status, body }: Reply, count: number): CallResponse<BatchResult> | null {
   // 409: an operation of an atomic batch was refused.
   if (status !== 200 && status !== 409) return null;
   const { ok = false, results } = members(parseJson(body));
