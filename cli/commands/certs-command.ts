@@ -11,7 +11,7 @@ import { quoted } from "../support/shell-text.ts";
 /** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
 export function certsCommand(): Command {
   return new Command("certs")
-    .description("make a CA and a certificate for the nodes; run again, it renews the certificate")
+    .description("create a CA and a certificate for the nodes; a second run renews the certificate")
     .argument("<dir>", "where the files go")
     .option("--hosts <list...>", "names and IP addresses of the nodes (default: as in the last run)")
     .option("--days <days>", "how long the certificate is valid", "730")

@@ -45,8 +45,11 @@ export function chaosCommand(): Command {
     .addArgument(
       new Argument("<action>", "stop lasts until start, cut until reconnect").choices(CHAOS_ACTIONS),
     )
-    .argument("[id]", 'the node, or "leader"; start and reconnect without it mean every node that needs it')
-    .option("--command <command>", 'with cut: send it to that node right afterwards, e.g. "SET x=7"')
+    .argument("[id]", 'the node, or "leader"; without it, start and reconnect apply to all nodes')
+    .option(
+      "--command <command>",
+      'with cut: send this command to the node right after the cut, e.g. "SET x=7"',
+    )
     .action(run);
 }
 

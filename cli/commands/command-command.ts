@@ -7,7 +7,7 @@ import { withoutQuotes } from "../support/typed-words.ts";
 export function commandCommand(): Command {
   return callingCommand("command")
     .description('run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
-    .argument("<command...>", "the command; best in quotes")
+    .argument("<command...>", "the command, in quotes")
     .option("--json", "print the node's reply as it is")
     .action(async (words: string[], flags: { json?: boolean }, command: Command) => {
       const token = givenToken(command);

@@ -15,7 +15,7 @@ type Options<Chosen extends Ec2CommandName> = Parameters<Ec2Commands[Chosen]>[0]
 /** `raft-lite ec2 …`: a cluster on EC2. */
 export function ec2Command(): Command {
   const parent = new Command("ec2").description(
-    "a cluster on EC2: three instances in three zones (docs/operating/ec2.md)",
+    "manage a cluster on EC2: three instances in three zones (docs/operating/ec2.md)",
   );
   /** The flags, once read, are the options of the command in cli/ec2/commands. A later `action` replaces this one. */
   const subcommand = (name: Ec2CommandName, description: string): Command =>
@@ -23,97 +23,104 @@ export function ec2Command(): Command {
       .command(name)
       .description(description)
       .option("--name <name>", "name of the cluster", readClusterName, DEFAULT_CLUSTER_NAME)
-      .option("--region <region>", "region of AWS (default: as AWS's own tools are set)")
-      .option("--json", "print one JSON document; what goes on goes to stderr")
+      .option("--region <region>", "the AWS region (default: as for the AWS CLI)")
+      .option("--json", "print one JSON document; progress goes to stderr")
       .action((flags: Options<Ec2CommandName>) => run(name, flags));
 
-  subcommand("up", "make the cluster, or what is missing of it, and wait until it can be used")
+  subcommand("up", "create the cluster or its missing parts, and wait until it is ready")
     .option("--nodes <3|5>", "3 or 5 nodes (default: 3)", readNodes)
     .option("--instance-type <type>", "instance type of the nodes (default: t3.small)", readInstanceType)
-    .option("--client-cidr <cidr>", "who may reach the clients' port: auto is this machine (default: auto)")
+    .option(
+      "--client-cidr <cidr>",
+      "IPv4 blocks that may reach the client port; auto means this machine (default: auto)",
+    )
     .option("--data-gb <gb>", "size of each node's data volume (default: 10)", readDataGb)
     .option(
       "--subnets <ids>",
-      "subnets in three zones at least (default: those of the default VPC)",
+      "subnets in at least three zones (default: those of the default VPC)",
       readSubnets,
     )
-    .option("--private", "no public addresses")
+    .option("--private", "give the nodes no public addresses")
     .option(
       "--wait <seconds>",
-      "how long to wait for a leader and for all nodes; 0: not at all",
+      "how long to wait for a leader and for all nodes; 0 does not wait",
       readWait,
       DEFAULT_WAIT_SECONDS,
     )
     .option("--dry-run", "show the plan and what it costs, and change nothing")
-    .option("--yes", "do not ask")
+    .option("--yes", "do not ask for confirmation")
     .action((flags: Options<"up"> & RequestedCluster) => run("up", { ...flags, requested: flags }));
 
   subcommand("status", "show instances and nodes; exit code 1 without a quorum");
 
-  subcommand("logs", "print what the nodes say, through Systems Manager")
-    .option("-f, --follow", "go on until CTRL+C")
-    .option("--node <id>", "of one node (default: all)")
-    .option("--lines <count>", "of each node, to begin with", readLines, 200);
+  subcommand("logs", "print the nodes' logs, through Systems Manager")
+    .option("-f, --follow", "keep printing new lines until CTRL+C")
+    .option("--node <id>", "print only this node's log (default: all)")
+    .option("--lines <count>", "how many earlier lines to print for each node", readLines, 200);
 
   subcommand("command", 'run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
-    .argument("<command...>", "the command; best in quotes")
+    .argument("<command...>", "the command, in quotes")
     .action((words: string[], flags: Options<"command">) => run("command", { ...flags, words }));
 
   subcommand("ca", "print the certificate of the cluster's CA, for --ca and curl --cacert");
 
-  subcommand("update", "bring this version to the nodes, one after the other, the leader last")
+  subcommand("update", "install this release on one node at a time, the leader last")
     .option("--rollback", "go back to the version before the last update")
     .option(
       "--wait <seconds>",
-      "how long to wait for each node; 0: not at all",
+      "how long to wait for each node; 0 does not wait",
       readWait,
       DEFAULT_WAIT_SECONDS,
     )
-    .option("--yes", "do not ask");
+    .option("--yes", "do not ask for confirmation");
 
-  subcommand("replace", "give a node a new instance with its data; where that is lost, start a new node")
+  subcommand("replace", "move a node and its data to a new instance; if the data is lost, start a new node")
     .argument("<node>", "id of the node, such as A")
     .option("--instance-type <type>", "the cluster's instance type from now on", readInstanceType)
     .option(
       "--wait <seconds>",
-      "how long to wait for the node; 0: not at all (default: 300, and 0 where no node answers before)",
+      "how long to wait for the node; 0 does not wait (default: 300, or 0 if no node answers beforehand)",
       readWait,
     )
-    .option("--new-node", "its data is damaged: start a new node with another id in its place")
+    .option("--new-node", "for damaged data: start a node with a new id instead")
     .addOption(
       new Option(
         "--keep-id",
-        "its data is lost or damaged: bring it back with its id, its addresses and an empty volume",
+        "for lost or damaged data: keep the node's id and addresses, with an empty volume",
       ).conflicts("newNode"),
     )
     .option(
       "--force",
-      "also where the others have no majority without it; with --keep-id: also a node that is well",
+      "continue even if the other nodes have no quorum; with --keep-id: replace the node even if it is healthy",
     )
-    .option("--yes", "do not ask")
+    .option("--yes", "do not ask for confirmation")
     .action((node: string, flags: Options<"replace">) => run("replace", { ...flags, node }));
 
-  subcommand("authorize", "say who may reach the clients' port from now on")
-    .option("--client-cidr <cidr>", "auto is this machine", "auto")
-    .option("--add", "beside those who may now");
+  subcommand("authorize", "set which addresses may reach the client port")
+    .option("--client-cidr <cidr>", "IPv4 blocks, separated by commas; auto means this machine", "auto")
+    .option("--add", "keep the blocks that are already allowed");
 
-  subcommand("destroy", "take the cluster away; its data volumes stay unless told otherwise")
-    .option("--delete-data", "the data volumes, too")
-    .option("--yes", "do not ask");
+  subcommand("destroy", "delete the cluster, except for its data volumes")
+    .option("--delete-data", "delete the data volumes too")
+    .option("--yes", "do not ask for confirmation");
 
   subcommand(
     "doctor",
     "check credentials, region, quotas and permissions, and print the policy that is needed",
   )
-    .option("--policy", "print the IAM policy alone")
-    .option("--nodes <3|5>", "for 3 or 5 nodes (default: 3, or as many as the cluster has)", readNodes)
-    .option("--instance-type <type>", "of this type (default: t3.small, or the cluster's)", readInstanceType)
+    .option("--policy", "print only the IAM policy")
+    .option("--nodes <3|5>", "check for 3 or 5 nodes (default: 3, or as many as the cluster has)", readNodes)
+    .option(
+      "--instance-type <type>",
+      "check for this instance type (default: t3.small, or the cluster's)",
+      readInstanceType,
+    )
     .option(
       "--subnets <ids>",
-      "in these subnets (default: those of the default VPC, or the cluster's)",
+      "check these subnets (default: those of the default VPC, or the cluster's)",
       readSubnets,
     )
-    .option("--private", "without public addresses")
+    .option("--private", "check for nodes without public addresses")
     .action((flags: Options<"doctor"> & RequestedCluster) => run("doctor", { ...flags, requested: flags }));
 
   return parent;

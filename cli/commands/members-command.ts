@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { callingCommand, clusterUrls, givenToken } from "../support/cluster-flags.ts";
@@ -6,6 +7,7 @@ import type { JsonRequest } from "../support/http-json.ts";
 import { chooseNode, firstReached, requestJson } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
 import { failure } from "../support/reply-text.ts";
+import { commandLine } from "../support/shell-text.ts";
 import { textTable } from "../support/text-table.ts";
 
 /** A leader that is to be removed hands over first. */
@@ -15,20 +17,30 @@ const LIST_TIMEOUT_MS = 5000;
 /** `raft-lite members`: lists the members of a cluster, or removes one. */
 export function membersCommand(): Command {
   return callingCommand("members")
+    .alias("member")
     .description("list the members of a cluster, as its leader sees them")
-    .argument("[url...]", "nodes to ask, until one answers; as --url")
+    .argument("[url...]", "nodes to ask, until one answers, like --url")
     .option("--json", "print JSON")
     .action(async (words: string[], flags: { json?: boolean }, command: Command) => {
+      const [verb = ""] = words;
+      if (["add", "join", "promote"].includes(verb)) {
+        const line = commandLine(["node", "--id", "ID", "--join", "URL"]);
+        throw usageError(
+          `a new node adds itself, and becomes a voter when it has caught up. Start it with: ${line}`,
+        );
+      }
+      const urls = ["list", "ls"].includes(verb) ? words.slice(1) : words;
       const token = givenToken(command);
       const listAt = (url: string) => membersAt(url, token);
-      printMembers(await firstReached(clusterUrls(command, words), listAt, () => true), flags.json);
+      printMembers(await firstReached(clusterUrls(command, urls), listAt, () => true), flags.json);
     })
     .addCommand(removeCommand());
 }
 
 function removeCommand(): Command {
   return callingCommand("remove")
-    .description("remove a member for good; its data directory can never be used again")
+    .aliases(["rm", "delete", "del"])
+    .description("remove a member permanently; its data directory can never be used again")
     .argument("<id>", "the member")
     .option("--json", "print JSON")
     .action(async (id: string, _flags: unknown, command: Command) => {

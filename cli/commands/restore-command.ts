@@ -24,11 +24,11 @@ interface RestoreFlags {
 export function restoreCommand(): Command {
   return new Command("restore")
     .description("fill an empty data directory from a backup, for a new cluster with one member")
-    .argument("<file>", "what backup has written, also in gzip; - for standard input")
-    .requiredOption("--data-dir <dir>", "the directory to fill: empty, or not there yet")
+    .argument("<file>", "a backup file, plain or gzipped; - for standard input")
+    .requiredOption("--data-dir <dir>", "an empty or new directory")
     .requiredOption("--id <id>", "name of the new member")
     .option("--port <port>", `port that the new member will listen on (default: ${DEFAULT_PORT})`)
-    .option("--advertise <url>", "URL under which other machines will reach it")
+    .option("--advertise <url>", "the new member's URL for other machines")
     .action(async (file: string, flags: RestoreFlags) => {
       const { dataDir, id } = flags;
       checkId(id);

@@ -12,18 +12,18 @@ export function startCommand(): Command {
   const start: Command = new Command("start")
     .description("run a cluster on this machine; CTRL+C stops all of it")
     .option("--nodes <count>", "how many nodes, 1 to 9", String(DEFAULT_NODES))
-    .option("--port <port>", "port of the first node; the others follow", String(DEFAULT_PORT))
+    .option("--port <port>", "port of the first node; the others use the next ports", String(DEFAULT_PORT))
     .option("--data-dir <dir>", "where the nodes keep their state", DEFAULT_DATA_DIRECTORY)
     .option("--host <host>", "address to listen on", LOCAL_HOST)
     .option("--allow-origin <list>", ALLOW_ORIGIN_HELP, append)
     .option("--host-name <list>", HOST_NAME_HELP, append)
     .option(
       "--lab-timing",
-      "the handout's timing: heartbeat 50, election timeout 150-300, also for the first election",
+      "use the lab's timing: heartbeat 50, election timeout 150-300, also for the first election",
     )
     .option(
       "--trace <dir|off>",
-      "where the nodes record what they do, for verify; off: nowhere (default: with their state)",
+      "the directory of the recordings that verify checks, or off (default: in the data directory)",
     )
     .option("--verbose", "log every event and every entry")
     .action(async (flags: StartFlags) => {

@@ -16,7 +16,7 @@ export function statusCommand(): Command {
     .description(
       "show the nodes of a cluster; exit code 1 when writes cannot commit, or the nodes are of different clusters",
     )
-    .argument("[url...]", "nodes to ask, beside the members that they name; as --url")
+    .argument("[url...]", "nodes to ask, like --url; one is enough to find all members")
     .option("--json", "print JSON")
     .action(async (words: string[], flags: { json?: boolean }, command: Command) => {
       const token = givenToken(command);

@@ -8,10 +8,10 @@ import { verdictText } from "../verify/verdict-text.ts";
 /** `raft-lite verify`: checks the recordings of nodes. Exit code 1 when they are refused, 2 when none can be checked. */
 export function verifyCommand(): Command {
   return new Command("verify")
-    .description("judge the recordings of nodes; exit code 1 when they break a rule of Raft, or were changed")
+    .description("check the nodes' recordings; exit code 1 when they break a rule of Raft, or were changed")
     .argument(
       "<dir...>",
-      "data directories, directories of recordings, or ones above them such as .raft-lite",
+      "data directories, directories of recordings, or a parent directory such as .raft-lite",
     )
     .option("--json", "print JSON")
     .action(async (paths: string[], flags: { readonly json?: boolean }) => {

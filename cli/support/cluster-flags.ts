@@ -14,7 +14,7 @@ const DEFAULT_URL: string = `${LOCAL_HOST}:${DEFAULT_PORT}`;
 export function callingCommand(name: string, defaultUrls: string = DEFAULT_URL): Command {
   const url = new Option(
     "--url <urls>",
-    `nodes of the cluster, with commas between (default: ${defaultUrls})`,
+    `nodes of the cluster, separated by commas (default: ${defaultUrls})`,
   )
     .env("RAFT_ADDRESS")
     .argParser((text: string, earlier: string[] = []) => [...earlier, text]);

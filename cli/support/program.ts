@@ -1,15 +1,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command, CommanderError } from "commander";
-import { isUsageError } from "../../shared/config/usage-error.ts";
+import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { RELEASE } from "../../shared/release.ts";
 import { printable } from "../../shared/text/printable.ts";
-import { printError } from "./output.ts";
+import { examplesOf } from "./examples.ts";
+import { print, printError } from "./output.ts";
 import { commandLine } from "./shell-text.ts";
-import { joinPeerWords, withHyphens } from "./typed-words.ts";
+import type { TypedLine } from "./typed-line.ts";
+import { HELP_FLAGS, pathOf, readLine, takes } from "./typed-line.ts";
+import { joinPeerWords } from "./typed-words.ts";
+import { meantBy } from "./usual-words.ts";
 
 const WRONG_USAGE = 2;
 /** Pipes are written to asynchronously, so the last lines get this time to leave before the process ends. */
 const FLUSH_WITHIN_MS = 500;
+const HYPHEN_ADVICE = "write -- before an argument that begins with a hyphen";
 
 /** Runs this process's command line and ends the process with its exit code. */
 export async function runProgram(commands: readonly Command[]): Promise<never> {
@@ -32,30 +37,63 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
   const program = new Command("raft-lite")
     .description("A replicated log and key-value store on Raft")
     .version(RELEASE)
+    // Otherwise -V would be found in any later word, such as the value -Verbose.
+    .enablePositionalOptions()
     .helpCommand(true);
   const typed = commandLine([]);
-  let running = program;
   for (const command of commands) program.addCommand(command);
+  const line = readLine(program, argv);
   for (const command of withSubcommands(program)) {
     command
-      .hook("preSubcommand", (_, subcommand) => {
-        running = subcommand;
-      })
+      .addHelpText("after", (help) => examplesOf(help.command))
       .usage(usageOf(command))
       .exitOverride()
-      .configureOutput({ outputError: (text, write) => write(errorText(text)) })
+      .configureOutput({ outputError: (text, write) => write(errorText(withAdvice(text, line, typed))) })
       .showHelpAfterError(usage(command, typed));
   }
   try {
-    await program.parseAsync(joinPeerWords(withHyphens(argv)), { from: "user" });
+    checkFlags(line);
+    await program.parseAsync(asksForVersion(line) ? ["--version"] : joinPeerWords(line.words), {
+      from: "user",
+    });
     return Number(process.exitCode ?? 0);
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : WRONG_USAGE;
     printError(error);
     if (!isUsageError(error)) return 1;
-    process.stderr.write(`${usage(running, typed)}\n`);
+    process.stderr.write(`${usage(line.command, typed)}\n`);
     return WRONG_USAGE;
   }
+}
+
+/** After a command, the flag counts only where it cannot be an argument. No URL begins with a hyphen. */
+function asksForVersion({ command, words, flags }: TypedLine): boolean {
+  if (words[0] === "version" || words[0] === "-v") return true;
+  const hasFlag = flags.some(({ name }) => name === "-V" || name === "--version");
+  return hasFlag && command.registeredArguments.every((argument) => argument.name() === "url");
+}
+
+/** Throws a usage error for `kv put KEY -h`: after the help, exit code 0 would tell a script that the value is stored. */
+function checkFlags({ command, operands, flags }: TypedLine): void {
+  const help = flags.find(({ name }) => HELP_FLAGS.includes(name));
+  if (help !== undefined && operands.length > 0 && takes(command, "value", "command"))
+    throw usageError(`nothing was done, because ${help.name} may be a flag or an argument: ${HYPHEN_ADVICE}`);
+  // Earlier releases accept the flags of `lock` after its program, so this is only a warning.
+  const late = command.name() === "lock" ? flags.find(({ after }) => after > 1) : undefined;
+  if (late !== undefined && command.options.some(({ long }) => long === late.name))
+    print(
+      [`raft-lite: ${late.name} is read as a flag of lock; to pass it on, write -- before the program`],
+      process.stderr,
+    );
+}
+
+/** commander suggests by spelling alone. Advice by meaning replaces its suggestion. */
+function withAdvice(text: string, line: TypedLine, program: string): string {
+  const meant = meantBy(line);
+  if (meant !== undefined)
+    return `${text.replace(/\(Did you mean .*\n$/, "")}(Did you mean ${program} ${meant}?)\n`;
+  const mayBeValue = text.includes("unknown option") && takes(line.command, "key", "prefix", "command");
+  return mayBeValue ? `${text}(${HYPHEN_ADVICE})\n` : text;
 }
 
 /** commander's message under this program's name. It repeats what was typed, so it is made printable. */
@@ -79,11 +117,6 @@ function usageOf(command: Command): string {
 
 /** `program`: the words by which the user runs this program. */
 function usage(command: Command, program: string): string {
-  const name = nameOf(command);
+  const name = ["raft-lite", ...pathOf(command)].join(" ");
   return `Usage: ${name} ${command.usage()}\n(${name.replace("raft-lite", () => program)} --help explains it)`;
-}
-
-/** `raft-lite ec2 up` */
-function nameOf(command: Command): string {
-  return command.parent === null ? command.name() : `${nameOf(command.parent)} ${command.name()}`;
 }

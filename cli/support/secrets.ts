@@ -14,7 +14,7 @@ export function secretOf(environment: string | undefined): string | null {
   return text;
 }
 
-export const TOKEN_FLAG = ["--token-file <file>", "the token that the clients' routes ask for"] as const;
+export const TOKEN_FLAG = ["--token-file <file>", "a file with the client's token"] as const;
 
 /** Reads a client's token from a file of one line; null without a file. Errors never show the token. */
 export function readToken(file: string | undefined): string | null {

@@ -39,8 +39,8 @@ describe("exit code 0", () => {
     expect(stdout).toContain(word);
   });
 
-  test("--version", async () => {
-    expect(await run("--version")).toMatchObject({
+  test.each(["--version", "version", "node --version"])("%s", async (line) => {
+    expect(await run(...line.split(" "))).toMatchObject({
       code: 0,
       stdout: expect.stringMatching(/^\d+\.\d+\.\d+\n$/),
     });
@@ -66,6 +66,17 @@ describe("exit code 2, one line and the usage on stderr", () => {
     [["status", "not-a-url"], '"not-a-url"'],
     [["command"], "missing required argument"],
     [["command", "GET x", "--url", "ftp://h"], "--url"],
+    [["kv", "put", "a", "-Verbose"], "write -- before"],
+    [["kv", "put", "a", "--version"], "write -- before"],
+    [["kv", "put", "a", "-h"], "nothing was done"],
+    [["kv", "get", "-V"], "unknown option"],
+    [["lock", "job", "df", "-h"], "nothing was done"],
+    [["command", "SET", "x", "=", "--help"], "nothing was done"],
+    [["get", "x"], "kv get KEY?"],
+    [["health"], " status?"],
+    [["kv", "rm", "-recurse", "a"], "kv delete --prefix PREFIX?"],
+    [["snapshot", "restore", "file"], "restore FILE"],
+    [["members", "add", "D"], "--join"],
     [["backup"], "missing required argument"],
     [["backup", "file", "--url", "127.0.0.1:8000", "--data-dir", "x"], "give one of them"],
     [["restore", "file", "--id", "A"], "--data-dir"],

@@ -83,6 +83,20 @@ describe("docs/reference/cli.md", () => {
     ).toEqual(sorted(runnable.map(([name]) => name)));
   });
 
+  test("each command's help has examples, with flags that exist", () => {
+    for (const [name, command] of commands) {
+      if (name === "lab") continue;
+      let help = "";
+      command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
+      const lines = matches(help, /^ +raft-lite (.*)/gm);
+      expect(lines, name).not.toEqual([]);
+      if (command.commands.length > 0) continue;
+      const known = [...command.options, ...command.parent!.options].map(({ long }) => long);
+      for (const line of lines)
+        expect(known, line).toEqual(expect.arrayContaining(matches(line.split(" -- ")[0]!, / (--[a-z-]+)/g)));
+    }
+  });
+
   test("lists the flags of each command, each once", () => {
     expect(flagRows.map(({ name }) => name).sort()).toEqual(sorted(flagsOfCode().map(({ name }) => name)));
   });

@@ -163,6 +163,63 @@ test("locks shows each lock once, with the leader's time, and export skips the c
   expect((await kv("export", ".raft-lite/")).stdout).toBe("[]\n");
 });
 
+test("an export omits the client's locks, and its import changes only the keys that differ", async () => {
+  await using _plain = await client.lock("same/leader");
+  await using overwritten = await client.lock("same/other");
+  await client.put("same/other", "an address");
+  await client.txn([{ verb: "lock", key: "same/held", value: "data", session: overwritten.session }]);
+  // Together these are more than one transaction may read.
+  const large = [1, 2, 3, 4, 5].map((at) => `same/large${at}`);
+  await putAll("same/a", "same/b", "same/flags", ...large);
+  await client.put("same/empty", "");
+  const { stdout } = await kv("export", "same/");
+  const rows: { key: string }[] = JSON.parse(stdout);
+  expect(rows.map(({ key }) => key)).toEqual([
+    "same/a",
+    "same/b",
+    "same/empty",
+    "same/flags",
+    "same/held",
+    ...large,
+  ]);
+  for (const key of large) await client.put(key, "x".repeat(1_000_000));
+  await client.delete("same/empty");
+  const { modifyIndex } = await client.put("same/flags", "v", { flags: 1 });
+  await piped(JSON.stringify([{ key: "same/a", value: "" }, ...rows]), "import", "-");
+  const changed = (await client.list("same/")).filter((entry) => entry.modifyIndex > modifyIndex);
+  expect(changed.map(({ key }) => key)).toEqual(["same/empty", "same/flags", ...large]);
+  expect((await kv("export", "same/")).stdout).toBe(stdout);
+});
+
+test("keys that a URL would change are imported, with small and large values", async () => {
+  const rows = [".", "..", "../a", ".\ufeff%2e\0"].map((key) => ({
+    key,
+    flags: 1,
+    value: randomBytes(key === ".." ? 1_048_576 : 3).toString("base64"),
+  }));
+  const { code, stderr } = await piped(JSON.stringify(rows), "import", "-");
+  expect(code, stderr).toBe(0);
+  const exported: typeof rows = JSON.parse((await kv("export")).stdout);
+  for (const { key, value } of rows)
+    expect(exported.find((row) => row.key === key)?.value === value, key).toBe(true);
+});
+
+test("the words of other stores work, and a dash in a key or value stays", async () => {
+  expect(await kv("set", "–word", "—value")).toMatchObject(SILENT);
+  expect((await client.get("–word"))?.text()).toBe("—value");
+  expect((await kv("ls", "–w", "–json")).stdout).toBe('["–word"]\n');
+  expect(await kv("rm", "--prefix", "–word")).toMatchObject(SILENT);
+  expect((await kv("del", "–word")).code).toBe(3);
+  expect(
+    JSON.parse((await runRaftLite(sandbox, address, ["members", "list", "--json"])).stdout),
+  ).toHaveLength(3);
+});
+
+test("lock warns about its own flag after the program", async () => {
+  const ran = await runRaftLite(sandbox, address, ["lock", "late", "echo", "--try"]);
+  expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining("--try is read as a flag of lock") });
+});
+
 test("locks shows the waiters", async () => {
   const held = await client.lock("jobs/b");
   const next = client.lock("jobs/b", { holder: "second" });

@@ -1,0 +1,60 @@
+import type { Command } from "commander";
+import { pathOf } from "./typed-line.ts";
+
+/** A command's help shows the lines that begin with its name. The program's own help shows the first steps. */
+const EXAMPLES: readonly (readonly [purpose: string, line: string, isFirstStep?: true])[] = [
+  ["Run three nodes on this machine", "start", true],
+  ["Run five nodes, on ports 9000 to 9004", "start --nodes 5 --port 9000"],
+  ["Run one of three founding nodes", "node --id A --peers 10.0.0.2:8000,10.0.0.3:8000"],
+  ["Add a node to a running cluster", "node --id D --join 10.0.0.1:8000"],
+  ["Store a value", "kv put app/colour green", true],
+  ["Store a value that begins with a hyphen", "kv put app/options -- -Xmx2g"],
+  ["Store a file, unless the key exists", "kv put app/logo --file logo.png --cas 0"],
+  ["Print a value", "kv get app/colour", true],
+  ["List the keys that begin with app/", "kv list app/"],
+  ["Delete one key", "kv delete app/colour"],
+  ["Delete all keys that begin with app/", "kv delete --prefix app/"],
+  ["Print each change under app/", "kv watch --prefix app/"],
+  ["Save the keys under app/ to a file", "kv export app/ > app.json"],
+  ["Store the keys of that file in another cluster", "kv import app.json --url 10.0.0.1:8000"],
+  ["Show the leader and the followers", "status", true],
+  ["Ask a cluster on other machines", "status --url 10.0.0.1:8000"],
+  ["List the members", "members list"],
+  ["Remove the member C", "members remove C"],
+  ["Set x to 5", 'command "SET x=5"'],
+  ["Run a script on only one machine at a time", "lock jobs/backup -- ./backup.sh --full"],
+  ["Show the holder of each lock", "locks"],
+  ["Create a certificate for three machines", "certs tls --hosts 10.0.0.1,10.0.0.2,10.0.0.3"],
+  ["Stop the leader, to see an election", "chaos stop leader"],
+  ["Start all stopped nodes again", "chaos start"],
+  ["Back up a running cluster", "backup monday.backup --url 10.0.0.1:8000"],
+  ["Create a new cluster's first node from a backup", "restore monday.backup --data-dir restored --id A"],
+  [
+    "Write a systemd unit for the node A",
+    "service --id A --data-dir /var/lib/raft-lite --peers 10.0.0.2:8000,10.0.0.3:8000 > raft-lite.service",
+  ],
+  ["Check the recordings of the local cluster", "verify .raft-lite"],
+  ["Check your AWS account before the first use", "ec2 doctor --region us-east-1"],
+  ["Show what a cluster on EC2 would cost", "ec2 up --region us-east-1 --dry-run", true],
+  ["Create the cluster", "ec2 up --region us-east-1"],
+  ["Show its instances and nodes", "ec2 status"],
+  ["Follow the log of the node A", "ec2 logs --node A --follow"],
+  ["Set x to 5", 'ec2 command "SET x=5"'],
+  ["Save the CA's certificate for curl", "ec2 ca > ca.pem"],
+  ["Install this release on all nodes", "ec2 update"],
+  ["Move the node B to a new instance", "ec2 replace B"],
+  ["Allow this machine as another client", "ec2 authorize --add"],
+  ["Delete the cluster and its data", "ec2 destroy --delete-data"],
+];
+
+/** The end of a command's help. Empty for `lab`, which has its own examples. */
+export function examplesOf(command: Command): string {
+  const isOf = (one: Command, line: string): boolean => `${line} `.startsWith(`${pathOf(one).join(" ")} `);
+  const shown = EXAMPLES.filter(([, line, isFirstStep]) =>
+    command.parent === null
+      ? isFirstStep && command.commands.some((one) => isOf(one, line))
+      : isOf(command, line),
+  );
+  const lines = shown.map(([purpose, line]) => `    # ${purpose}\n    raft-lite ${line}`);
+  return lines.length === 0 ? "" : `\nExamples:\n${lines.join("\n")}`;
+}

@@ -1,0 +1,35 @@
+import type { TypedLine } from "./typed-line.ts";
+import { pathOf } from "./typed-line.ts";
+
+/** Lines that users know from other stores, and the line that does the same here. Exact synonyms are commander's aliases. */
+const USUAL: readonly (readonly [typed: RegExp, meant: string])[] = [
+  [/^(get|(kv )?(read|cat|show))$/, "kv get KEY"],
+  [/^(put|set|(kv )?(write|add|create|update))$/, "kv put KEY VALUE"],
+  [/^(delete|del|rm|remove)$/, "kv delete KEY"],
+  [/^(list|ls|keys|(kv )?scan|kv (get|list) --?(prefix|recurse|keys))$/, "kv list PREFIX"],
+  [/^kv delete --?(r|recurse|recursive)$/, "kv delete --prefix PREFIX"],
+  [/^(kv )?cas$/, "kv put KEY VALUE --cas INDEX"],
+  [/^watch$/, "kv watch KEY"],
+  [/^(export|(kv )?dump)$/, "kv export"],
+  [/^(import|(kv )?load)$/, "kv import FILE"],
+  [/^(health|info|ping|leader|endpoint|cluster)$/, "status"],
+  [/^(peers|nodes|operator)$/, "members"],
+  [/^(leave|force-leave)$/, "members remove ID"],
+  [/^join$/, "node --id ID --join URL"],
+  [/^(agent|server|serve)$/, "node --id ID"],
+  [/^(up|run|dev|init)$/, "start"],
+  [/^(snapshot|save|backup save)$/, "backup FILE"],
+  [/^(snapshot|backup) restore$/, "restore FILE --data-dir DIR --id ID"],
+  [/^(sessions?|lease|locks? (list|ls))$/, "locks"],
+  [/^(deploy|ec2 (create|deploy|start|launch))$/, "ec2 up"],
+  [/^ec2 (down|delete|rm|terminate)$/, "ec2 destroy"],
+  [/^ec2 (list|ls|health)$/, "ec2 status"],
+  [/^ec2 upgrade$/, "ec2 update"],
+];
+
+/** What a refused line probably means, without the program's name. */
+export function meantBy({ command, operands, flags }: TypedLine): string | undefined {
+  const ends = [operands.slice(0, 2), operands.slice(0, 1), ...flags.map(({ name }) => [name])];
+  const lines = ends.map((end) => [...pathOf(command), ...end].join(" ").toLowerCase());
+  return lines.flatMap((line) => USUAL.filter(([typed]) => typed.test(line)))[0]?.[1];
+}
