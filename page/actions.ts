@@ -88,7 +88,7 @@ export async function changeKey(
   if (typeof answer.body === "boolean" ? answer.body : answer.body.results[0]?.ok) return null;
   return cas === 0
     ? `${refused}: this key exists already.`
-    : `${refused}: the key has changed since you opened it. Open it again to see its new value.`;
+    : `${refused}: the key has changed since you opened it.`;
 }
 
 function failureText({ status, problem }: Extract<PageResponse<unknown>, { ok: false }>): string {

@@ -1,5 +1,6 @@
 import { render } from "preact";
 import { homeOf } from "./addresses.ts";
+import { drafts } from "./keys/drafts.ts";
 import { Page } from "./views/page.tsx";
 import { Watcher } from "./watcher.ts";
 
@@ -12,6 +13,9 @@ const watcher = new Watcher(homeOf(location.href), () => {
   isDue = true;
 });
 addEventListener("hashchange", draw);
+addEventListener("beforeunload", (event) => {
+  if (drafts.size > 0) event.preventDefault();
+});
 draw();
 
 function draw(): void {

@@ -34,6 +34,8 @@ export class Watcher {
   /** When the page next tries to reach a relayed node directly. */
   readonly #directAt = new WeakMap<SeenNode, number>();
   #first: ObserveReply | null = null;
+  /** The report that `nodes` was made from. */
+  #membersReport: ObserveReply | null = null;
   #clusterId: string | null = null;
 
   constructor(home: string, onChange: () => void) {
@@ -60,9 +62,14 @@ export class Watcher {
     return this.homeProblem?.code === "no-group";
   }
 
+  /** A token's rights decide what a node reports, so all earlier reports are dropped. */
   giveToken(token: string): void {
     setToken(token);
     this.needsToken = false;
+    this.nodes = [];
+    this.messages = [];
+    this.story = new Story();
+    if (this.#membersReport !== null) this.#takeMembers(this.#membersReport);
     this.#onChange();
   }
 
@@ -109,7 +116,9 @@ export class Watcher {
     }
   }
 
-  #takeMembers({ node: self, raft }: ObserveReply): void {
+  #takeMembers(report: ObserveReply): void {
+    this.#membersReport = report;
+    const { node: self, raft } = report;
     const members = [{ id: self, address: raft.address }, ...raft.peers];
     const nodes = members.map(({ id, address }) => {
       if (id === null) return newNode(new URL(address).host, address, "down");
@@ -138,6 +147,7 @@ export class Watcher {
       });
       const answer = await this.#ask(node, `run=${run}&after=${after}&logMark=${node.report?.logMark ?? ""}`);
       const { runMs, wasPaused } = timer.stop();
+      if (!this.nodes.includes(node)) return;
       // A sleeping laptop breaks its connections, and an old answer would look like a wrong clock. So the page asks once more.
       isRepeated = wasPaused && !isRepeated;
       if (isRepeated) {

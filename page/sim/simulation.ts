@@ -47,7 +47,7 @@ export interface Scene extends SceneOptions {
 interface SceneOptions {
   /** How long the script rests after it. A change moves all later moments of the scenario, and so breaks their links. */
   readonly lastsMs?: number;
-  /** The player does not stop at it. */
+  /** The player does not stop at it, so its text stays during the next scene. */
   readonly playsOn?: boolean;
   /** Until the next scene, time runs faster than usual by this factor. */
   readonly pace?: number;

@@ -12,6 +12,9 @@ interface CommandFormProps {
   readonly children?: ComponentChildren;
 }
 
+/** The typed command stays while another tab or the token's form replaces this form. */
+let lastCommand = "";
+
 export function CommandForm({
   anyone,
   receivers,
@@ -20,7 +23,8 @@ export function CommandForm({
   onSend,
   children,
 }: CommandFormProps): VNode {
-  const [command, setCommand] = useState("");
+  const [command, setCommand] = useState(lastCommand);
+  lastCommand = command;
   const [receiver, setReceiver] = useState("");
   const send = (event: Event) => {
     event.preventDefault();

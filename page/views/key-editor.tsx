@@ -1,8 +1,9 @@
 import type { ComponentChildren, VNode } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { KeyPreview } from "../../shared/http/observe/observe-reply.ts";
 import { changeKey } from "../actions.ts";
-import type { Editable } from "../keys/escapes.ts";
+import type { KeyDraft } from "../keys/drafts.ts";
+import { drafts, rebase } from "../keys/drafts.ts";
 import { editableKey, editableValue, keyText, restored } from "../keys/escapes.ts";
 import type { Place } from "../keys/place.ts";
 import { folderOf, hrefOf } from "../keys/place.ts";
@@ -17,24 +18,38 @@ type Close = (outcome?: string, to?: Partial<Place>) => void;
 interface KeyEditorProps {
   readonly watcher: Watcher;
   readonly name: string;
+  /** The key is read again when this number changes. */
+  readonly openings: number;
   readonly reopen: () => void;
   readonly close: Close;
 }
 
-/** Unsaved texts, by the id of their box. They outlast a look at another key or tab. */
-const drafts = new Map<string, string>();
+interface OpenKeyProps extends KeyEditorProps {
+  readonly box: string;
+  readonly read: KeyPreview;
+  /** The state of a new read of the key, until its answer comes. */
+  readonly reading: VNode | null;
+}
 
-/** Reads a key once. Every change is guarded by the index of that read. */
+/** Reads a key once, and again at the user's request. Every change is guarded by the index of the last read. */
 export function KeyEditor(props: KeyEditorProps): VNode {
-  const { watcher, name, close } = props;
-  const first = useRef<KeyPreview | undefined>(undefined);
+  const { watcher, name, openings, close } = props;
+  const box = `edit ${name}`;
+  const last = useRef({ openings, read: drafts.get(box)?.read });
+  const isRead = () => last.current.read !== undefined && last.current.openings === openings;
   const parameters = { key: name, whole: "" };
-  const list = useList<KeyPreview>(watcher, first.current ? null : { route: "key", parameters });
-  first.current ??= list.items[0];
-  if (first.current) return <OpenKey {...props} read={first.current} />;
+  const list = useList<KeyPreview>(watcher, isRead() ? null : { route: "key", parameters });
+  if (list.isComplete) {
+    rebase(box, list.items[0]);
+    last.current = { openings, read: drafts.get(box)?.read ?? list.items[0] };
+  }
+  const { read } = last.current;
+  const reading = isRead() ? null : <ListNote list={list} empty={`There is no key ${keyText(name)}.`} />;
+  if (read && (isRead() || drafts.has(box)))
+    return <OpenKey key={last.current.openings} {...props} box={box} read={read} reading={reading} />;
   return (
     <div class="opening">
-      <ListNote list={list} empty={`There is no key ${keyText(name)}.`} />
+      {reading}
       <button type="button" class="link" onClick={() => close()}>
         Cancel
       </button>
@@ -42,28 +57,26 @@ export function KeyEditor(props: KeyEditorProps): VNode {
   );
 }
 
-function OpenKey({
-  watcher,
-  name,
-  read,
-  reopen,
-  close,
-}: KeyEditorProps & { readonly read: KeyPreview }): VNode {
+function OpenKey({ watcher, name, box, read, reading, reopen, close }: OpenKeyProps): VNode {
   const { bytes, modifyIndex, flags, exactFlags = flags } = read;
-  const [editable] = useState(() => (read.value === null ? null : editableValue(read.value)));
+  const [editable] = useState<KeyDraft | null>(
+    () => drafts.get(box) ?? (read.value === null ? null : { ...editableValue(read.value), read }),
+  );
   const live = useList<KeyPreview>(watcher, { route: "key", parameters: { key: name } });
   const [seen] = live.items;
   // The answer may come from a node that is behind the first one.
-  const { lock, modifyIndex: newest } = seen && seen.modifyIndex > modifyIndex ? seen : read;
-  const isDeleted = live.isComplete && seen === undefined;
+  const newest = seen && seen.modifyIndex > modifyIndex ? seen : read;
+  const { lock } = newest;
+  const isDeleted = modifyIndex > 0 && live.isComplete && seen === undefined;
+  const isOutdated = isDeleted || newest !== read;
+  const showsStored = isOutdated ? !isDeleted : editable?.hasConflict;
   const shown = keyText(name);
   const holder = lock?.holder ? `${shortened(lock.holder, 80)}, session` : "session";
   const held = lock && !isDeleted ? `This key is a lock that is held by ${holder} ${lock.session}.` : null;
-  const box = `${modifyIndex} ${name}`;
   const { form, note, send, leave } = useChange([box], close);
   const save = () => {
     if (editable === null) return;
-    const value = restored(editable, drafts.get(box) ?? editable.text);
+    const value = restored(editable, (drafts.get(box) ?? editable).text);
     send(
       value instanceof Error ? value : () => changeKey(watcher.receivers[0], read, value),
       `Saved ${shown}.`,
@@ -82,29 +95,55 @@ function OpenKey({
           The value of <code>{shown}</code> is binary: it is not UTF-8, so it cannot be edited here.
         </p>
       ) : (
-        <TextBox id={box} editable={editable}>
-          Value of <code>{shown}</code>
-        </TextBox>
+        <div class="versions">
+          <TextBox id={box} editable={editable} isReadOnly={reading !== null}>
+            Value of <code>{shown}</code>
+          </TextBox>
+          {showsStored && <StoredValue stored={newest} isReplaceable={!isOutdated} />}
+        </div>
       )}
       {held && <b>{held}</b>}
-      {(isDeleted || newest > modifyIndex) && (
+      {isOutdated && (
         <p>
           <b>The key was {isDeleted ? "deleted" : "changed"} after you opened it.</b>{" "}
           <button type="button" class="link" onClick={reopen}>
             Read it again
           </button>
+          {drafts.has(box) && " before you save. Your text stays."}
         </p>
       )}
-      <FormEnd canSave={editable !== null} note={note} leave={leave}>
+      {reading}
+      <FormEnd canSave={editable !== null && reading === null} note={note} leave={leave}>
         <p class="note">
           {bytes.toLocaleString("en")} bytes · flags {exactFlags} · ModifyIndex {modifyIndex} ·{" "}
           <a href={hrefOf({ key: name })}>Link to this key</a>
         </p>
-        <button type="button" class="small" onClick={remove}>
+        <button type="button" class="small" hidden={modifyIndex === 0} onClick={remove}>
           Delete
         </button>
       </FormEnd>
     </form>
+  );
+}
+
+/** The other side of a conflict. */
+function StoredValue({
+  stored: { value, bytes, modifyIndex },
+  isReplaceable,
+}: {
+  readonly stored: KeyPreview;
+  readonly isReplaceable: boolean;
+}): VNode {
+  const text = useMemo(() => value && editableValue(value).text, [value]);
+  const isCut = useMemo(() => value !== null && new Blob([value]).size < bytes, [value, bytes]);
+  if (modifyIndex === 0) return <b>The key was deleted. Save creates it again, with your text.</b>;
+  return (
+    <section class="stored" aria-label="Stored now">
+      <b>Stored now</b>
+      <pre>{text || <i>{text === null ? "a binary value" : "an empty value"}</i>}</pre>
+      {isCut && <p class="note">This is only the beginning of {bytes.toLocaleString("en")} bytes.</p>}
+      {isReplaceable && <p class="note">Save replaces this with your text. Cancel keeps it.</p>}
+    </section>
   );
 }
 
@@ -121,8 +160,8 @@ export function NewKey({
   const [nameBox, valueBox] = [`key ${folder}`, `value ${folder}`];
   const { form, note, send, leave } = useChange([nameBox, valueBox], close);
   const save = () => {
-    const key = restored(name, drafts.get(nameBox) ?? name.text);
-    const value = restored(empty, drafts.get(valueBox) ?? "");
+    const key = restored(name, (drafts.get(nameBox) ?? name).text);
+    const value = restored(empty, (drafts.get(valueBox) ?? empty).text);
     if (key instanceof Error) return send(key);
     if (value instanceof Error) return send(value);
     if (key === folder || key === "") return send(new Error("The key needs a name."));
@@ -172,17 +211,18 @@ function FormEnd({ canSave, note, leave, children }: FormEndProps): VNode {
 
 interface TextBoxProps {
   readonly id: string;
-  readonly editable: Editable;
+  readonly editable: KeyDraft;
+  readonly isReadOnly?: boolean;
   readonly isLine?: boolean;
   /** The label. */
   readonly children: ComponentChildren;
 }
 
 /** The page is drawn many times a second, and a text may have a megabyte. So the box is filled only once. */
-function TextBox({ id, editable, isLine = false, children }: TextBoxProps): VNode {
+function TextBox({ id, editable, isReadOnly = false, isLine = false, children }: TextBoxProps): VNode {
   const box = useRef<HTMLInputElement & HTMLTextAreaElement>(null);
   useLayoutEffect(() => {
-    box.current!.value = drafts.get(id) ?? editable.text;
+    box.current!.value = (drafts.get(id) ?? editable).text;
     if (!isLine) box.current!.setSelectionRange(0, 0);
   }, []);
   const Box = isLine ? "input" : "textarea";
@@ -202,7 +242,8 @@ function TextBox({ id, editable, isLine = false, children }: TextBoxProps): VNod
         autocapitalize="off"
         autocorrect="off"
         spellcheck={false}
-        onInput={() => drafts.set(id, box.current!.value)}
+        readOnly={isReadOnly}
+        onInput={() => drafts.set(id, { ...editable, text: box.current!.value })}
       />
       {notes.length > 0 && <p class="note">{notes.join(" ")}</p>}
     </div>
@@ -236,10 +277,12 @@ function useChange(boxes: readonly string[], close: Close): ChangeControls {
     if (change instanceof Error) return setNote(`Not saved. ${change.message}`);
     isSending.current = true;
     setNote("Waiting for a majority…");
+    const sent = boxes.map((box) => drafts.get(box)?.text);
     void change().then((refusal) => {
       isSending.current = false;
-      if (refusal === null) leave(...closing);
-      else setNote(refusal);
+      if (refusal !== null) setNote(refusal);
+      else if (boxes.every((box, at) => drafts.get(box)?.text === sent[at])) leave(...closing);
+      else setNote(`${closing[0]} The text that you typed after that is not saved.`);
     });
   };
   return { form, note, send, leave };

@@ -74,7 +74,7 @@ function KeyBrowser({ watcher, place }: TabProps): VNode {
       </div>
       {key === "" && <NewKey key={`${openings} ${folder}`} watcher={watcher} folder={folder} close={close} />}
       {!!key && (
-        <KeyEditor key={`${openings} ${key}`} watcher={watcher} name={key} reopen={reopen} close={close} />
+        <KeyEditor key={key} openings={openings} watcher={watcher} name={key} reopen={reopen} close={close} />
       )}
       <p role="status">{outcome.text}</p>
       <Folders folder={search === "" ? folder : ""} />

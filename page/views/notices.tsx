@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { DiskNotice } from "../../shared/text/disk-notice.ts";
 import { hasToken } from "../requests.ts";
 import type { Situation } from "../situation.ts";
@@ -53,15 +53,28 @@ export function Silence({ watcher }: { readonly watcher: Watcher }): VNode {
   );
 }
 
-export function TokenForm({ watcher }: { readonly watcher: Watcher }): VNode {
+export function TokenForm({
+  watcher,
+  close,
+}: {
+  readonly watcher: Watcher;
+  readonly close: () => void;
+}): VNode {
   const [token, setToken] = useState("");
+  const box = useRef<HTMLInputElement>(null);
+  // A form that appears by itself must not take the keystrokes that were meant for an editor.
+  useLayoutEffect(() => {
+    if (!watcher.needsToken) box.current!.focus();
+  }, []);
   const open = (event: Event) => {
     event.preventDefault();
     watcher.giveToken(token.trim());
+    close();
   };
+  const need = hasToken() ? "That token was refused." : "A token is needed.";
   return (
     <div class="headline">
-      <h1>{hasToken() ? "That token was refused." : "A token is needed."}</h1>
+      <h1>{watcher.needsToken ? need : "Enter another token."}</h1>
       <p>
         It is the text in the file of --token-file, or the Worker's RAFT_TOKEN. This tab keeps it until it is
         closed.
@@ -70,6 +83,7 @@ export function TokenForm({ watcher }: { readonly watcher: Watcher }): VNode {
         <label for="token">Token</label>
         <input
           id="token"
+          ref={box}
           type="password"
           required
           pattern="\s*[!-~]+\s*"
@@ -80,6 +94,11 @@ export function TokenForm({ watcher }: { readonly watcher: Watcher }): VNode {
         <button type="submit" class="main">
           Open
         </button>
+        {!watcher.needsToken && (
+          <button type="button" class="link" onClick={close}>
+            Cancel
+          </button>
+        )}
       </form>
     </div>
   );

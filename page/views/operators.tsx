@@ -47,7 +47,7 @@ export function Operators({
     <details class="operators">
       <summary>For operators</summary>
       <div class="wide">
-        <table>
+        <table class="stacked">
           <thead>
             <tr>
               {["Node", ...Object.keys(COLUMNS)].map((name) => (
@@ -60,9 +60,11 @@ export function Operators({
               const peer = leader?.report.raft.peers.find(({ id }) => id === node.id);
               return (
                 <tr key={node.id}>
-                  <td>{node.id}</td>
+                  <td data-column="Node">{node.id}</td>
                   {Object.entries(COLUMNS).map(([name, cell]) => (
-                    <td key={name}>{cell(isLive(node) ? node.report : null, peer, leader?.report) ?? "–"}</td>
+                    <td key={name} data-column={name}>
+                      {cell(isLive(node) ? node.report : null, peer, leader?.report) ?? "–"}
+                    </td>
                   ))}
                 </tr>
               );

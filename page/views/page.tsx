@@ -1,8 +1,9 @@
 import type { VNode } from "preact";
-import { useRef } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { homeOf } from "../addresses.ts";
 import type { Place } from "../keys/place.ts";
 import { CLUSTER_HREF, hrefOf, placeOf } from "../keys/place.ts";
+import { hasToken } from "../requests.ts";
 import { shownNode, situationOf } from "../situation.ts";
 import type { Watcher } from "../watcher.ts";
 import { clockTime } from "../words.ts";
@@ -34,15 +35,22 @@ export function Page({ watcher }: { readonly watcher: Watcher }): VNode {
     ...(hasKeys ? [{ name: "Keys", href: hrefOf(place === null ? lastPlace.current : {}) }] : []),
   ];
   const selected = place === null ? "Cluster" : "Keys";
+  const [isChangingToken, setChangingToken] = useState(false);
+  const asksForToken = watcher.needsToken || isChangingToken;
   return (
     <>
       <TopLine>
         <Tabs tabs={tabs} selected={selected} />
         <a href={`${homeOf(location.href)}/sim`}>Simulator</a>
+        {hasToken() && !asksForToken && (
+          <button type="button" class="link" onClick={() => setChangingToken(true)}>
+            Change token
+          </button>
+        )}
       </TopLine>
       <main>
-        {watcher.needsToken ? (
-          <TokenForm watcher={watcher} />
+        {asksForToken ? (
+          <TokenForm watcher={watcher} close={() => setChangingToken(false)} />
         ) : (
           <div
             id="panel"

@@ -61,6 +61,7 @@ export function ScenarioNotes({ player: { scenario, simulation, hasTakenOver } }
 export function SceneCard({ player, change, scene }: Controls & { readonly scene: Scene }): VNode {
   const { simulation, scenario, sceneCount, isAtLastScene, nextLesson } = player;
   const isCurrent = scene.atMs === simulation.now || scene.playsOn;
+  const previous = simulation.scenes.at(-2);
   return (
     <div class="headline scene">
       <div aria-live="polite" class={isCurrent ? undefined : "told"}>
@@ -69,6 +70,7 @@ export function SceneCard({ player, change, scene }: Controls & { readonly scene
           {sceneCount}
         </p>
         <h1>{scene.title}</h1>
+        {previous?.playsOn && <p>{previous.text}</p>}
         <p>{scene.text}</p>
       </div>
       <p class="choices">

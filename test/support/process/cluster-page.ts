@@ -83,6 +83,18 @@ export class ClusterPage {
     }`);
   }
 
+  /** The elements that reach beyond the window's sides. The entries of a log may, because they scroll. */
+  tooWide(): Promise<string[]> {
+    return this.page.evaluate(`{
+      const { clientWidth, scrollWidth } = document.documentElement;
+      const found = [...document.querySelectorAll("body *:not(.rows, .node, .node > p, .log, .log *, svg :not(text))")].filter((one) => {
+        const { left, right } = one.getBoundingClientRect();
+        return one.checkVisibility({ visibilityProperty: true }) && (left < -1 || right > clientWidth + 1);
+      });
+      [...(scrollWidth > clientWidth ? ["the page"] : []), ...found.map((one) => one.outerHTML.slice(0, 100))];
+    }`);
+  }
+
   press(name: string): Promise<void> {
     return this.page.getByRole("button", { name }).click();
   }

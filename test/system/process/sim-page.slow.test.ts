@@ -133,6 +133,45 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     },
   );
 
+  test("keeps the course's opening text until the reader continues", async ({ sandbox }) => {
+    const seen = await openFile(sandbox, "");
+    await seen.shows(/scene 2 of.*With Raft, several computers.*That election took/);
+    await seen.press("Continue");
+    await seen.shows("scene 3 of");
+    expect(await seen.page.innerText(".scene")).not.toContain("With Raft");
+  });
+
+  test("fits 360 px in every scene, after a takeover, and with a long command", async ({ sandbox }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, `${urls[0]}/sim#seed=1`, {
+      viewport: { width: 360, height: 700 },
+    });
+    const fits = async (what: string) => expect.soft(await seen.tooWide(), what).toEqual([]);
+    const open = async ({ link, simulation }: Player) => {
+      await seen.page.evaluate(`location.hash = ${JSON.stringify(link)}`);
+      await seen.page.waitForSelector(`main[data-state="${simulation.digest}"]`);
+    };
+    for (const { name } of SCENARIOS) {
+      for (const player of scenesOf(name)) {
+        await open(player);
+        await fits(player.scene!.title);
+      }
+      for (const button of ["State of B", "Take over"]) {
+        await seen.page.getByRole("button", { name: button }).dispatchEvent("click");
+        await fits(`${name}: ${button}`);
+      }
+    }
+    const player = new Player("seed=1&nodes=5", 0);
+    player.goTo(3000);
+    await open(player);
+    await seen.send("W".repeat(40));
+    await seen.region("Messages on their way").getByRole("button", { name: "WW" }).first().click();
+    for (let step = 0; step < 12; step++) {
+      await fits(`step ${step} of a long command`);
+      await seen.press("Step");
+    }
+  });
+
   test.for([
     ["light", WINDOWS[0]!.viewport],
     ["dark", WINDOWS[1]!.viewport],
