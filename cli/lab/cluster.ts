@@ -184,6 +184,7 @@ export class LabCluster {
     }, limitMs);
     if (leader !== null) {
       this.settledTerm = leader.term ?? 0;
+      if (leader.term !== null && !leader.isRoleInferred) this.findings.evidence.add("term");
       return leader;
     }
     this.findings.timedOut.add("elects-leader");
@@ -359,6 +360,11 @@ export class LabCluster {
       this.observer.safety.replicated(command, leader);
     this.findings.hasJudgedWrite ||=
       this.writes.length > 0 && (leader.log !== null || (leader.logLength ?? 0) > 0);
+    if (this.writes.length > 0 && leader.log !== null) {
+      this.findings.hasSeenEntries = true;
+      if (!leader.isLogInferred) this.findings.evidence.add("log");
+      if (this.observer.safety.committedEnd(leader) !== null) this.findings.evidence.add("commitIndex");
+    }
     return leader;
   }
 

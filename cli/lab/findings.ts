@@ -1,10 +1,16 @@
 import { CommandSender } from "./command-sender.ts";
 import type { RuleName } from "./rules.ts";
 
+/** A usable field of /status, or an event that a scenario cannot force in every program. */
+export type LabEvidence =
+  | "term" | "log" | "commitIndex" | "term adopted" | "old term refused" | "gap refused" | "conflict refused" | "longer log dropped" | "candidate yielded";
+
 /** What the lab has learned about a program. It outlasts each cluster. */
 export class LabFindings {
   /** What the reader of the report should know, above all what could not be checked. */
   readonly notes = new Set<string>();
+  /** Decides which rules count as checked (figure-2.ts). */
+  readonly evidence = new Set<LabEvidence>();
   readonly sender: CommandSender;
   /** The rules whose full patience has run out once. */
   readonly timedOut = new Set<RuleName>();
@@ -14,6 +20,8 @@ export class LabFindings {
   hasPreVote = false;
   /** A write was seen in the logs of all connected nodes. */
   hasJudgedWrite = false;
+  /** That write was seen as an entry, in /status or in the calls, and not only in the length of a log. */
+  hasSeenEntries = false;
   hasSentWrite = false;
   /** A leader was elected, and followed. */
   hasElected = false;

@@ -1,7 +1,7 @@
 import type { LabFindings } from "./findings.ts";
 import type { LabResult, ScenarioResult } from "./report/result.ts";
 
-/** `hasJudgedWrites`: a write was seen at the nodes, or no chosen scenario needs one. */
+/** `hasJudgedWrites`: a write was seen in the nodes' logs, or no chosen scenario needs one. */
 export function verdictOf(
   scenarios: readonly ScenarioResult[],
   hasJudgedWrites: boolean,
@@ -13,7 +13,7 @@ export function verdictOf(
 export function summaryOf(
   verdict: LabResult["verdict"],
   scenarios: readonly ScenarioResult[],
-  { unseen }: LabFindings,
+  { unseen, hasJudgedWrite }: LabFindings,
 ): string {
   if (unseen !== null) return `Not judged, because the lab never saw the program run Raft: ${unseen.why}`;
   const count = (result: ScenarioResult["result"]) => scenarios.filter((one) => one.result === result).length;
@@ -22,10 +22,10 @@ export function summaryOf(
   );
   const held = `${count("held")} of ${scenarios.length} scenarios held${rest.join("")}.`;
   if (verdict === "not judged") {
-    const why =
-      count("held") === 0
-        ? "no chosen scenario could be checked"
-        : "the lab could not follow a write to the nodes";
+    const gap = hasJudgedWrite
+      ? 'the lab saw only the lengths of the logs. Show the entries as "log" in /status'
+      : "the lab could not follow a write to the nodes";
+    const why = count("held") === 0 ? "no chosen scenario could be checked" : gap;
     return `${held} Not judged: nothing failed, but ${why}.`;
   }
   const failed = scenarios.filter(({ failure }) => failure !== null);

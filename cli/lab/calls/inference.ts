@@ -2,7 +2,7 @@ import type { RoleName } from "../../../shared/raft/types.ts";
 import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import { LabViolation } from "../rules.ts";
 import type { LabEntry } from "../status.ts";
-import { isCommand, NO_COMMAND } from "../status.ts";
+import { isCommand, isNoOp } from "../status.ts";
 import { inTerm, seconds } from "../words.ts";
 import type { Rpc } from "./rpc.ts";
 import type { EndedCall, PeerCall } from "./traffic.ts";
@@ -46,6 +46,8 @@ export class Inference {
   hasOldLogs = false;
   readonly #nodes = new Map<string, InferredNode>();
   readonly #commands = new Map<string, KnownCommand>();
+  /** Requests whose receiver had already shown a later term. A success in reply to one proves no copy. */
+  readonly #outdated = new WeakSet<Rpc>();
   #hasAppends = false;
   #hasCarried = false;
   #hasUnreadable = false;
@@ -102,9 +104,10 @@ export class Inference {
   }
 
   began(call: PeerCall): void {
-    const { from, request } = call;
+    const { from, to, request } = call;
+    if (request.term !== null && request.term < (this.#node(to).term ?? 0)) this.#outdated.add(request);
     const carried = this.#carriedBy(request);
-    const hasCommands = request.entries.some(({ cmd }) => cmd !== NO_COMMAND && !/no.?op/i.test(cmd));
+    const hasCommands = !request.entries.every(isNoOp);
     this.#hasUnreadable ||= !request.isJson || (hasCommands && carried.length === 0);
     this.#hasCarried ||= carried.length > 0;
     for (const { known, entry } of carried) {
@@ -126,7 +129,7 @@ export class Inference {
       for (const { holders } of this.#commands.values()) if (!holders.has(from)) holders.delete(to);
       for (const { known } of carried) {
         known.holders.add(to);
-        known.hasCopy = true;
+        known.hasCopy ||= !this.#outdated.has(request);
       }
     }
     if (reply === null || (request.type !== "vote" && request.type !== "append")) return;

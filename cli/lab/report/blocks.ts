@@ -11,6 +11,7 @@ export type ReportBlock =
   | { readonly type: "heading"; readonly level: 1 | 2; readonly text: string }
   | { readonly type: "byline"; readonly name: string; readonly text: string }
   | { readonly type: "text"; readonly text: string; readonly label?: string }
+  | { readonly type: "list"; readonly items: readonly string[] }
   | { readonly type: "table"; readonly rows: readonly (readonly string[])[] }
   | { readonly type: "overview"; readonly rows: readonly OverviewRow[] }
   | { readonly type: "picture"; readonly svg: string }
@@ -24,6 +25,8 @@ export interface OverviewRow {
   /** The heading of its section. null: it has no section. */
   readonly heading: string | null;
 }
+
+export const UNCHECKED_INTRO = "A pass is no proof. These rules of the Raft paper's Figure 2 are unchecked in this run:";
 
 const EXCHANGES_TITLE = "The last requests and replies that matter";
 
@@ -42,6 +45,7 @@ export function reportBlocks(lab: LabResult): ReportBlock[] {
     { type: "overview", rows: scenarios.map(overviewRow) },
     ...(failed ? [labelled(["Result", summary])] : []),
     ...notes.map(text),
+    ...(verdict === "passed" ? uncheckedBlocks(lab) : []),
     ...scenarios.flatMap((scenario) =>
       scenario.result === "not run" ? [] : scenarioBlocks(scenario, timeline),
     ),
@@ -54,6 +58,10 @@ export function reportBlocks(lab: LabResult): ReportBlock[] {
       `The lab looked at every node again ${ASK_EVERY_MS} ms after each look. So times may be late by that much, and shorter states may be missing.`,
     ),
   ];
+}
+
+function uncheckedBlocks({ unchecked }: LabResult): ReportBlock[] {
+  return [text(UNCHECKED_INTRO), { type: "list", items: unchecked }];
 }
 
 function firstFailure({ number, title, failure }: ScenarioResult): ReportBlock[] {

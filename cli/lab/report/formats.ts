@@ -21,6 +21,7 @@ h2 { margin: 44px 0 0; padding-top: 12px; border-top: 2px solid; break-after: av
 h2 + p { margin-top: 4px; color: #4b5d67; font-style: italic; }
 p { margin: 8px 0; overflow-wrap: anywhere; }
 p:has(b) { padding: 6px 12px; border-left: 4px solid; background: #f2f5f6; }
+ul { margin: 8px 0; padding-left: 20px; font-size: 14px; }
 svg { display: block; width: 100%; margin: 18px 0; }
 table { margin: 14px 0; border-collapse: collapse; font-size: 14px; text-align: left; }
 th, td { overflow-wrap: anywhere; padding: 3px 16px 3px 0; border-bottom: 1px solid #c9d3d8; vertical-align: top; }
@@ -35,7 +36,7 @@ pre { margin: 0; padding: 6px 10px; border: 1px solid #c9d3d8; font-size: 12px; 
 svg, tr { break-inside: avoid; }
 @page { margin: 16mm; }
 @media print { body { max-width: none; margin: 0; padding: 0; font-size: 13px; } h2 { margin-top: 24px; } table { font-size: 12px; } pre { font-size: 10px; } }
-@media (max-width: 600px) { .overview td:first-child { white-space: normal; } }
+@media (max-width: 600px) { table { font-size: 12px; } th, td { padding-right: 6px; } td:not(:last-child) { white-space: normal; } .overview td:not(:last-child) { overflow-wrap: normal; } td:nth-child(2) { white-space: nowrap; } }
 `;
 
 /** A self-contained page. */
@@ -70,6 +71,8 @@ function blockHtml(block: ReportBlock): string {
     }
     case "text":
       return `<p>${block.label ? tag("b", `${block.label}: `) : ""}${escapeHtml(block.text)}</p>`;
+    case "list":
+      return `<ul>${block.items.map((item) => tag("li", item)).join("\n")}</ul>`;
     case "table":
       return `<table>${block.rows.map((row, at) => `<tr>${row.map((cell) => tag(at === 0 ? "th" : "td", cell)).join("")}</tr>`).join("\n")}</table>`;
     case "picture":
@@ -92,6 +95,8 @@ function blockMarkdown(block: ReportBlock): string[] {
       return [`**${escapeMarkdown(block.name)}**: ${escapeMarkdown(block.text)}`];
     case "text":
       return [`${block.label ? `**${block.label}:** ` : ""}${escapeMarkdown(block.text)}`];
+    case "list":
+      return [block.items.map((item) => `- ${escapeMarkdown(item)}`).join("\n")];
     case "table":
       return [markdownTable(block.rows.map((row) => row.map(escapeMarkdown)))];
     case "overview": {

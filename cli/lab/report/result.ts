@@ -9,7 +9,7 @@ import type { TranscriptStep } from "../transcript.ts";
 export interface LabResult {
   /** The verdict is `passed`. */
   readonly ok: boolean;
-  /** `not judged`: no scenario has failed, but the lab never saw the program run Raft, or could judge no write. */
+  /** `not judged`: no scenario has failed, but the lab never saw the program run Raft, or saw no write in a log. */
   readonly verdict: "passed" | "failed" | "not judged";
   /** The name of the submission. */
   readonly name: string;
@@ -18,6 +18,8 @@ export interface LabResult {
   readonly summary: string;
   /** What could not be checked, and what else the reader should know. */
   readonly notes: readonly string[];
+  /** The rules of the paper's Figure 2 that this run has not confirmed. */
+  readonly unchecked: readonly string[];
   /** What a node of a program that was not judged has printed last. */
   readonly lastLines: readonly Line[];
   /** `cluster`: from 1. Terms begin again with each. */

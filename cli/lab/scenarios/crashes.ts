@@ -89,7 +89,9 @@ export const followerFailure: Scenario = {
 /** Restarts a node. Lost entries are no failure here if it catches up. If it does not, the loss is named as the cause. */
 async function comeBack(cluster: LabCluster, program: Program, id: string): Promise<Sample> {
   await restart(cluster, [id], program);
-  return await cluster.converge().catch((error: unknown) => {
+  const { term, isRoleInferred } = cluster.observer.last.get(id)!;
+  const { settledTerm } = cluster;
+  const leader = await cluster.converge().catch((error: unknown) => {
     if (
       !(error instanceof LabViolation) ||
       error.rule !== "catches-up" ||
@@ -101,6 +103,8 @@ async function comeBack(cluster: LabCluster, program: Program, id: string): Prom
       ...cluster.loss.details,
     });
   });
+  if (!isRoleInferred && term !== settledTerm && leader.term === settledTerm) cluster.findings.evidence.add("term adopted");
+  return leader;
 }
 
 export const reads: Scenario = {

@@ -103,6 +103,27 @@ describe("the calls of a program without /status", () => {
     expect(inference.logOf("B")?.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
   });
 
+  test.each([{ success: true }, { success: true, term: 1 }, { success: true, term: 2 }])(
+    "the reply %j to a deposed leader is no copy of its entry",
+    (answer) => {
+      const { inference, call, append } = elected();
+      append("CB", {}, true, 2);
+      call("AB", post("/append", { term: 1, entries: [X] }), answer);
+      append("CA", { entries: [{ term: 2 }] }, true, 2);
+      append("AB", { entries: [X] }, true, 3);
+      expect(inference.violation?.message).toMatch(/^A keeps an entry that conflicts/);
+    },
+  );
+
+  test("a success is a copy if the follower's term rose only during the call", () => {
+    const { inference, traffic, append } = elected();
+    const answer = traffic.record("A", "B", post("/append", { term: 1, entries: [X] }));
+    append("CB", {}, true, 2);
+    answer(reply({ success: true }));
+    append("AC", { entries: [X], leaderCommit: 0 }, false);
+    expect(inference.violation).toBeNull();
+  });
+
   test("show no logs if the writes in them cannot be read", () => {
     const { inference, append } = elected();
     append("AB", { entries: [{ term: 1, command: "U0VUIHg9NQ==" }] });

@@ -37,6 +37,7 @@ const blocks = reportBlocks({
     date: "",
     summary: "",
     notes: [],
+    unchecked: [],
     leaders: [],
     timeline: [],
   },

@@ -3,8 +3,9 @@ import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { checkRecordings } from "../../../cli/verify/check-recordings.ts";
 import { labRun } from "../../support/process/lab-run.ts";
-import { test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
+import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 
 describe.concurrent("raft-lite lab", () => {
   test("writes a report that agrees with the flight recorders", async ({ sandbox }) => {
@@ -31,6 +32,15 @@ describe.concurrent("raft-lite lab", () => {
     expect(markdown).toMatch(/Resumes from .*\)\n/);
     expect(html).toContain("<svg");
     expect(html).not.toMatch(/\b(src=|href=(?!"#))/);
+  });
+
+  test.skipIf(CHROMIUM === null).for([["passed", ""], ["failed", "--bug no-majority"]])("fits a report that has %s on a phone", async ([verdict, bug], { sandbox }) => {
+    const program = `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir} ${bug}`;
+    const run = await labRun(sandbox, "--name", "W".repeat(80), "--scenarios", "2,7", "--cmd", program);
+    expect(run.verdict).toBe(verdict);
+    const page = await (await openBrowser(sandbox)).newPage({ viewport: { width: 360, height: 740 } });
+    await page.setContent(run.html);
+    expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(360);
   });
 
   test.for([

@@ -123,6 +123,19 @@ describe.concurrent("the lab", () => {
     ]);
   });
 
+  test("does not judge a program that shows only the lengths of its logs", async ({ sandbox }) => {
+    const student = { ...PLAIN, status: "log_length" } as const;
+    const source = sourceOf(student, false, [['request["cmd"]', 'request["cmd"].encode().hex()']]);
+    const { code, summary } = await judge(sandbox, student, source, "--scenarios", "1,2");
+    expect([code, summary]).toEqual([3, expect.stringContaining("only the lengths of the logs")]);
+  });
+
+  test("finds a voter that refuses a shorter log only if the last terms are equal", async ({ sandbox }) => {
+    const source = sourceOf(PLAIN, false, [['(request["last_log_term"], request["last_log_index"]) >= own', '(request["last_log_term"] != own[0] or request["last_log_index"] >= own[1])']]);
+    const { failure } = await judge(sandbox, PLAIN, source, "--scenarios", "old-log");
+    expect(failure?.code).toBe("leader-is-complete");
+  });
+
   test("names both faults of a program", async ({ sandbox }) => {
     const source = sourceOf(PLAIN, false, [
       ...FAULTS["never sends old entries again"].edits,

@@ -3,7 +3,7 @@ import type { RuleName } from "../../../../cli/lab/rules.ts";
 
 /** Programs as students write them. Each is raft.py with some lines replaced, and a server: one file without switches. */
 
-type Edit = readonly [before: string, after: string];
+export type Edit = readonly [before: string, after: string];
 
 const FLASK = `
 from flask import Flask, jsonify, request as incoming

@@ -1,0 +1,32 @@
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import type { PaperRule } from "../../../cli/lab/figure-2.ts";
+import { FIGURE_2, uncheckedRules } from "../../../cli/lab/figure-2.ts";
+import { SCENARIO_NAMES } from "../../../cli/lab/scenario-list.ts";
+
+const RULES = Object.values<PaperRule>(FIGURE_2);
+const ALL_HELD = SCENARIO_NAMES.map((name) => ({ name, result: "held" as const }));
+const ALL_EVIDENCE = new Set(RULES.flatMap(({ needs }) => needs ?? []));
+const NEVER_CHECKED = uncheckedRules(ALL_HELD, ALL_EVIDENCE);
+
+test("the guide has each rule with its scenario, or lists it as unchecked", () => {
+  const guide = readFileSync(new URL("../../../docs/start/lab.md", import.meta.url), "utf8");
+  const section = guide.split(/^#+ /m).find((text) => text.startsWith("What a pass does not show"))!;
+  expect(section.match(/(?<=^- ).*/gm)).toEqual(NEVER_CHECKED);
+  expect(section.match(/(?<=^\| ).* \| \d+/gm)).toEqual(
+    RULES.flatMap(({ text, scenario }) => (scenario ? `${text} | ${SCENARIO_NAMES.indexOf(scenario) + 1}` : [])),
+  );
+});
+
+test("the rules of a scenario that was left out or not chosen are unchecked", () => {
+  const scenarios = [...ALL_HELD.slice(0, 8), { name: "old-log", result: "left out" } as const];
+  expect(uncheckedRules(scenarios, ALL_EVIDENCE).filter((text) => !NEVER_CHECKED.includes(text))).toEqual(
+    (["saves-term", "saves-log", "compares-lengths"] as const).map((name) => FIGURE_2[name].text),
+  );
+});
+
+test("a rule is unchecked if its scenario held without the evidence", () => {
+  const unchecked = uncheckedRules(ALL_HELD, new Set(["log"]));
+  expect(unchecked).toContain(FIGURE_2["checks-prev-term"].text);
+  expect(unchecked).not.toContain(FIGURE_2.appends.text);
+});

@@ -1,0 +1,80 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import type { PaperRule } from "../../../cli/lab/figure-2.ts";
+import { FIGURE_2 } from "../../../cli/lab/figure-2.ts";
+import { closingLines } from "../../../cli/lab/report/terminal.ts";
+import { BROKEN_RULES, WHOLE_PAPER } from "../../cli/lab/students/broken-rules.ts";
+import type { Edit, Student } from "../../cli/lab/students/programs.ts";
+import { FURTHER_STUDENTS, sourceOf } from "../../cli/lab/students/programs.ts";
+import { labRun } from "../../support/process/lab-run.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+/** Breaks each rule of the paper's Figure 2 in a correct program. LAB_ROUNDS=10 repeats the correct one. */
+
+type Run = Awaited<ReturnType<typeof labRun>>;
+
+const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
+const RULES = Object.entries<PaperRule>(FIGURE_2).map(([name, rule]) => ({
+  ...rule,
+  name,
+  edits: BROKEN_RULES[name as keyof typeof FIGURE_2],
+}));
+const CHECKED = RULES.filter(({ scenario }) => scenario !== undefined);
+const UNCHECKED = RULES.filter(({ scenario }) => scenario === undefined);
+
+function judge(sandbox: Sandbox, status: Student["status"], edits: readonly Edit[], ...words: string[]): Promise<Run> {
+  const file = join(sandbox.directory, "node.py");
+  writeFileSync(file, sourceOf({ ...FURTHER_STUDENTS[0]!, peers: "urls", status }, false, [...WHOLE_PAPER, ...edits]));
+  return labRun(sandbox, "--cmd", `cd {dir} && python3 '${file}' --id {id} --port {port} --peers {peers}`, ...words);
+}
+
+/** An edit that only makes Python throw would prove nothing. */
+function expectCaught({ verdict, summary, markdown }: Run): void {
+  expect(verdict, summary).toBe("failed");
+  expect(markdown).not.toMatch(/(Name|Type|Syntax|Indentation|Attribute)Error/);
+}
+
+function expectListed(run: Run, text: string): void {
+  expect(run.verdict, run.summary).toBe("passed");
+  for (const report of [run.unchecked, run.html, run.markdown, closingLines(run).join()]) expect(report).toContain(text);
+}
+
+function expectCaughtOrListed(run: Run, text: string): void {
+  if (run.verdict === "failed") expectCaught(run);
+  else expectListed(run, text);
+}
+
+describe.concurrent("the lab", { timeout: 180_000 }, () => {
+  test("passes the correct program, and lists only the rules that it never checks", rounds, async ({ sandbox }) => {
+    const run = await judge(sandbox, "lab", []);
+    expect(run.summary).toBe("10 of 10 scenarios held.");
+    expect(run.unchecked).toEqual(UNCHECKED.map(({ text }) => text));
+    for (const { text } of UNCHECKED) expectListed(run, text);
+  });
+
+  test.for(CHECKED)("catches a break of $name in $scenario", async ({ edits, scenario }, { sandbox }) => {
+    // A node with a disk comes back with an old term only after a change of the leader.
+    const list = scenario === "follower-failure" ? "2-4" : `2,${scenario}`;
+    expectCaught(await judge(sandbox, "lab", edits, "--scenarios", list, "--patience", "6"));
+  });
+
+  test.for(CHECKED)("without /status catches or lists $name", async ({ edits, scenario, text }, { sandbox }) => {
+    expectCaughtOrListed(await judge(sandbox, "none", edits, "--scenarios", `2,${scenario}`, "--patience", "6"), text);
+  });
+
+  test.for(UNCHECKED)("passes no break of $name without listing it", async ({ edits, text }, { sandbox }) => {
+    expectCaughtOrListed(await judge(sandbox, "lab", edits, "--patience", "6"), text);
+  });
+
+  test("lists prevLogTerm if the leader always sends its whole log", async ({ sandbox }) => {
+    const edits = [...BROKEN_RULES["resets-next-index"], ...BROKEN_RULES["advances-next-index"], ...BROKEN_RULES["checks-prev-term"]];
+    expectListed(await judge(sandbox, "lab", edits, "--scenarios", "7"), FIGURE_2["checks-prev-term"].text);
+  });
+
+  test("compares lengths in a vote also after an election without a write", async ({ sandbox }) => {
+    const { failure } = await judge(sandbox, "lab", BROKEN_RULES["compares-lengths"], "--scenarios", "8,9");
+    expect(failure?.code).toBe("leader-is-complete");
+  });
+});
