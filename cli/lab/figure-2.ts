@@ -15,28 +15,73 @@ export const FIGURE_2 = {
   "saves-term": { text: "currentTerm survives a restart.", scenario: "restart", needs: "term" },
   "saves-vote": { text: "votedFor survives a restart." },
   "saves-log": { text: "The log survives a restart.", scenario: "restart", needs: "log" },
-  "syncs": { text: "State is on the disk (fsync) before the node responds." },
+  syncs: { text: "State is on the disk (fsync) before the node responds." },
   "resets-next-index": { text: "A new leader sets each nextIndex to the end of its log." },
   "resets-match-index": { text: "A new leader resets each matchIndex." },
-  "refuses-old-leader": { text: "A node refuses AppendEntries of an older term.", scenario: "partitioned-leader", needs: "old term refused" },
-  "checks-prev-index": { text: "A follower refuses AppendEntries if it has no entry at prevLogIndex.", scenario: "partitioned-follower", needs: "gap refused" },
-  "checks-prev-term": { text: "A follower refuses AppendEntries if its entry at prevLogIndex does not have prevLogTerm.", scenario: "partitioned-leader", needs: "conflict refused" },
-  "replaces-conflict": { text: "A follower replaces an entry that conflicts with a new one.", scenario: "partitioned-leader", needs: "longer log dropped" },
-  "drops-rest": { text: "A follower removes all entries after a conflict.", scenario: "partitioned-leader", needs: "longer log dropped" },
-  "keeps-matching": { text: "A follower removes no entry without a conflict, even if an AppendEntries arrives late." },
-  "appends": { text: "A follower appends new entries.", scenario: "replication", needs: "log" },
+  "refuses-old-leader": {
+    text: "A node refuses AppendEntries of an older term.",
+    scenario: "partitioned-leader",
+    needs: "old term refused",
+  },
+  "checks-prev-index": {
+    text: "A follower refuses AppendEntries if it has no entry at prevLogIndex.",
+    scenario: "partitioned-follower",
+    needs: "gap refused",
+  },
+  "checks-prev-term": {
+    text: "A follower refuses AppendEntries if its entry at prevLogIndex does not have prevLogTerm.",
+    scenario: "partitioned-leader",
+    needs: "conflict refused",
+  },
+  "replaces-conflict": {
+    text: "A follower replaces an entry that conflicts with a new one.",
+    scenario: "partitioned-leader",
+    needs: "longer log dropped",
+  },
+  "drops-rest": {
+    text: "A follower removes all entries after a conflict.",
+    scenario: "partitioned-leader",
+    needs: "longer log dropped",
+  },
+  "keeps-matching": {
+    text: "A follower removes no entry without a conflict, even if an AppendEntries arrives late.",
+  },
+  appends: { text: "A follower appends new entries.", scenario: "replication", needs: "log" },
   "appends-once": { text: "A repeated AppendEntries adds no entry twice." },
-  "follows-commit": { text: "A follower raises its commitIndex to leaderCommit.", scenario: "replication", needs: "commitIndex" },
-  "limits-commit": { text: "A follower's commitIndex stops at the last entry that the AppendEntries confirms." },
+  "follows-commit": {
+    text: "A follower raises its commitIndex to leaderCommit.",
+    scenario: "replication",
+    needs: "commitIndex",
+  },
+  "limits-commit": {
+    text: "A follower's commitIndex stops at the last entry that the AppendEntries confirms.",
+  },
   "refuses-old-candidate": { text: "A node refuses RequestVote of an older term." },
-  "votes-once": { text: "A node grants its vote to only one other node in a term.", scenario: "two-candidates" },
-  "compares-lengths": { text: "A voter refuses a shorter log with the same last term.", scenario: "old-log", needs: "log" },
-  "compares-last-terms": { text: "A voter compares the last terms of the logs (lastLogTerm) before their lengths." },
-  "applies": { text: "A node applies committed entries to its state machine, in order (lastApplied)." },
+  "votes-once": {
+    text: "A node grants its vote to only one other node in a term.",
+    scenario: "two-candidates",
+  },
+  "compares-lengths": {
+    text: "A voter refuses a shorter log with the same last term.",
+    scenario: "old-log",
+    needs: "log",
+  },
+  "compares-last-terms": {
+    text: "A voter compares the last terms of the logs (lastLogTerm) before their lengths.",
+  },
+  applies: { text: "A node applies committed entries to its state machine, in order (lastApplied)." },
   "term-from-vote": { text: "A node adopts a higher term from RequestVote." },
-  "term-from-append": { text: "A node adopts a higher term from AppendEntries.", scenario: "follower-failure", needs: "term adopted" },
+  "term-from-append": {
+    text: "A node adopts a higher term from AppendEntries.",
+    scenario: "follower-failure",
+    needs: "term adopted",
+  },
   "term-from-reply": { text: "A node adopts a higher term from a reply." },
-  "steps-down": { text: "A deposed leader becomes a follower.", scenario: "partitioned-leader", needs: "term" },
+  "steps-down": {
+    text: "A deposed leader becomes a follower.",
+    scenario: "partitioned-leader",
+    needs: "term",
+  },
   "frees-vote": { text: "A new term clears votedFor.", scenario: "leader-failure" },
   "times-out": { text: "A follower that hears no leader starts an election.", scenario: "leader-failure" },
   "heartbeat-resets-timer": { text: "The leader's AppendEntries resets a follower's election timer." },
@@ -45,22 +90,60 @@ export const FIGURE_2 = {
   "votes-for-itself": { text: "A candidate records its own vote in votedFor." },
   "election-resets-timer": { text: "A candidate resets its election timer." },
   "asks-all": { text: "A candidate sends RequestVote to all other nodes." },
-  "needs-majority": { text: "A candidate needs the votes of a majority.", scenario: "partitioned-follower", needs: "term" },
+  "needs-majority": {
+    text: "A candidate needs the votes of a majority.",
+    scenario: "partitioned-follower",
+    needs: "term",
+  },
   "ignores-late-votes": { text: "A candidate counts no vote from an earlier term." },
-  "yields": { text: "A candidate follows a leader of its own term.", scenario: "two-candidates", needs: "candidate yielded" },
+  yields: {
+    text: "A candidate follows a leader of its own term.",
+    scenario: "two-candidates",
+    needs: "candidate yielded",
+  },
   "stands-again": { text: "A candidate starts a new election after a split vote." },
-  "announces": { text: "A new leader sends its first heartbeat at once." },
+  announces: { text: "A new leader sends its first heartbeat at once." },
   "sends-heartbeats": { text: "An idle leader sends heartbeats often enough to prevent elections." },
-  "takes-command": { text: "A leader appends a client's command to its log.", scenario: "replication", needs: "log" },
-  "responds-after-commit": { text: "A leader reports a write as committed only after the commit.", scenario: "partitioned-leader" },
-  "sends-entries": { text: "A leader sends each follower the entries from its nextIndex on.", scenario: "replication" },
+  "takes-command": {
+    text: "A leader appends a client's command to its log.",
+    scenario: "replication",
+    needs: "log",
+  },
+  "responds-after-commit": {
+    text: "A leader reports a write as committed only after the commit.",
+    scenario: "partitioned-leader",
+  },
+  "sends-entries": {
+    text: "A leader sends each follower the entries from its nextIndex on.",
+    scenario: "replication",
+  },
   "advances-next-index": { text: "After a success, a leader raises nextIndex." },
-  "counts-sent": { text: "After a success, matchIndex covers only the entries that the leader sent in that call." },
-  "retries-gap": { text: "A leader lowers nextIndex for a follower that lacks entries.", scenario: "partitioned-follower", needs: "gap refused" },
-  "retries-conflict": { text: "A leader lowers nextIndex for a follower whose entries conflict.", scenario: "partitioned-leader", needs: "conflict refused" },
-  "commits": { text: "A leader commits an entry that a majority has.", scenario: "replication", needs: "commitIndex" },
-  "commits-by-majority": { text: "A leader commits no entry without a majority.", scenario: "partitioned-leader", needs: "commitIndex" },
-  "never-commits-alone": { text: "A leader still needs a majority after it has waited for more than half of --patience." },
+  "counts-sent": {
+    text: "After a success, matchIndex covers only the entries that the leader sent in that call.",
+  },
+  "retries-gap": {
+    text: "A leader lowers nextIndex for a follower that lacks entries.",
+    scenario: "partitioned-follower",
+    needs: "gap refused",
+  },
+  "retries-conflict": {
+    text: "A leader lowers nextIndex for a follower whose entries conflict.",
+    scenario: "partitioned-leader",
+    needs: "conflict refused",
+  },
+  commits: {
+    text: "A leader commits an entry that a majority has.",
+    scenario: "replication",
+    needs: "commitIndex",
+  },
+  "commits-by-majority": {
+    text: "A leader commits no entry without a majority.",
+    scenario: "partitioned-leader",
+    needs: "commitIndex",
+  },
+  "never-commits-alone": {
+    text: "A leader still needs a majority after it has waited for more than half of --patience.",
+  },
   "commits-own-term": { text: "A leader counts copies only for entries of its own term (Figure 8)." },
 } as const satisfies Record<string, PaperRule>;
 
@@ -72,5 +155,7 @@ export function uncheckedRules(
   const isChecked = ({ scenario, needs }: PaperRule): boolean =>
     scenarios.some(({ name, result }) => name === scenario && result === "held") &&
     (needs === undefined || evidence.has(needs));
-  return Object.values<PaperRule>(FIGURE_2).filter((rule) => !isChecked(rule)).map(({ text }) => text);
+  return Object.values<PaperRule>(FIGURE_2)
+    .filter((rule) => !isChecked(rule))
+    .map(({ text }) => text);
 }

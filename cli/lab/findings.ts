@@ -3,7 +3,15 @@ import type { RuleName } from "./rules.ts";
 
 /** A usable field of /status, or an event that a scenario cannot force in every program. */
 export type LabEvidence =
-  | "term" | "log" | "commitIndex" | "term adopted" | "old term refused" | "gap refused" | "conflict refused" | "longer log dropped" | "candidate yielded";
+  | "term"
+  | "log"
+  | "commitIndex"
+  | "term adopted"
+  | "old term refused"
+  | "gap refused"
+  | "conflict refused"
+  | "longer log dropped"
+  | "candidate yielded";
 
 /** What the lab has learned about a program. It outlasts each cluster. */
 export class LabFindings {

@@ -26,7 +26,8 @@ export interface OverviewRow {
   readonly heading: string | null;
 }
 
-export const UNCHECKED_INTRO = "A pass is no proof. These rules of the Raft paper's Figure 2 are unchecked in this run:";
+export const UNCHECKED_INTRO =
+  "A pass is no proof. These rules of the Raft paper's Figure 2 are unchecked in this run:";
 
 const EXCHANGES_TITLE = "The last requests and replies that matter";
 

@@ -103,7 +103,8 @@ async function comeBack(cluster: LabCluster, program: Program, id: string): Prom
       ...cluster.loss.details,
     });
   });
-  if (!isRoleInferred && term !== settledTerm && leader.term === settledTerm) cluster.findings.evidence.add("term adopted");
+  if (!isRoleInferred && term !== settledTerm && leader.term === settledTerm)
+    cluster.findings.evidence.add("term adopted");
   return leader;
 }
 

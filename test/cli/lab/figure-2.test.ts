@@ -14,7 +14,9 @@ test("the guide has each rule with its scenario, or lists it as unchecked", () =
   const section = guide.split(/^#+ /m).find((text) => text.startsWith("What a pass does not show"))!;
   expect(section.match(/(?<=^- ).*/gm)).toEqual(NEVER_CHECKED);
   expect(section.match(/(?<=^\| ).* \| \d+/gm)).toEqual(
-    RULES.flatMap(({ text, scenario }) => (scenario ? `${text} | ${SCENARIO_NAMES.indexOf(scenario) + 1}` : [])),
+    RULES.flatMap(({ text, scenario }) =>
+      scenario ? `${text} | ${SCENARIO_NAMES.indexOf(scenario) + 1}` : [],
+    ),
   );
 });
 

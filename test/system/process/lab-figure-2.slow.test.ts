@@ -24,10 +24,23 @@ const RULES = Object.entries<PaperRule>(FIGURE_2).map(([name, rule]) => ({
 const CHECKED = RULES.filter(({ scenario }) => scenario !== undefined);
 const UNCHECKED = RULES.filter(({ scenario }) => scenario === undefined);
 
-function judge(sandbox: Sandbox, status: Student["status"], edits: readonly Edit[], ...words: string[]): Promise<Run> {
+function judge(
+  sandbox: Sandbox,
+  status: Student["status"],
+  edits: readonly Edit[],
+  ...words: string[]
+): Promise<Run> {
   const file = join(sandbox.directory, "node.py");
-  writeFileSync(file, sourceOf({ ...FURTHER_STUDENTS[0]!, peers: "urls", status }, false, [...WHOLE_PAPER, ...edits]));
-  return labRun(sandbox, "--cmd", `cd {dir} && python3 '${file}' --id {id} --port {port} --peers {peers}`, ...words);
+  writeFileSync(
+    file,
+    sourceOf({ ...FURTHER_STUDENTS[0]!, peers: "urls", status }, false, [...WHOLE_PAPER, ...edits]),
+  );
+  return labRun(
+    sandbox,
+    "--cmd",
+    `cd {dir} && python3 '${file}' --id {id} --port {port} --peers {peers}`,
+    ...words,
+  );
 }
 
 /** An edit that only makes Python throw would prove nothing. */
@@ -38,7 +51,8 @@ function expectCaught({ verdict, summary, markdown }: Run): void {
 
 function expectListed(run: Run, text: string): void {
   expect(run.verdict, run.summary).toBe("passed");
-  for (const report of [run.unchecked, run.html, run.markdown, closingLines(run).join()]) expect(report).toContain(text);
+  for (const report of [run.unchecked, run.html, run.markdown, closingLines(run).join()])
+    expect(report).toContain(text);
 }
 
 function expectCaughtOrListed(run: Run, text: string): void {
@@ -47,12 +61,16 @@ function expectCaughtOrListed(run: Run, text: string): void {
 }
 
 describe.concurrent("the lab", { timeout: 180_000 }, () => {
-  test("passes the correct program, and lists only the rules that it never checks", rounds, async ({ sandbox }) => {
-    const run = await judge(sandbox, "lab", []);
-    expect(run.summary).toBe("10 of 10 scenarios held.");
-    expect(run.unchecked).toEqual(UNCHECKED.map(({ text }) => text));
-    for (const { text } of UNCHECKED) expectListed(run, text);
-  });
+  test(
+    "passes the correct program, and lists only the rules that it never checks",
+    rounds,
+    async ({ sandbox }) => {
+      const run = await judge(sandbox, "lab", []);
+      expect(run.summary).toBe("10 of 10 scenarios held.");
+      expect(run.unchecked).toEqual(UNCHECKED.map(({ text }) => text));
+      for (const { text } of UNCHECKED) expectListed(run, text);
+    },
+  );
 
   test.for(CHECKED)("catches a break of $name in $scenario", async ({ edits, scenario }, { sandbox }) => {
     // A node with a disk comes back with an old term only after a change of the leader.
@@ -60,16 +78,26 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     expectCaught(await judge(sandbox, "lab", edits, "--scenarios", list, "--patience", "6"));
   });
 
-  test.for(CHECKED)("without /status catches or lists $name", async ({ edits, scenario, text }, { sandbox }) => {
-    expectCaughtOrListed(await judge(sandbox, "none", edits, "--scenarios", `2,${scenario}`, "--patience", "6"), text);
-  });
+  test.for(CHECKED)(
+    "without /status catches or lists $name",
+    async ({ edits, scenario, text }, { sandbox }) => {
+      expectCaughtOrListed(
+        await judge(sandbox, "none", edits, "--scenarios", `2,${scenario}`, "--patience", "6"),
+        text,
+      );
+    },
+  );
 
   test.for(UNCHECKED)("passes no break of $name without listing it", async ({ edits, text }, { sandbox }) => {
     expectCaughtOrListed(await judge(sandbox, "lab", edits, "--patience", "6"), text);
   });
 
   test("lists prevLogTerm if the leader always sends its whole log", async ({ sandbox }) => {
-    const edits = [...BROKEN_RULES["resets-next-index"], ...BROKEN_RULES["advances-next-index"], ...BROKEN_RULES["checks-prev-term"]];
+    const edits = [
+      ...BROKEN_RULES["resets-next-index"],
+      ...BROKEN_RULES["advances-next-index"],
+      ...BROKEN_RULES["checks-prev-term"],
+    ];
     expectListed(await judge(sandbox, "lab", edits, "--scenarios", "7"), FIGURE_2["checks-prev-term"].text);
   });
 

@@ -34,7 +34,10 @@ describe.concurrent("raft-lite lab", () => {
     expect(html).not.toMatch(/\b(src=|href=(?!"#))/);
   });
 
-  test.skipIf(CHROMIUM === null).for([["passed", ""], ["failed", "--bug no-majority"]])("fits a report that has %s on a phone", async ([verdict, bug], { sandbox }) => {
+  test.skipIf(CHROMIUM === null).for([
+    ["passed", ""],
+    ["failed", "--bug no-majority"],
+  ])("fits a report that has %s on a phone", async ([verdict, bug], { sandbox }) => {
     const program = `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir} ${bug}`;
     const run = await labRun(sandbox, "--name", "W".repeat(80), "--scenarios", "2,7", "--cmd", program);
     expect(run.verdict).toBe(verdict);

@@ -131,7 +131,12 @@ describe.concurrent("the lab", () => {
   });
 
   test("finds a voter that refuses a shorter log only if the last terms are equal", async ({ sandbox }) => {
-    const source = sourceOf(PLAIN, false, [['(request["last_log_term"], request["last_log_index"]) >= own', '(request["last_log_term"] != own[0] or request["last_log_index"] >= own[1])']]);
+    const source = sourceOf(PLAIN, false, [
+      [
+        '(request["last_log_term"], request["last_log_index"]) >= own',
+        '(request["last_log_term"] != own[0] or request["last_log_index"] >= own[1])',
+      ],
+    ]);
     const { failure } = await judge(sandbox, PLAIN, source, "--scenarios", "old-log");
     expect(failure?.code).toBe("leader-is-complete");
   });

@@ -3,7 +3,10 @@ import type { Edit } from "./programs.ts";
 import { FAULTS } from "./programs.ts";
 
 /** Adds a line after the line that ends with `end`. */
-const after = (end: string, depth: number, line: string): Edit => [`${end}\n`, `${end}\n${"    ".repeat(depth)}${line}\n`];
+const after = (end: string, depth: number, line: string): Edit => [
+  `${end}\n`,
+  `${end}\n${"    ".repeat(depth)}${line}\n`,
+];
 
 /** Gives raft.py the rest of Figure 2: a disk, matchIndex and a state machine. */
 export const WHOLE_PAPER: readonly Edit[] = [
@@ -52,7 +55,7 @@ const WAITS = "self.commit_index >= index, 2)";
 
 /** The leader goes back only after refusals for which this Python expression holds. */
 const retriesIf = (condition: string): Edit[] => [
-  ['False}\n        for', 'False, "is_short": prev >= len(self.log)}\n        for'],
+  ["False}\n        for", 'False, "is_short": prev >= len(self.log)}\n        for'],
   ["elif reply:", `elif reply and ${condition}:`],
 ];
 
@@ -71,17 +74,27 @@ export const BROKEN_RULES: Record<keyof typeof FIGURE_2, readonly Edit[]> = {
   "drops-rest": [["self.log[index:] =", "self.log[index : index + 1] ="]],
   "keeps-matching": [[IS_CONFLICT, "True"]],
   appends: [["self.log[index:] = [entry]", "del self.log[index:]"]],
-  "appends-once": [["        last_new =", "            else:\n                self.log.append(entry)\n        last_new ="]],
+  "appends-once": [
+    ["        last_new =", "            else:\n                self.log.append(entry)\n        last_new ="],
+  ],
   "follows-commit": [['request["leader_commit"]', "-1"]],
   "limits-commit": [['min(request["leader_commit"], last_new)', 'request["leader_commit"]']],
   "refuses-old-candidate": [['granted = request["term"] == self.term', "granted = True"]],
-  "votes-once": [["in (None, request[\"candidate_id\"])", "!= args.id"]],
+  "votes-once": [['in (None, request["candidate_id"])', "!= args.id"]],
   "compares-lengths": [[IS_RECENT, 'request["last_log_term"] >= own[0]']],
   "compares-last-terms": [[IS_RECENT, 'request["last_log_index"] >= own[1]']],
   applies: [[" : self.commit_index + 1]", " :]"]],
-  "term-from-vote": [['self.see_term(request["term"])\n        granted = request["term"] ==', 'if request["term"] > self.term:\n            self.voted_for = None\n        granted = request["term"] >=']],
+  "term-from-vote": [
+    [
+      'self.see_term(request["term"])\n        granted = request["term"] ==',
+      'if request["term"] > self.term:\n            self.voted_for = None\n        granted = request["term"] >=',
+    ],
+  ],
   "term-from-append": [['self.see_term(request["term"])\n        if', "if"]],
-  "term-from-reply": [['self.see_term(reply["term"])', "pass"], ['self.see_term(reply["term"] if reply else 0)', "pass"]],
+  "term-from-reply": [
+    ['self.see_term(reply["term"])', "pass"],
+    ['self.see_term(reply["term"] if reply else 0)', "pass"],
+  ],
   "steps-down": FAULTS["never steps down"].edits,
   "frees-vote": [['term, None, "Follower"', 'term, self.voted_for, "Follower"']],
   "times-out": [['"Leader" or time', '"Leader" or self.log or time']],
@@ -91,7 +104,9 @@ export const BROKEN_RULES: Record<keyof typeof FIGURE_2, readonly Edit[]> = {
   "votes-for-itself": [['args.id, "Candidate"', 'None, "Candidate"']],
   "election-resets-timer": [["self.reset_timer()\n                print", "print"]],
   "asks-all": [["for peer in PEERS:", "for peer in [random.choice(PEERS)]:"]],
-  "needs-majority": [['"/request_vote", request)', '"/request_vote", request) or {"term": 0, "vote_granted": bool(self.log)}']],
+  "needs-majority": [
+    ['"/request_vote", request)', '"/request_vote", request) or {"term": 0, "vote_granted": bool(self.log)}'],
+  ],
   "ignores-late-votes": [[' and self.term == request["term"]:', ":"]],
   yields: FAULTS["stays a candidate beside its leader"].edits,
   "stands-again": [['== "Leader" or time', '!= "Follower" or time']],
@@ -106,6 +121,8 @@ export const BROKEN_RULES: Record<keyof typeof FIGURE_2, readonly Edit[]> = {
   "retries-conflict": retriesIf('reply.get("is_short")'),
   commits: [["self.commit_index = copied", "lock.wait(0.1)"]],
   "commits-by-majority": [after(WAITS, 2, "self.commit_index = max(self.commit_index, index)")],
-  "never-commits-alone": [[WAITS, "self.commit_index >= index, 60)\n        self.commit_index = max(self.commit_index, index)"]],
+  "never-commits-alone": [
+    [WAITS, "self.commit_index >= index, 60)\n        self.commit_index = max(self.commit_index, index)"],
+  ],
   "commits-own-term": [["self.term_at(copied) == term and ", ""]],
 };
