@@ -1,5 +1,4 @@
 import type { LabEvidence } from "./findings.ts";
-import type { ScenarioResult } from "./report/result.ts";
 import type { ScenarioName } from "./scenario-list.ts";
 
 export interface PaperRule {
@@ -146,16 +145,3 @@ export const FIGURE_2 = {
   },
   "commits-own-term": { text: "A leader counts copies only for entries of its own term (Figure 8)." },
 } as const satisfies Record<string, PaperRule>;
-
-/** The rules that a program with these results may still break. */
-export function uncheckedRules(
-  scenarios: readonly Pick<ScenarioResult, "name" | "result">[],
-  evidence: ReadonlySet<LabEvidence>,
-): string[] {
-  const isChecked = ({ scenario, needs }: PaperRule): boolean =>
-    scenarios.some(({ name, result }) => name === scenario && result === "held") &&
-    (needs === undefined || evidence.has(needs));
-  return Object.values<PaperRule>(FIGURE_2)
-    .filter((rule) => !isChecked(rule))
-    .map(({ text }) => text);
-}

@@ -1,4 +1,6 @@
-import type { LabFindings } from "./findings.ts";
+import type { PaperRule } from "./figure-2.ts";
+import { FIGURE_2 } from "./figure-2.ts";
+import type { LabEvidence, LabFindings } from "./findings.ts";
 import type { LabResult, ScenarioResult } from "./report/result.ts";
 
 /** `hasJudgedWrites`: a write was seen in the nodes' logs, or no chosen scenario needs one. */
@@ -8,6 +10,19 @@ export function verdictOf(
 ): LabResult["verdict"] {
   if (scenarios.some(({ failure }) => failure !== null)) return "failed";
   return hasJudgedWrites && scenarios.some(({ result }) => result === "held") ? "passed" : "not judged";
+}
+
+/** The rules that a program with these results may still break. */
+export function uncheckedRules(
+  scenarios: readonly Pick<ScenarioResult, "name" | "result">[],
+  evidence: ReadonlySet<LabEvidence>,
+): string[] {
+  const isChecked = ({ scenario, needs }: PaperRule): boolean =>
+    scenarios.some(({ name, result }) => name === scenario && result === "held") &&
+    (needs === undefined || evidence.has(needs));
+  return Object.values<PaperRule>(FIGURE_2)
+    .filter((rule) => !isChecked(rule))
+    .map(({ text }) => text);
 }
 
 export function summaryOf(

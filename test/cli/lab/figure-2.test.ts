@@ -1,8 +1,9 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import type { PaperRule } from "../../../cli/lab/figure-2.ts";
-import { FIGURE_2, uncheckedRules } from "../../../cli/lab/figure-2.ts";
+import { FIGURE_2 } from "../../../cli/lab/figure-2.ts";
 import { SCENARIO_NAMES } from "../../../cli/lab/scenario-list.ts";
+import { uncheckedRules } from "../../../cli/lab/verdict.ts";
 
 const RULES = Object.values<PaperRule>(FIGURE_2);
 const ALL_HELD = SCENARIO_NAMES.map((name) => ({ name, result: "held" as const }));
