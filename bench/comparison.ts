@@ -12,7 +12,7 @@ export interface Line {
   readonly name: string;
   readonly load: Load;
   readonly figure: keyof Figures;
-  /** Its name in the README and in the plot, if it is there. */
+  /** Its name in the plot and in the README, if it is there. */
   readonly headline: string | undefined;
 }
 
@@ -153,13 +153,23 @@ export function tablesOf(results: Results, { withRatios = false } = {}): Table[]
   });
 }
 
+const README_LINES: readonly `${Load}/${keyof Figures}`[] = [
+  "put/perSecond",
+  "lone put/serversUs",
+  "library put/perSecond",
+  "kill -9/gapMs",
+  "memory/freshMiB",
+];
+
 /** The README's table. */
 export function summaryOf(results: Results): string {
   const head = markdownHead([
     `three nodes on ${results.machine.processors}`,
     ...results.systems.map(titleOf),
   ]);
-  const rows = HEADLINES.flatMap((one) => rowsOf(results, one, one.headline!));
+  const rows = HEADLINES.filter(({ load, figure }) => README_LINES.includes(`${load}/${figure}`)).flatMap(
+    (one) => rowsOf(results, one, one.headline!),
+  );
   return [head, ...rows.map(markdownRow)].join("\n");
 }
 

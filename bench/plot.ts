@@ -4,7 +4,7 @@ import type { Results, System } from "./results.ts";
 import { OURS } from "./results.ts";
 import { INK, round, text } from "./svg.ts";
 
-/** The README's figures as an SVG picture: a small chart for each, with the range of the rounds that the tables omit. */
+/** The main figures as an SVG picture: a small chart for each, with the range of the rounds that the tables omit. */
 
 const COLUMNS = 3;
 const PANEL_WIDTH = 330;
