@@ -239,6 +239,8 @@ describe("status and command", () => {
     expect(alone.stdout).toContain("no quorum");
     const refused = command("SET x=8", "--url", leader.url);
     expect(await refused.ended()).toEqual({ code: 1, signal: null });
-    expect(refused.stderr).toMatch(/^raft-lite: [^\n]* \(it was not carried out\)\n$/);
+    expect(refused.stderr).toMatch(
+      /^raft-lite: no leader [^\n]* \(it may have been carried out, or still be\)\n$/,
+    );
   });
 });
