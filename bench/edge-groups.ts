@@ -143,7 +143,7 @@ async function watcher(sandbox: Sandbox, seconds: number): Promise<Row[]> {
   await until("the watcher hears of a put after its wait", () => indexes.at(-1)! > known);
   socket.close();
   await groups.edge.stop();
-  return [billRow("a watcher that waits on the socket", monthOf(usage, usage.seconds))];
+  return [billRow("an open socket, without its reconnections", monthOf(usage, usage.seconds))];
 }
 
 async function lock(sandbox: Sandbox, renewals: number): Promise<Row[]> {

@@ -109,7 +109,8 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    * Runs at the leader while the `alarmAt` of an object (`defineObject`) is due, at least once. It may do I/O, and must send
    * a command that moves the time. Otherwise, and if it throws, it runs again after 1 s, rising to an hour.
    */
-  readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
+  // biome-ignore lint/suspicious/noExplicitAny: with `unknown`, a result that uses the constant being defined has a circular type.
+  readonly alarm?: ((node: EmbeddedNode<Machine>) => any) | undefined;
   /** Takes the lines that `raft-lite node` prints. Without it and `onEvent`, the errors of an object's functions go to stderr. */
   readonly log?: ((line: string) => void) | undefined;
   /** Receives the node's events. It is called synchronously by the node, so it must be quick and must not throw. */

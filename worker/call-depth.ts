@@ -38,8 +38,9 @@ export class ObjectCallDepth implements CallDepth {
     if (depth > DEPTH_RESET_THRESHOLD) this.#requestAlarm();
   }
 
-  recordRequest(): void {
-    this.record(DEPTH_OF_REQUEST);
+  /** A request has a `depth` if it comes from a program's alarm. */
+  recordRequest(depth = DEPTH_OF_REQUEST): void {
+    this.record(depth);
   }
 
   recordAlarm(): void {

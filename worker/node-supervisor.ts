@@ -11,6 +11,7 @@ import { existingTables } from "../shared/storage/schema.ts";
 import { printable } from "../shared/text/printable.ts";
 import { Addresses } from "./addresses.ts";
 import { alarmFailuresIn } from "./alarm-failures.ts";
+import { runAsCaller } from "./calling-object.ts";
 import { ObjectChaos } from "./chaos.ts";
 import {
   BACKSTOP_MS,
@@ -67,6 +68,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
   /** Settles when the node has been opened. */
   #opening: Promise<void> | null = null;
   #discovery: Promise<void> | null = null;
+  /** The latest run of the program's alarm. */
+  #run: Promise<void> | undefined;
   #hasStarted = false;
   #isBlank = false;
 
@@ -164,7 +167,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
    * here.
    */
   async ring(): Promise<void> {
-    if (!this.#alarm.ring(this.#dueSince())) return;
+    if (!this.#alarm.ring(this.#dueSince())) return await this.#alarm.awaitRun(this.#run);
     await this.reopen();
     this.#running?.node.wake();
     const opened = this.#opening?.then(() => this.#running?.node.wake());
@@ -173,7 +176,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
     const takesPart = this.#running !== null && !this.#running.node.isOutside;
     if (!takesPart && this.#opening === null && !isBackingOff) this.#alarm.clear();
     if (this.#options.alarm !== undefined) await opened;
-    await this.#running?.node.ringAlarm();
+    this.#run = this.#running?.node.ringAlarm();
+    await this.#alarm.awaitRun(this.#run);
   }
 
   /** The storage failed, or a rule of Raft did not hold. The object ends, and after a backoff starts from its storage. */
@@ -250,7 +254,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
         }),
         stateMachine,
         fetch,
-        alarm,
+        alarm: alarm && ((node) => runAsCaller(this.#alarm.callDepth, () => alarm(node))),
         callDepth: this.#alarm.callDepth,
         ...start,
         onQuiet: () => this.#recordQuietOrRunning(),

@@ -30,6 +30,8 @@ export class ObjectAlarm {
   #isProvisional = false;
   /** Set while the alarm is to ring at once, because of the depth. */
   #resetAt: number | null = null;
+  /** Ends the alarm event that waits in `awaitRun`. */
+  #endEvent: (() => void) | undefined;
   /** The program's alarm time. undefined: the node has not reported it yet. */
   #programAt: number | null | undefined;
   /**
@@ -127,7 +129,19 @@ export class ObjectAlarm {
     return !isForDepth;
   }
 
+  /**
+   * Keeps the alarm event open until the program's run ends, or the depth needs a new event. The platform begins none
+   * while one is open. The run goes on, and the new event waits for it.
+   */
+  async awaitRun(run: Promise<void> | undefined): Promise<void> {
+    if (this.#resetAt !== null) return;
+    const ended = Promise.withResolvers<void>();
+    this.#endEvent = ended.resolve;
+    await Promise.race([run, ended.promise]);
+  }
+
   #ringForDepth(): void {
+    this.#endEvent?.();
     // The clock may have been set back since the alarm was set.
     this.#resetAt = Math.min(this.#resetAt ?? Number.POSITIVE_INFINITY, Date.now());
     this.#store();

@@ -101,5 +101,11 @@ export async function useWatch(): Promise<[Response, Response, Response, boolean
   ];
 }
 
+const expiring = createRaftGroups(DurableObject, {
+  env,
+  machine: room,
+  alarm: (_, name) => expiring.delete(name),
+});
+
 // @ts-expect-error: key-value groups have no alarm
 createRaftGroups(DurableObject, { env, alarm: () => undefined });

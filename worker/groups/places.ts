@@ -10,9 +10,10 @@ import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration } from "../../shared/raft/types.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { members } from "../../shared/util/json.ts";
+import { callWithDepth } from "../calling-object.ts";
 import type { Config } from "../config.ts";
 import { badConfiguration } from "../config.ts";
-import { NAME_HEADER } from "../headers.ts";
+import { DEPTH_HEADER, NAME_HEADER } from "../headers.ts";
 import type { Environment } from "../load-environment.ts";
 import type { Location } from "../locations.ts";
 import { fillLocations, LOCATIONS, locationWarning } from "../locations.ts";
@@ -24,7 +25,7 @@ import { errorLine } from "../running-node.ts";
 /** The methods of a member, each with the object's name as a further argument. */
 interface NamedCalls {
   exchange(body: ExchangeBody, name: string, from?: string): Promise<TransportReply | null>;
-  raftAsk(request: HandleRequest, timeoutMs: number, name: string): Promise<MemberAnswer>;
+  raftAsk(request: HandleRequest, timeoutMs: number, name: string, depth?: number): Promise<MemberAnswer>;
   raftIsBlank(depth: number, name: string): Promise<boolean | null>;
 }
 
@@ -73,9 +74,9 @@ export class GroupObjects {
     const name = `${id}/${this.#name}`;
     const stub = this.#namespace.getByName(name, { retry: NO_RETRY, locationHint });
     const methods = stub as unknown as NamedCalls;
-    const ask = async <Result>(send: () => Promise<Result>, signal?: AbortSignal) => {
+    const ask = async <Result>(send: (depth?: number) => Promise<Result>, signal?: AbortSignal) => {
       try {
-        return await send();
+        return await callWithDepth(send);
       } catch (error) {
         // An attempt that is no longer needed ends with an error too.
         if (signal?.aborted !== true && !isReload(error)) this.#recordFailure(id, error);
@@ -85,10 +86,14 @@ export class GroupObjects {
     return {
       fetch(request) {
         request.headers.set(NAME_HEADER, encodeURIComponent(name));
-        return ask(() => stub.fetch(request), request.signal);
+        return ask((depth) => {
+          if (depth === undefined) request.headers.delete(DEPTH_HEADER);
+          else request.headers.set(DEPTH_HEADER, String(depth));
+          return stub.fetch(request);
+        }, request.signal);
       },
       exchange: (body, from) => methods.exchange(body, name, from),
-      raftAsk: (request, timeoutMs) => ask(() => methods.raftAsk(request, timeoutMs, name)),
+      raftAsk: (request, timeoutMs) => ask((depth) => methods.raftAsk(request, timeoutMs, name, depth)),
       raftIsBlank: (depth) => methods.raftIsBlank(depth, name),
     };
   }

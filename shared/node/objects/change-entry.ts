@@ -30,11 +30,10 @@ export interface PieceHead {
   readonly piece: Uint8Array;
 }
 
-type WrittenHead = [
-  number: number,
-  label?: string,
-  alarm?: [at: number, ringAt: number, failures: number] | null,
-];
+/** Release 0.4 ignores the last two items. */
+type WrittenAlarm = [at: number, ringAt: number, failures: number, reruns?: number, moves?: number];
+
+type WrittenHead = [number: number, label?: string, alarm?: WrittenAlarm | null];
 
 export const PIECE_BYTES = 512 << 10;
 const NEWLINE = 10;
@@ -53,15 +52,28 @@ export function writeChange(
   const count = Math.max(1, Math.ceil(bytes.length / pieceBytes));
   return Array.from({ length: count }, (_, number) => {
     const isLast = number === count - 1;
-    const head: WrittenHead = isLast
-      ? [number, label ?? "", alarm && [alarm.at, alarm.ringAt, alarm.failures]]
-      : [number];
+    const head: WrittenHead = isLast ? [number, label ?? "", alarm && writeAlarm(alarm)] : [number];
     const piece = bytes.subarray(number * pieceBytes, (number + 1) * pieceBytes);
     return {
       schema: isLast && label !== null ? CHANGE_SCHEMA : SESSION_SCHEMA,
       bytes: joinBytes([encoder.encode(`${JSON.stringify(head)}\n`), piece]),
     };
   });
+}
+
+function writeAlarm({ at, ringAt, failures, reruns = 0, moves = 0 }: StoredAlarm): WrittenAlarm {
+  return reruns + moves === 0 ? [at, ringAt, failures] : [at, ringAt, failures, reruns, moves];
+}
+
+/** Leaders and followers build an alarm alike, so that their snapshots are equal. */
+export function storedAlarm(
+  at: number,
+  ringAt: number,
+  failures: number,
+  reruns = 0,
+  moves = 0,
+): StoredAlarm {
+  return { at, ringAt, failures, ...(reruns > 0 && { reruns }), ...(moves > 0 && { moves }) };
 }
 
 export function isChange(schema: number): boolean {
@@ -76,7 +88,7 @@ export function readHead(bytes: Uint8Array): PieceHead {
   return {
     number,
     piece,
-    end: { label, alarm: alarm ? { at: alarm[0], ringAt: alarm[1], failures: alarm[2] } : null },
+    end: { label, alarm: alarm ? storedAlarm(...alarm) : null },
   };
 }
 

@@ -70,6 +70,8 @@ export class ChangeDraft {
 export class ObjectChanges {
   readonly #mirror = new Mirror();
   #facts = NO_FACTS;
+  /** Rises with each applied change that edits the state. */
+  revision = 0;
   #pending: PendingChange[] = [];
   /** How many of the pending changes are in force in the mirror. */
   #inForce = 0;
@@ -163,12 +165,14 @@ export class ObjectChanges {
       this.#pending.shift();
       this.#inForce--;
       this.#facts = own.facts;
+      this.revision += own.steps.length;
       return own.outcome;
     }
     this.dropPending();
     const body = readBody(pieces);
     for (const edits of body.steps) this.#mirror.apply(edits);
     this.#facts = { tags: body.tags ?? this.#facts.tags, alarm: end.alarm };
+    this.revision += body.steps.length;
     return body;
   }
 

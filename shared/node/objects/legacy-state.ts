@@ -16,6 +16,9 @@ export interface LegacyProgram {
 export class LegacyState {
   readonly #program: LegacyProgram | undefined;
   #machine: MemoryStateMachine<unknown> | undefined;
+  /** The last snapshot, and the commands since then. */
+  #base: Uint8Array[] | null = null;
+  #commands: { readonly entry: LogEntry; readonly level: number }[] = [];
   /** No command was logged, so the object is new. */
   isEmpty = true;
   /** Why the state is not known; null: it is. */
@@ -41,6 +44,7 @@ export class LegacyState {
       machine.followLevel?.(level);
       // Members of the first level accept commands that they do not know (common-version.ts).
       if (level > 1 && this.since(entry.data) === null) throw new Error("it has no such command");
+      this.#commands.push({ entry, level });
       return machine.apply(entry);
     });
     if (this.problem === null) return result;
@@ -50,6 +54,7 @@ export class LegacyState {
   }
 
   restore(bytes: Uint8Array): void {
+    this.#base = [bytes];
     this.#use("the stored state", (machine) => machine.restore?.([bytes]));
   }
 
@@ -69,14 +74,35 @@ export class LegacyState {
   }
 
   /** In the program's own form, which it can read after a rollback. */
-  snapshot(): Iterable<Uint8Array> {
-    return this.#replica!.snapshot!();
+  *snapshot(): Iterable<Uint8Array> {
+    const parts: Uint8Array[] = [];
+    for (const part of this.#replica!.snapshot!()) {
+      parts.push(part);
+      yield part;
+    }
+    this.#base = parts;
+    this.#commands = [];
   }
 
   /** A copy that migrations may change. */
   copy(): unknown {
+    try {
+      const other = this.#program!.create();
+      other.restore!([...this.#replica!.snapshot!()]);
+      return other.state;
+    } catch {
+      return this.#replay();
+    }
+  }
+
+  /** A state with class instances has no snapshot, and a clone would lack their private fields. */
+  #replay(): unknown {
     const other = this.#program!.create();
-    other.restore!([...this.snapshot()]);
+    if (this.#base !== null) other.restore!(this.#base);
+    for (const { entry, level } of this.#commands) {
+      other.followLevel?.(level);
+      other.apply(entry);
+    }
     return other.state;
   }
 }

@@ -21,8 +21,14 @@ import { isChange, PIECE_BYTES, readHead, writeChange } from "./change-entry.ts"
 import { ObjectChanges } from "./change-log.ts";
 import { LegacyState } from "./legacy-state.ts";
 import { Mirror } from "./mirror.ts";
-import type { ObjectProgram } from "./object-program.ts";
-import { alarmTimeOf, migrateAll, missingMigrations, refusePromise } from "./object-program.ts";
+import type { Migration, ObjectProgram } from "./object-program.ts";
+import {
+  alarmTimeOf,
+  haveSameState,
+  migrateAll,
+  missingMigrations,
+  refusePromise,
+} from "./object-program.ts";
 import { firstAlarm, runCommand } from "./run-command.ts";
 
 /** Characters of a command that its change keeps, for /status and the log lines. */
@@ -46,6 +52,8 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   #legacy: LegacyState | null;
   /** What reads get where the replicated state lacks migrations, or does not exist yet. It lasts until the next change. */
   #migrated: Mirror | null = null;
+  /** For `#migrated`: whether a second run of the migrations gave another state. */
+  readonly #varies = new WeakMap<Mirror, boolean>();
   /** Of the state that logged commands have made. undefined: not computed since the last one. */
   #legacyAlarm: StoredAlarm | null | undefined;
   #isDeleted = false;
@@ -79,14 +87,42 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     if (tags !== null && missing.length === 0) return this.#changes.applied();
     if (this.#migrated !== null) return this.#migrated;
     const isNew = tags === null && this.#legacy!.isEmpty;
-    const stored = () => (tags === null ? this.#legacy!.copy() : this.#changes.applied().open());
     this.#migrated = isNew
       ? Mirror.of(refusePromise("initial", this.#program.initial()))
-      : migrateAll(stored(), missing);
+      : this.#migrate(missing);
     return this.#migrated;
   }
 
+  #migrate(missing: readonly Migration[]): Mirror {
+    return migrateAll(this.#legacy === null ? this.#changes.applied().open() : this.#legacy.copy(), missing);
+  }
+
   // ---- the runner ----
+
+  migrationsVary(): boolean {
+    const missing = missingMigrations(this.#program, this.#changes.facts.tags ?? []);
+    if (missing.length === 0 || this.#legacy?.isEmpty) return false;
+    try {
+      const shown = this.#view();
+      if (!this.#varies.has(shown)) this.#varies.set(shown, !haveSameState(shown, this.#migrate(missing)));
+      return this.#varies.get(shown)!;
+    } catch {
+      // The read reports a first run that fails. If only the second has failed, the two differ.
+      return this.#migrated !== null && this.problem === null;
+    }
+  }
+
+  hasLegacy(): boolean {
+    return this.#program.legacy !== undefined;
+  }
+
+  checkConversion(): void {
+    if (this.#legacy?.isEmpty === false) this.#view();
+  }
+
+  revision(): number {
+    return this.#changes.revision;
+  }
 
   get problem(): ProgramProblem | null {
     const ofLegacy = this.#legacy?.problem ?? null;

@@ -73,6 +73,10 @@ export function migrateAll(state: unknown, migrations: readonly Migration[]): Mi
   return Mirror.of(current);
 }
 
+export function haveSameState(one: Mirror, other: Mirror): boolean {
+  return JSON.stringify([...one.dump()]) === JSON.stringify([...other.dump()]);
+}
+
 /** The state of a legacy program may need several migrations to become plain data. */
 function copyIfPlain(state: unknown): unknown {
   try {

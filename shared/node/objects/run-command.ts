@@ -17,6 +17,9 @@ import type { Mirror } from "./mirror.ts";
 import type { ObjectProgram } from "./object-program.ts";
 import { alarmTimeOf, migrate, missingMigrations } from "./object-program.ts";
 
+/** The text of a command without a handler. No command of a program has it, because its argument is no JSON. */
+export const STORE_MIGRATIONS = "(store migrations)";
+
 export interface CommandRun {
   readonly outcome: ChangeOutcome;
   /** The size of the state that the handler got. */
@@ -75,7 +78,9 @@ function parse({ handlers }: ObjectProgram, entry: LogEntry): (state: unknown) =
   const { schema, bytes } = entry.data;
   if (schema !== TEXT_SCHEMA && schema !== TYPED_SCHEMA)
     throw new RaftLiteError("unknown-schema", `no command has schema ${schema}`, { status: 400 });
-  const [name, written] = partsOf(new TextDecoder().decode(bytes));
+  const text = new TextDecoder().decode(bytes);
+  if (text === STORE_MIGRATIONS) return () => textOf(undefined);
+  const [name, written] = partsOf(text);
   const handler = handlers.get(name);
   if (handler === undefined) {
     const message = `no command is called "${name.slice(0, 100)}"; there are: ${[...handlers.keys()].join(", ")}`;
@@ -125,7 +130,7 @@ export function firstAlarm(program: ObjectProgram, state: Pick<Mirror, "open">):
 }
 
 /** An alarm whose time stays keeps its backoff. */
-export function alarmAfter(before: StoredAlarm | null, at: number | null): StoredAlarm | null {
+function alarmAfter(before: StoredAlarm | null, at: number | null): StoredAlarm | null {
   if (at === null) return null;
   return at === before?.at ? before : { at, ringAt: at, failures: 0 };
 }

@@ -121,6 +121,24 @@ describe.concurrent("the alarm of a group", () => {
     expect(refusedCalls).toEqual([]);
   });
 
+  it("calls a group whose alarm calls back, in one run each and without a call that is too deep", async () => {
+    const started: string[] = [];
+    let ended = 0;
+    const stage: Stage<typeof timer> = new Stage({
+      machine: timer,
+      async alarm(group, name) {
+        started.push(name);
+        await eventually("both alarms run", () => started.length >= 2);
+        for (let n = 0; n < 30; n++) await stage.groups.getByName(name === "room" ? "hall" : "room").add();
+        await group.set(null);
+        ended++;
+      },
+    });
+    for (const name of ["room", "hall"]) await stage.groups.getByName(name).set(1);
+    await eventually("both alarms have ended", () => ended === 2);
+    expect([refusedCalls, started.length, await stage.groups.getByName("room").count()]).toEqual([[], 2, 30]);
+  });
+
   it("forwards the commands of a member that is deposed while it runs", async () => {
     let isDeposed = false;
     let count = 0;

@@ -79,7 +79,7 @@ test("the pause rises to an hour, and a run that never ends counts as failed", a
   await world.until(() => world.leaders.length === 1, 1e6);
   const at = await set(0);
   await world.run(12_300_000);
-  expect(secondsAfter(at).slice(-3)).toEqual([4095, 7695, 7695 + 900 + 3600]);
+  expect(secondsAfter(at).slice(-3)).toEqual([4095, 7695, 7695 + 840 + 3600]);
 });
 
 test("a leader that dies in the middle of a run is followed by one that rings", async () => {
@@ -162,4 +162,85 @@ test("a host that evicts is told the time when an entry is stored, at every star
   expect(told.get(b)).toBe(2e12 + 10_000);
   await world.run(500);
   expect(told.get(b)).toBeNull();
+});
+
+const counting = timer({
+  commands: {
+    set: (state: Untyped, at: number) => (state.at = at),
+    add: (state: Untyped) => (state.count = (state.count ?? 0) + 1),
+  },
+});
+
+test("a run that changes the state skips the pause 100 times for one alarm time, also across a restart", async () => {
+  const { world, rings, set } = await ringing(
+    (node, count) => (count === 41 ? new Promise(() => {}) : node.execute("add")),
+    counting,
+  );
+  const pausesFrom = (first: number) =>
+    rings.flatMap((time, n) => (n > first && time - rings[n - 1]! >= 1000 ? [n] : []));
+  await set(0);
+  await world.until(() => rings.length === 41);
+  await world.run(100);
+  await world.deploy(counting);
+  await world.until(() => rings.length === 104, 60_000);
+  expect(pausesFrom(41)).toEqual([102, 103]);
+  await set(0);
+  await world.until(() => rings.length === 120);
+  expect(pausesFrom(104)).toEqual([]);
+});
+
+test("a run that changes the state and then throws pauses", async () => {
+  const { world, set, secondsAfter } = await ringing(
+    (node) => node.execute("add").then(() => Promise.reject(new Error("no mail server"))),
+    counting,
+  );
+  const at = await set(0);
+  await world.run(5000);
+  expect(secondsAfter(at)).toEqual([0, 1, 3]);
+});
+
+const warningsOf = (world: ObjectWorld) =>
+  world.machines
+    .flatMap((machine) => machine.eventsOf("notice"))
+    .filter(({ message }) => message.includes("alarmAt"));
+
+test("an `alarmAt` that follows the clock is warned of, and its backoff survives a restart", async () => {
+  let now = () => 0;
+  const program = timer({ alarmAt: (state: Untyped) => state.at && now() + 300 });
+  const { world, set } = await ringing(clear, program);
+  now = () => world.wallTime;
+  await set(0);
+  await world.run(20_000);
+  expect(warningsOf(world)).toHaveLength(6);
+  await world.deploy(program);
+  await world.run(20_000);
+  expect(warningsOf(world)).toHaveLength(1);
+  await world.deploy(timer());
+  await world.run(3000);
+  expect((await world.states())[0]).toEqual({ at: null });
+});
+
+test("a deployment that clears an alarm is warned of, and a command that does so is not", async () => {
+  const { world, set } = await ringing(clear);
+  await set(0);
+  await world.run(1000);
+  await set(100);
+  expect(warningsOf(world)).toEqual([]);
+  await world.deploy(timer({ alarmAt: () => undefined }));
+  await world.run(5000);
+  expect(warningsOf(world)).toHaveLength(1);
+});
+
+test("a follower's alarm stays ahead, and is rarely set, while the leader works through a backlog", async () => {
+  const aheadMs: [Machine, number][] = [];
+  const world = await ObjectWorld.start(timer(), (machine, own) => ({
+    onAlarmTime: (time) => time !== null && aheadMs.push([machine, time - own.wallTime]),
+  }));
+  for (let at = 1; at <= 100; at++) {
+    await world.call(`set ${at}`);
+    await world.run(200);
+  }
+  const ofFollower = aheadMs.filter(([machine]) => machine === world.followers[0]).map(([, ms]) => ms);
+  expect(ofFollower.length).toSatisfy((count: number) => count >= 10 && count <= 13);
+  expect(Math.min(...ofFollower)).toBeGreaterThan(7000);
 });

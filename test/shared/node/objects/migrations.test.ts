@@ -3,6 +3,7 @@ import { defineObject } from "../../../../shared/node/objects/define-object.ts";
 import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
 import type { Untyped } from "../support/object-world.ts";
 import { ObjectWorld } from "../support/object-world.ts";
+import { Waiting } from "../support/waiting.ts";
 
 const three = <Value>(value: Value) => [value, value, value];
 
@@ -209,5 +210,87 @@ describe("legacy", () => {
       three({ cents: 305 }),
       commitIndex,
     ]);
+  });
+});
+
+describe("a migration that makes ids", () => {
+  const withIds = defineObject({
+    ...V1,
+    legacy: V1,
+    migrations: [{ tag: "ids", up: (state) => (state.id = crypto.randomUUID()) }],
+  });
+
+  test.each([
+    ["read", "an object", v1],
+    ["readStale", "an object", v1],
+    ["read", "a state machine", defineStateMachine(V1)],
+  ] as const)("is stored once before %s shows it, after %s", async (method, _, first) => {
+    const world = await ObjectWorld.start(first);
+    await world.call("add 3");
+    await world.deploy(withIds);
+    await world.run(3000);
+    const { commitIndex } = world.leader.status;
+    const node = world.embedded(world.followers[0]!);
+    const ids = await world.answer(
+      new Waiting(Promise.all([1, 2, 3].map(() => node[method](({ state }) => state.id)))),
+    );
+    await world.deploy(withIds);
+    expect(await world.states()).toEqual(ids.map((id) => ({ euros: 3, id })));
+    expect(world.leader.status.commitIndex).toBe(commitIndex + 1);
+  });
+
+  test("is not shown while the leader lacks it", async () => {
+    const world = await ObjectWorld.start(v1);
+    await world.call("add 3");
+    const follower = world.followers[0]!;
+    await world.deploy(withIds, [follower]);
+    await expect(world.look(({ state }) => state.id, follower)).rejects.toMatchObject(TOO_OLD);
+    expect(await world.call("add 1")).toBe(4);
+  });
+});
+
+describe("a legacy state with class instances", () => {
+  class Purse {
+    #euros = 0;
+    add(euros: number): number {
+      this.#euros += euros;
+      return this.#euros;
+    }
+  }
+  const legacy = defineStateMachine({
+    initial: () => ({ euros: new Purse() }),
+    commands: { add: (state, euros: number) => state.euros.add(euros) },
+  });
+
+  test("is converted by a migration, which gets a copy, and is stored from then on", async () => {
+    const world = await ObjectWorld.start(legacy);
+    for (let n = 0; n < 40; n++) await world.call("add 1");
+    const migrations = [{ tag: "plain", up: (state: Untyped) => (state.euros = state.euros.add(2)) }];
+    await world.deploy(defineObject({ ...V1, legacy, migrations }));
+    expect(await world.states()).toEqual(three({ euros: 42 }));
+    expect(await world.call("add 1")).toBe(43);
+    await world.run(1000);
+    expect(await world.look((machine) => machine.snapshotNeed)).toBe("usual");
+    await world.deploy(defineObject({ ...V1, migrations }));
+    await world.run(3000);
+    expect(await world.states()).toEqual(three({ euros: 43 }));
+  });
+
+  test.each([
+    ["leaves an instance", { legacy }, "command-failed"],
+    [
+      "throws",
+      { legacy, migrations: [{ tag: "bad", up: (state: Untyped) => state.no.such }] },
+      "command-failed",
+    ],
+    ["lacks `legacy`", {}, "legacy-missing"],
+  ])("is served by the earlier program after a conversion that %s", async (_, more, code) => {
+    const world = await ObjectWorld.start(legacy);
+    await world.call("add 3");
+    await world.deploy(defineObject({ ...V1, ...more }));
+    await expect(world.call("add 1")).rejects.toMatchObject({ code, details: { outcome: "none" } });
+    await world.run(3000);
+    await world.deploy(legacy);
+    expect(await world.call("add 1")).toBe(4);
   });
 });
