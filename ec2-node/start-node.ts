@@ -96,6 +96,8 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
     const { trace } = event;
     if (trace.type === "program-failed" && !lines && !onEvent)
       console.error(`[Node ${settings.id}] ${trace.what} failed: ${trace.error}`);
+    if (trace.type === "notice" && trace.isAboutProgram && !lines && !onEvent)
+      console.error(`[Node ${settings.id}] ${trace.message}`);
   };
   let tls: NodeTls | undefined;
   const atStop = () => {

@@ -5,8 +5,7 @@ import type { Command } from "../state-machine/command.ts";
 import type { EntryPlace, StoredAlarm } from "../state-machine/command-runner.ts";
 import type { ChangeBody } from "./change-entry.ts";
 import { readBody, readHead, writeChange } from "./change-entry.ts";
-import type { Edit } from "./edits.ts";
-import type { AppliedEdits } from "./mirror.ts";
+import type { AppliedEdits, Edit } from "./edits.ts";
 import { Mirror } from "./mirror.ts";
 
 /** What is replicated beside the state. */
@@ -32,6 +31,10 @@ const NO_FACTS: ObjectFacts = { tags: null, alarm: null };
 /** Begins a stored state. No state of `defineStateMachine` does, in its own form. */
 const MARK = "\0raft-lite object 1\n";
 const SNAPSHOT_PART_LENGTH = 64 << 10;
+
+function workOf(steps: readonly AppliedEdits[]): number {
+  return steps.reduce((sum, { work }) => sum + work, 0);
+}
 
 /** A change that the leader is making. Its steps are in force in the mirror. */
 export class ChangeDraft {
@@ -68,6 +71,8 @@ export class ChangeDraft {
  * serves both: pending changes are undone for a read, and redone for the next handler. So commands stay pipelined.
  */
 export class ObjectChanges {
+  /** What it takes to replay the change that was applied last. */
+  lastWork = 0;
   readonly #mirror = new Mirror();
   #facts = NO_FACTS;
   /** Rises with each applied change that edits the state. */
@@ -87,6 +92,16 @@ export class ObjectChanges {
   applied(): Mirror {
     this.#moveTo(0);
     return this.#mirror;
+  }
+
+  /** With any number of the pending changes, which is good enough for estimates. */
+  get mirror(): Mirror {
+    return this.#mirror;
+  }
+
+  /** The lists and texts that pending changes keep for their undo are in proportion to it. */
+  get pendingWork(): number {
+    return this.#pending.reduce((sum, { steps }) => sum + workOf(steps), 0);
   }
 
   /** A state that is stored now would lack the first pieces, and a start would not read them again. */
@@ -166,11 +181,12 @@ export class ObjectChanges {
       this.#inForce--;
       this.#facts = own.facts;
       this.revision += own.steps.length;
+      this.lastWork = workOf(own.steps);
       return own.outcome;
     }
     this.dropPending();
     const body = readBody(pieces);
-    for (const edits of body.steps) this.#mirror.apply(edits);
+    this.lastWork = workOf(body.steps.map((edits) => this.#mirror.apply(edits)));
     this.#facts = { tags: body.tags ?? this.#facts.tags, alarm: end.alarm };
     this.revision += body.steps.length;
     return body;

@@ -1,9 +1,10 @@
 import type { Edit, WrittenItem } from "./edits.ts";
 import { IN_PLACE, writePrimitive } from "./edits.ts";
 import type { Kind } from "./kinds.ts";
-import { itemsOf, kindOf, stepName } from "./kinds.ts";
+import { BYTES, itemsOf, kindOf, stepName } from "./kinds.ts";
 import { liveOf, Part, pathOf } from "./part.ts";
 import { runsOf } from "./runs.ts";
+import { findOverlap } from "./shared-bytes.ts";
 
 /** As for a stored state (state-writer.ts). It also bounds the length of paths. */
 export const MAX_DEPTH = 500;
@@ -33,8 +34,8 @@ export class EditWriter {
     this.#partOf = partOf;
   }
 
-  /** Throws a TypeError that names the place of the first value that is no plain data. */
-  write(changed: readonly Part[]): Edit[] {
+  /** Throws a TypeError that names the place of the first value that is no plain data. `all`: the parts of the state. */
+  write(changed: readonly Part[], all: readonly Part[]): Edit[] {
     for (const part of changed) {
       const depth = pathOf(part).length;
       this.#jobs.push({ live: part.live!, base: part, isInPlace: true, depth, place: () => placeOf(part) });
@@ -42,7 +43,20 @@ export class EditWriter {
     const edits: Edit[] = [];
     // Writing one job adds others.
     for (const job of this.#jobs) edits.push(this.#editOf(job));
+    this.#refuseSharedBytes(all);
     return edits;
+  }
+
+  /** Each Uint8Array is stored with its own bytes, so a write through one would no longer reach the other. */
+  #refuseSharedBytes(all: readonly Part[]): void {
+    const places = new Map<Uint8Array, () => string>();
+    for (const { live, isInPlace, place } of this.#jobs)
+      if (!isInPlace && live instanceof Uint8Array) places.set(live, place);
+    if (places.size === 0) return;
+    for (const part of all) if (part.kind === BYTES) places.set(part.live as Uint8Array, () => placeOf(part));
+    const [one, other] = findOverlap(places.keys())?.map((view) => places.get(view)!()) ?? [];
+    if (one !== undefined)
+      throw new TypeError(`${other} shares its bytes with ${one}: copy them with slice()`);
   }
 
   #editOf(job: Job): Edit {

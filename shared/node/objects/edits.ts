@@ -1,6 +1,7 @@
 import { invariant } from "../../errors.ts";
+import { BYTES_PER_WORK } from "../state-machine/work.ts";
 import type { Kind } from "./kinds.ts";
-import { isPart, Part, sizeOfItems } from "./part.ts";
+import { isPart, memoryOf, Part, sizeOfItems } from "./part.ts";
 
 /**
  * How a change of the state is written, in the log and in a stored state. It is JSON, and no form may get another meaning.
@@ -39,6 +40,19 @@ export interface Swap {
   bytes: number;
 }
 
+/** Edits that were applied. */
+export interface AppliedEdits {
+  readonly swaps: readonly Swap[];
+  /** The state's size and its memory have grown by this much at most. */
+  readonly addedBytes: number;
+  readonly addedMemory: number;
+  /** What it takes to apply them (work.ts). */
+  readonly work: number;
+}
+
+/** Measuring a text is slower than copying it. */
+const MEASURED_BYTES_PER_WORK = 2;
+
 const FITS = "a change fits the state that it is applied to";
 
 export function writePrimitive(value: unknown): WrittenItem {
@@ -54,19 +68,25 @@ export function writePrimitive(value: unknown): WrittenItem {
  * Makes the new parts of a change, and returns the new lists of existing ones. It changes no existing part. Throws an
  * InvariantViolation if the state is not the one that the edits were made for.
  */
-export function readEdits(root: Part, edits: readonly Edit[]): { swaps: Swap[]; addedBytes: number } {
+export function readEdits(root: Part, edits: readonly Edit[]): AppliedEdits {
   const bases = edits.map(([, base]) => base && findBase(root, base));
   const parts = edits.map(([kind], at) => (kind === IN_PLACE ? bases[at]! : new Part(kind)));
   const swaps: Swap[] = [];
   let addedBytes = 0;
+  let addedMemory = 0;
+  let work = 0;
   for (const [at, edit] of edits.entries()) {
     const part = parts[at]!;
     const list = readList(edit, bases[at] ?? null, root, parts);
-    addedBytes += Math.max(0, list.bytes - part.bytes);
-    if (edit[0] === IN_PLACE) swaps.push({ part, ...list });
-    else Object.assign(part, list);
+    const { items, bytes } = list;
+    const isInPlace = edit[0] === IN_PLACE;
+    addedBytes += Math.max(0, bytes - part.bytes);
+    addedMemory += Math.max(0, memoryOf(part.kind, list) - (isInPlace ? memoryOf(part.kind, part) : 0));
+    work += list.work;
+    if (isInPlace) swaps.push({ part, items, bytes });
+    else Object.assign(part, { items, bytes });
   }
-  return { swaps, addedBytes };
+  return { swaps, addedBytes, addedMemory, work };
 }
 
 function findBase(root: Part, [length, ...path]: Base): Part {
@@ -89,27 +109,52 @@ function find(root: Part, path: readonly number[]): Part {
   return part;
 }
 
-function readList(edit: Edit, base: Part | null, root: Part, parts: readonly Part[]): Omit<Swap, "part"> {
+function readList(
+  edit: Edit,
+  base: Part | null,
+  root: Part,
+  parts: readonly Part[],
+): Omit<Swap, "part"> & { work: number } {
   const old = base?.items ?? [];
   const items: unknown[] = [];
   /** While runs go forward, the size follows from what they skip, and a long list need not be measured again. */
   let copiedTo = 0;
   let bytes = base?.bytes ?? 0;
+  let work = 0;
+  const measure = (list: readonly unknown[], from?: number, to?: number): number => {
+    const size = sizeOfItems(list, from, to);
+    work += size / MEASURED_BYTES_PER_WORK;
+    return size;
+  };
+  const countRun = (start: number, end: number): void => {
+    bytes += measure(old, start, Math.min(copiedTo, end)) - measure(old, copiedTo, start);
+    copiedTo = Math.max(copiedTo, end);
+  };
   for (let at = 2; at < edit.length; at++) {
     const written = edit[at] as WrittenItem;
-    if (!Array.isArray(written)) {
-      items.push(readItem(written, old, root, parts));
-      bytes += sizeOfItems(items, items.length - 1);
+    if (Array.isArray(written)) {
+      const [start, length] = written;
+      for (let from = start; from < start + length; from++) items.push(old[from]);
+      countRun(start, start + length);
       continue;
     }
-    const [start, length] = written;
-    for (let from = start; from < start + length; from++) items.push(old[from]);
-    bytes -= sizeOfItems(old, copiedTo, start);
-    bytes += sizeOfItems(old, start, Math.min(copiedTo, start + length));
-    copiedTo = Math.max(copiedTo, start + length);
+    const item = readItem(written, old, root, parts);
+    items.push(item);
+    const text = (written as WrittenObject | null)?.text;
+    if (text === undefined) {
+      bytes += measure(items, items.length - 1);
+      continue;
+    }
+    const [from, head, , tail] = text;
+    // One more character on each side, because the edit may split a surrogate pair.
+    const middleOf = (whole: string) => [whole.slice(Math.max(0, head - 1), whole.length - tail + 1)];
+    countRun(from, from + 1);
+    bytes += measure(middleOf(item as string)) - measure(middleOf(old[from] as string));
+    work += (item as string).length / BYTES_PER_WORK;
   }
+  bytes -= measure(old, copiedTo);
   // A copy has no spare capacity.
-  return { items: items.slice(), bytes: bytes - sizeOfItems(old, copiedTo) };
+  return { items: items.slice(), bytes, work: Math.ceil(work) + items.length };
 }
 
 function readItem(

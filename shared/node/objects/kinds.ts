@@ -1,5 +1,6 @@
 import { fromBase64, toBase64 } from "../../util/base64.ts";
 import { joinBytes } from "../../util/join-bytes.ts";
+import { NativeDate, prototypeOf } from "../../util/prototype-of.ts";
 
 /** The kinds of objects in a state, each as a flat list of items. The numbers are stored, and must never change. */
 export const FIELDS = 0;
@@ -18,32 +19,46 @@ export const PROTOTYPES: readonly (object | null)[] = [
   Array.prototype,
   Map.prototype,
   Set.prototype,
-  Date.prototype,
+  NativeDate.prototype,
   Uint8Array.prototype,
 ];
 
 /** Bytes are listed in chunks, so that a change of a few logs one chunk. */
 const CHUNK_BYTES = 384;
 
+/** Listing the names of more bytes would take too much memory, because each position becomes a string. */
+const MAX_LISTED_BYTES = 4096;
+
 type Fields = Record<string, unknown>;
 
 /** The kind of an object, or in words why it is no plain data. An object of a derived class would not come back as one. */
 export function kindOf(value: object): Kind | string {
-  const kind = PROTOTYPES.indexOf(Object.getPrototypeOf(value)) as Kind | -1;
+  const kind = PROTOTYPES.indexOf(prototypeOf(value)) as Kind | -1;
   if (kind === -1) return `an object of class ${value.constructor?.name}`;
   if (Object.getOwnPropertySymbols(value).length > 0) return "an object with a symbol as a name";
-  if (kind === BYTES) return kind;
-  const names = Object.keys(value);
+  if (kind === BYTES) return hasField(value as Uint8Array) ? "a Uint8Array with a field" : kind;
+  const names = Object.getOwnPropertyNames(value);
   if (kind === ARRAY) {
-    const { length } = value as unknown[];
-    // Names of its own come after all positions.
-    const isDense = names.length === length && (length === 0 || names.at(-1) === String(length - 1));
+    // The positions come first, then `length`, then names of its own.
+    const isDense = names.length === (value as unknown[]).length + 1 && names.at(-1) === "length";
     return isDense ? kind : "an array with holes or with names";
   }
-  if (kind > ARRAY)
-    return names.length === 0 ? kind : `a ${value.constructor.name} with a field, ${names[0]}`;
-  const getter = names.find((name) => Object.getOwnPropertyDescriptor(value, name)!.get !== undefined);
-  return getter === undefined ? kind : `an object with a getter, ${getter}`;
+  if (kind > ARRAY) {
+    // Fake timers give each date its constructor as a field.
+    const field = names.find((name) => name !== "constructor" || value.constructor !== NativeDate);
+    return field === undefined ? kind : `a ${value.constructor.name} with a field, ${field}`;
+  }
+  for (const name of names) {
+    const { get, set, enumerable } = Object.getOwnPropertyDescriptor(value, name)!;
+    if (get ?? set) return `an object with a ${get ? "getter" : "setter"}, ${name}`;
+    if (!enumerable) return `an object with a field that is not enumerable, ${name}`;
+  }
+  return kind;
+}
+
+function hasField(bytes: Uint8Array): boolean {
+  if (bytes.length <= MAX_LISTED_BYTES) return Object.getOwnPropertyNames(bytes).length > bytes.length;
+  return Object.isExtensible(bytes) && Object.values(bytes).length > bytes.length;
 }
 
 /** Fields and maps list a name or key before each value. */
@@ -73,10 +88,13 @@ function bytesOf(items: readonly unknown[]): Uint8Array {
 export function createEmpty(kind: Kind, items: readonly unknown[]): object {
   if (kind === FIELDS) return {};
   if (kind === BARE_FIELDS) return Object.create(null);
-  if (kind === ARRAY) return [];
+  // An array that grows from nothing reserves 17 positions.
+  if (kind === ARRAY) return items.slice();
   if (kind === MAP) return new Map();
   if (kind === SET) return new Set();
-  return kind === DATE ? new Date(0) : new Uint8Array(bytesOf(items).length);
+  if (kind === DATE) return new NativeDate(0);
+  // Adding a field throws, because a search for one would list every byte at every call.
+  return Object.preventExtensions(new Uint8Array(bytesOf(items).length));
 }
 
 /** Gives `live` exactly these items, in their order. It removes only what is out of place. */

@@ -1,16 +1,12 @@
 import { EditWriter, MAX_DEPTH, placeOf } from "./edit-writer.ts";
-import type { Edit, Swap } from "./edits.ts";
+import type { AppliedEdits, Edit } from "./edits.ts";
 import { IN_PLACE, readEdits, writePrimitive } from "./edits.ts";
 import type { Kind } from "./kinds.ts";
 import { ARRAY, BYTES, createEmpty, fill, itemsOf, PROTOTYPES } from "./kinds.ts";
-import { isPart, isUnchanged, Part, pathOf } from "./part.ts";
+import { isPart, isUnchanged, memoryOf, Part, pathOf } from "./part.ts";
 
-/** Edits that were applied. */
-export interface AppliedEdits {
-  readonly swaps: readonly Swap[];
-  /** The state has grown by this much at most. */
-  readonly addedBytes: number;
-}
+/** `outgrows` walks the state again only after it may have grown by this much. */
+const REMEASURED_BYTES = 1_000_000;
 
 /**
  * The replicated state, as a graph of parts that only edits change. Handlers and reads get *live* objects that mirror the
@@ -32,6 +28,11 @@ export class Mirror {
   #keptBytes = 0;
   #walkedBytes = 0;
   #walkedDepth = 0;
+  #walkedMemory = 0;
+  /** What edits have added since then, at most. */
+  #addedMemory = 0;
+  /** The program may keep the live objects, so they must never change again. */
+  #isLent = false;
 
   /** A mirror of a copy of `state`. Throws as `diff` does. */
   static of(state: unknown): Mirror {
@@ -45,16 +46,30 @@ export class Mirror {
 
   /** The state as live objects that equal the parts, even if a caller has changed them before. */
   open(): unknown {
+    this.endLoan();
     if (this.#root.live === null) this.#build();
-    else if (!this.#refill() || this.isTouched()) {
+    else if (!this.#refill() || this.#isTouched()) {
       this.discardLive();
       this.#build();
     }
     return (this.#root.live as unknown[])[0];
   }
 
+  /** As `open`, for a caller that may keep the objects. Until a change or `endLoan` it gets the same ones. */
+  lend(): unknown {
+    if (this.#stale.size === 0) this.#isLent = false;
+    const state = this.open();
+    this.#isLent = true;
+    return state;
+  }
+
+  /** Nobody else gets the objects that were lent. */
+  endLoan(): void {
+    if (this.#isLent) this.discardLive();
+  }
+
   /** Whether the live objects were changed since `open`. */
-  isTouched(): boolean {
+  #isTouched(): boolean {
     return this.#walk().some((part) => !isUnchanged(part));
   }
 
@@ -94,6 +109,7 @@ export class Mirror {
       part.decoded = null;
     }
     this.#walked = null;
+    this.#isLent = false;
     this.#generation++;
     this.#parts = new WeakMap();
     this.#stale.clear();
@@ -108,11 +124,12 @@ export class Mirror {
       return part?.walk === this.#walks ? part : undefined;
     };
     try {
-      return new EditWriter(partOf).write(changed);
+      return new EditWriter(partOf).write(changed, this.#walk());
     } catch {
       // The value may be in an object that was removed. Only this rare case pays for a second walk.
       const kept = reachableFrom(this.#root.live!);
-      return new EditWriter(partOf).write(changed.filter(({ live }) => kept.has(live!)));
+      const isKept = ({ live }: Part) => kept.has(live!);
+      return new EditWriter(partOf).write(changed.filter(isKept), this.#walk().filter(isKept));
     }
   }
 
@@ -120,6 +137,7 @@ export class Mirror {
   apply(edits: readonly Edit[]): AppliedEdits {
     const applied = readEdits(this.#root, edits);
     this.toggle(applied);
+    if (this.#walked === null) this.#addedMemory += applied.addedMemory;
     return applied;
   }
 
@@ -131,8 +149,10 @@ export class Mirror {
       [part.bytes, swap.bytes] = [swap.bytes, part.bytes];
       if (part.generation === this.#generation) this.#stale.add(part);
       if (this.#walked === null || part.walk !== this.#walks) continue;
-      if (hasSameParts(part.items, swap.items)) this.#keptBytes += part.bytes - swap.bytes;
-      else this.#walked = null;
+      if (hasSameParts(part.items, swap.items)) {
+        this.#keptBytes += part.bytes - swap.bytes;
+        this.#walkedMemory += memoryOf(part.kind, part) - memoryOf(part.kind, swap);
+      } else this.#walked = null;
     }
   }
 
@@ -151,6 +171,17 @@ export class Mirror {
     const deepest = this.#walk().at(-1)!;
     if (this.#walkedDepth > Math.max(before, MAX_DEPTH + 1))
       throw new TypeError(`${placeOf(deepest).slice(0, 200)}… is more than ${MAX_DEPTH} levels deep`);
+  }
+
+  /** The estimated bytes of memory, with live objects. Removed parts count until the next `open`, `diff` or `measure`. */
+  get memory(): number {
+    return this.#walkedMemory + this.#addedMemory;
+  }
+
+  /** Whether the memory is above `limit`. It seldom walks the state, and so may notice that a little late. */
+  outgrows(limit: number): boolean {
+    if (this.memory > limit && this.#addedMemory >= REMEASURED_BYTES) this.#walk();
+    return this.#walkedMemory > limit;
   }
 
   measure(): number {
@@ -182,9 +213,11 @@ export class Mirror {
     const walk = ++this.#walks;
     const parts = [this.#root];
     let bytes = 0;
+    let memory = 0;
     for (const part of parts) {
       const { items } = part;
       bytes += part.bytes;
+      memory += memoryOf(part.kind, part);
       for (let at = 0; at < items.length; at++) {
         const item = items[at];
         if (!isPart(item) || item.walk === walk) continue;
@@ -198,6 +231,8 @@ export class Mirror {
     this.#walkedBytes = bytes;
     this.#walkedDepth = pathOf(parts.at(-1)!).length;
     this.#keptBytes = bytes;
+    this.#walkedMemory = memory;
+    this.#addedMemory = 0;
     if (this.#root.live !== null) this.#walked = parts;
     return parts;
   }

@@ -15,10 +15,13 @@ import type {
 } from "../state-machine/command-runner.ts";
 import { decodeArgument, describeTyped, partsOf, TYPED_SCHEMA } from "../state-machine/command-text.ts";
 import type { MemoryStateMachine } from "../state-machine/define-state-machine.ts";
-import { RUNNER } from "../state-machine/hooks.ts";
+import { OPEN_STATE, RUNNER } from "../state-machine/hooks.ts";
 import { stateFromText } from "../state-machine/state-text.ts";
+import type { ObjectCosts } from "../state-machine/work.ts";
+import { BYTES_PER_WORK, WORK_PER_TURN } from "../state-machine/work.ts";
 import { isChange, PIECE_BYTES, readHead, writeChange } from "./change-entry.ts";
 import { ObjectChanges } from "./change-log.ts";
+import { CostWarnings } from "./cost-warnings.ts";
 import { LegacyState } from "./legacy-state.ts";
 import { Mirror } from "./mirror.ts";
 import type { Migration, ObjectProgram } from "./object-program.ts";
@@ -35,9 +38,13 @@ import { firstAlarm, runCommand } from "./run-command.ts";
 const MAX_LABEL_LENGTH = 256;
 /** No version of logged commands stops it, because a change may follow that makes them irrelevant. */
 const ANY_VERSION = 2 ** 31 - 1;
+/** The state is compared before and after a handler, and walked again after a change. */
+const WALKS_PER_COMMAND = 3;
+/** The undo of this much work keeps about 16 MB. */
+const MAX_PENDING_WORK = 2_000_000;
 
 /** The state machine of `defineObject`: the leader runs handlers (`runner`), and `apply` takes what they changed. */
-export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandRunner {
+export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandRunner, ObjectCosts {
   readonly volatile = true;
   readonly version = ANY_VERSION;
   readonly knownLevel = LEVEL_WITH_CHANGES;
@@ -46,6 +53,10 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   readonly runner: CommandRunner = this;
   /** The simulator lowers it, so that small changes take several entries. */
   pieceBytes = PIECE_BYTES;
+  readonly costs: ObjectCosts = this;
+  runWork = 0;
+  replayWork = 0;
+  readonly #warnings = new CostWarnings();
   readonly #program: ObjectProgram;
   #changes = new ObjectChanges();
   /** null: a change has replaced it. */
@@ -65,17 +76,15 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     this.#legacy = new LegacyState(program.legacy);
   }
 
-  /** Any change to it is undone before the next read or command. Throws the `problem`, if there is one. */
+  /** The caller may keep it, and no change to it reaches the replicated state. Throws the `problem`, if there is one. */
   get state(): State {
-    return this.#view().open() as State;
+    return this.#view().lend() as State;
   }
 
-  /** Runs many reads for the price of one, unless one of them changes the state. */
-  readAll<Value>(reads: readonly ((machine: Pick<MemoryStateMachine<State>, "state">) => Value)[]): Value[] {
-    const view = this.#view();
-    const shared = { state: view.open() as State };
-    const values = reads.map((read) => read(shared));
-    return reads.length > 1 && view.isTouched() ? reads.map((read) => read(this)) : values;
+  readonly [OPEN_STATE] = (): unknown => this.#view().open();
+
+  endRead(): void {
+    (this.#migrated ?? this.#changes.mirror).endLoan();
   }
 
   #view(): Mirror {
@@ -95,6 +104,23 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
 
   #migrate(missing: readonly Migration[]): Mirror {
     return migrateAll(this.#legacy === null ? this.#changes.applied().open() : this.#legacy.copy(), missing);
+  }
+
+  // ---- the costs ----
+
+  get readsPerTurn(): number {
+    const { memory } = this.#migrated ?? this.#changes.mirror;
+    // Before an object's first change, only a read shows how large its state is.
+    return memory === 0 ? 1 : Math.ceil((WORK_PER_TURN * BYTES_PER_WORK) / memory);
+  }
+
+  get isBacklogged(): boolean {
+    return this.#changes.pendingWork > MAX_PENDING_WORK;
+  }
+
+  takeWarnings(): string[] {
+    this.#warnings.checkMemory(this.#migrated ?? this.#changes.mirror);
+    return this.#warnings.take();
   }
 
   // ---- the runner ----
@@ -148,12 +174,22 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     return this.#legacy?.since(command) != null;
   }
 
-  run(entry: LogEntry): PreparedChange {
+  run(entry: LogEntry, maxMemoryBytes?: number): PreparedChange {
     const changes = this.#changes;
     const draft = changes.draft();
-    const { outcome, bytesBefore, bug } = runCommand(this.#program, draft, entry, () => this.#view());
+    const { outcome, bytesBefore, bug } = runCommand(
+      this.#program,
+      draft,
+      entry,
+      () => this.#view(),
+      maxMemoryBytes,
+    );
+    const label = this.#labelOf(entry.data);
+    this.#warnings.checkResult(label, outcome);
+    const written = draft.texts.reduce((sum, { length }) => sum + length, outcome.result?.length ?? 0);
+    this.runWork += (WALKS_PER_COMMAND * draft.mirror.memory) / BYTES_PER_WORK + written;
     return {
-      entries: changes.propose(draft, entry, this.#labelOf(entry.data), outcome, this.pieceBytes),
+      entries: changes.propose(draft, entry, label, outcome, this.pieceBytes),
       ...(bug !== undefined && { bug }),
       shrinks: () => outcome.isRefusal === undefined && draft.mirror.measure() < bytesBefore,
       drop: () => changes.dropNewest(),
@@ -181,13 +217,13 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     if (this.#legacy.isEmpty) return undefined;
     // No entry has it, so every member computes it, also after an eviction.
     if (this.#legacyAlarm === undefined)
-      this.#legacyAlarm = firstAlarm(this.#program, { open: () => this.state });
+      this.#legacyAlarm = firstAlarm(this.#program, { open: this[OPEN_STATE] });
     return this.#legacyAlarm;
   }
 
   alarmTime(): number | null {
     if (this.#isDeleted) return null;
-    return alarmTimeOf(this.#program, { open: () => this.state });
+    return alarmTimeOf(this.#program, { open: this[OPEN_STATE] });
   }
 
   alarmIn({ data }: LogEntry): StoredAlarm | null {
@@ -250,6 +286,7 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     if (!isChange(schema) || this.#level < LEVEL_WITH_CHANGES) return this.#applyLogged(entry);
     const outcome = this.#changes.apply(entry);
     if (outcome === null) return undefined;
+    this.replayWork += this.#changes.lastWork;
     if (this.#legacy !== null && this.#changes.facts.tags !== null) {
       // After that no start needs the logged commands.
       this.#wantsSnapshot = !this.#legacy.isEmpty;

@@ -1,5 +1,5 @@
 import type { Kind } from "./kinds.ts";
-import { ARRAY, BARE_FIELDS, DATE, FIELDS, MAP, PROTOTYPES, SET } from "./kinds.ts";
+import { ARRAY, BARE_FIELDS, BYTES, DATE, FIELDS, MAP, PROTOTYPES, SET } from "./kinds.ts";
 
 /** One object of the replicated state. The program never sees a part. It gets the part's live object. */
 export class Part {
@@ -40,6 +40,18 @@ export function pathOf(part: Part): number[] {
   return path.reverse();
 }
 
+/** By kind, the memory of a part with its live object, and of each item. workerd has pointers of four bytes. */
+const PART_MEMORY = [150, 260, 150, 230, 210, 180, 420] as const;
+const ITEM_MEMORY = [8, 16, 8, 16, 20, 8, 16] as const;
+
+/** Estimates the bytes of memory that a part takes with this list. A character may take two, and bytes are held three times. */
+export function memoryOf(kind: Kind, { items, bytes }: Pick<Part, "items" | "bytes">): number {
+  return PART_MEMORY[kind] + ITEM_MEMORY[kind] * items.length + (kind === BYTES ? 3 : 2) * bytes;
+}
+
+/** Listing the names of a longer array at every call would cost several times the rest of the comparison. */
+const MAX_LISTED_ELEMENTS = 16;
+
 const encoder = new TextEncoder();
 
 export function sizeOfItems(items: readonly unknown[], from = 0, to = items.length): number {
@@ -59,11 +71,11 @@ export function sizeOfItems(items: readonly unknown[], from = 0, to = items.leng
  * allocates next to nothing.
  */
 export function isUnchanged({ kind, items, live, decoded }: Part): boolean {
+  if (decoded !== null) return hasBytes(live as Uint8Array, decoded);
   if (Object.getPrototypeOf(live) !== PROTOTYPES[kind] || !Object.isExtensible(live)) return false;
   if (kind === FIELDS || kind === BARE_FIELDS) return hasFields(live as Record<string, unknown>, items);
   if (kind === ARRAY) return hasElements(live as unknown[], items);
-  if (decoded !== null) return hasBytes(live as Uint8Array, decoded);
-  for (const _ in live) return false;
+  if (Reflect.ownKeys(live!).length > 0) return false;
   if (kind === DATE) return Object.is((live as Date).getTime(), items[0]);
   const { size } = live as Set<unknown>;
   if (size * (kind === MAP ? 2 : 1) !== items.length) return false;
@@ -81,14 +93,19 @@ function hasFields(live: Record<string, unknown>, items: readonly unknown[]): bo
     if (name !== items[at] || !Object.is(live[name], liveOf(items[at + 1]))) return false;
     at += 2;
   }
-  return at === items.length && Object.getOwnPropertySymbols(live).length === 0;
+  return (
+    at === items.length &&
+    2 * Object.getOwnPropertyNames(live).length === at &&
+    Object.getOwnPropertySymbols(live).length === 0
+  );
 }
 
 function hasElements(live: readonly unknown[], items: readonly unknown[]): boolean {
   if (live.length !== items.length) return false;
   for (let at = 0; at < items.length; at++) if (!Object.is(live[at], liveOf(items[at]))) return false;
+  if (items.length <= MAX_LISTED_ELEMENTS) return Reflect.ownKeys(live).length === items.length + 1;
   // Unlike `Object.keys`, it makes no string for each position.
-  return Object.values(live).length === items.length;
+  return Object.values(live).length === items.length && Object.getOwnPropertySymbols(live).length === 0;
 }
 
 function hasBytes(live: Uint8Array, decoded: Uint8Array): boolean {

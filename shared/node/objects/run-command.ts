@@ -37,6 +37,7 @@ export function runCommand(
   draft: ChangeDraft,
   entry: LogEntry,
   firstState: () => Mirror,
+  maxMemoryBytes = Number.POSITIVE_INFINITY,
 ): CommandRun {
   const { mirror } = draft;
   let kept = { steps: 0, facts: draft.facts };
@@ -54,10 +55,12 @@ export function runCommand(
     const result = call(state);
     const edits = mirror.diff();
     const bytesBefore = mirror.knownBytes;
+    const memoryBefore = mirror.memory;
     // After the diff, because `alarmAt` must not change the state.
     const alarm = alarmAfter(draft.facts.alarm, alarmTimeOf(program, { open: () => state }));
     const addedBytes = draft.add(edits);
     mirror.checkDepth(edits);
+    if (mirror.memory > maxMemoryBytes) checkMemory(mirror, memoryBefore, maxMemoryBytes);
     if (bytesBefore + addedBytes > program.maxStateBytes) checkSize(mirror.measure(), bytesBefore, program);
     draft.facts = { tags: draft.facts.tags, alarm };
     return { outcome: { result }, bytesBefore };
@@ -139,6 +142,19 @@ function checkSize(bytes: number, bytesBefore: number, { maxStateBytes }: Object
   if (bytes <= maxStateBytes || bytes <= bytesBefore) return;
   const message = `the state would take ${sizeText(bytes)}, and may take ${sizeText(maxStateBytes)}: remove data, or raise maxStateBytes`;
   throw new RaftLiteError("state-too-large", message, { status: 413, details: { bytes, maxStateBytes } });
+}
+
+function checkMemory(mirror: Mirror, memoryBefore: number, maxMemoryBytes: number): void {
+  const bytes = mirror.measure();
+  const memoryBytes = mirror.memory;
+  if (memoryBytes <= Math.max(maxMemoryBytes, memoryBefore)) return;
+  const message =
+    `the state would take an estimated ${sizeText(memoryBytes)} of memory, and may take ${sizeText(maxMemoryBytes)} ` +
+    "in a Durable Object: remove data, or use fewer objects and arrays";
+  throw new RaftLiteError("state-too-large", message, {
+    status: 413,
+    details: { bytes, memoryBytes, maxMemoryBytes },
+  });
 }
 
 /** `applied` tells a caller that no other member would answer otherwise. */

@@ -58,7 +58,7 @@ export type NodeTrace =
   /** Something about the node's own recording, for people: it stopped, or goes on. */
   | { readonly type: "recording"; readonly message: string }
   /** Something about the host, for people: a file of tokens or a certificate was read again. */
-  | { readonly type: "notice"; readonly message: string }
+  | { readonly type: "notice"; readonly message: string; readonly isAboutProgram?: true }
   /** A function of an object's program has thrown. `what` names it, and `error` has the stack. */
   | { readonly type: "program-failed"; readonly what: string; readonly error: string }
   /** The state machine's state cannot be stored, so every start applies the log from an earlier entry on. Reported once. */

@@ -21,6 +21,9 @@ export type Appended =
   | { readonly outcome: "appended"; readonly index: LogIndex; readonly term: Term }
   | { readonly outcome: "refused"; readonly reason: string };
 
+/** The platform ends an isolate at 128 MB. */
+const MAX_ISOLATE_STATE_BYTES = 100_000_000;
+
 const NOT_READY: Appended = { outcome: "refused", reason: "not-ready" };
 
 /**
@@ -79,14 +82,10 @@ export class CommandAppender {
     if (command.time > (callOf(command.origin)?.until ?? command.time))
       return this.#propose([{ ...command, ...runner.labelOnly(command) }], () => false, awaitedBy, now);
     const clusterId = raft.configuration?.clusterId;
-    const change = runner.run({
-      ...this.#place,
-      kind: "command",
-      size: 0,
-      ordinal: 0,
-      data: command,
-      clusterId,
-    });
+    const change = runner.run(
+      { ...this.#place, kind: "command", size: 0, ordinal: 0, data: command, clusterId },
+      options.isDurableObject ? MAX_ISOLATE_STATE_BYTES : undefined,
+    );
     const result = this.#proposeChange(change, command, awaitedBy, now);
     if (result.outcome === "appended" && change.bug !== undefined) this.#reportBug(command, change.bug);
     return result;

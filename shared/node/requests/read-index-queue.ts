@@ -100,15 +100,28 @@ export class ReadIndexQueue {
     }
   }
 
-  /** Answers the reads whose index has been applied. */
-  release(applied: LogIndex, recorder?: Pick<NodeRecorder, "served">): void {
+  /** Answers up to `limit` of the reads whose index has been applied. Returns whether it has left any of them. */
+  release(
+    applied: LogIndex,
+    recorder?: Pick<NodeRecorder, "served">,
+    limit = Number.POSITIVE_INFINITY,
+  ): boolean {
+    let left = limit;
     for (const [readId, { reads, readIndex }] of this.#batches) {
       if (readIndex === null || readIndex > applied) continue;
+      if (left === 0) return true;
+      const served = reads.length > left ? reads.slice(0, left) : reads;
+      left -= served.length;
+      this.#count -= served.length;
+      recorder?.served(readIndex, served.length);
+      for (const read of served) read.resolve();
+      if (served !== reads) {
+        this.#batches.set(readId, { reads: reads.slice(served.length), readIndex });
+        return true;
+      }
       this.#batches.delete(readId);
-      this.#count -= reads.length;
-      recorder?.served(readIndex, reads.length);
-      for (const read of reads) read.resolve();
     }
+    return false;
   }
 
   /** Retries the unconfirmed attempts, because their receiver may no longer lead. */

@@ -1,4 +1,5 @@
 import { warn } from "../../text/warn.ts";
+import { NativeDate, prototypeOf } from "../../util/prototype-of.ts";
 
 /**
  * Returns a function that makes a state from `initial`. The objects that two calls of `initial` have in common are the
@@ -129,7 +130,7 @@ function blankCopy(value: object): object | null {
   // Not `value.slice()`, which for a Buffer shares the memory.
   if (ArrayBuffer.isView(value) && !(value instanceof DataView))
     return Uint8Array.prototype.slice.call(value);
-  const prototype = Object.getPrototypeOf(value);
+  const prototype = prototypeOf(value);
   switch (prototype) {
     case null:
     case Object.prototype:
@@ -140,7 +141,7 @@ function blankCopy(value: object): object | null {
       return new Map();
     case Set.prototype:
       return new Set();
-    case Date.prototype:
+    case NativeDate.prototype:
       return new Date((value as Date).getTime());
     case RegExp.prototype:
       return new RegExp(value as RegExp);

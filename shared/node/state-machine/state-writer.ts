@@ -1,4 +1,5 @@
 import { toBase64 } from "../../util/base64.ts";
+import { NativeDate, prototypeOf } from "../../util/prototype-of.ts";
 
 /** Reading a deeper state could overflow the stack, which is smaller on some machines. */
 const MAX_STATE_DEPTH = 500;
@@ -86,7 +87,7 @@ export class StateWriter {
     if (this.#open.length > this.#maxDepth) throw this.#refusal(`more than ${this.#maxDepth} levels deep`);
     const isBytes = this.#takesBuffers && value instanceof Uint8Array;
     // The prototype itself is compared: an object of a derived class would come back as one of the class below it.
-    switch (isBytes ? Uint8Array.prototype : Object.getPrototypeOf(value)) {
+    switch (isBytes ? Uint8Array.prototype : prototypeOf(value)) {
       case Object.prototype:
         return this.#fieldsOf(value, "{", "}");
       case null:
@@ -97,7 +98,7 @@ export class StateWriter {
         return this.#pairsOf(value as ReadonlyMap<unknown, unknown>);
       case Set.prototype:
         return this.#membersOf(value as ReadonlySet<unknown>);
-      case Date.prototype:
+      case NativeDate.prototype:
         return `{"$date":${JSON.stringify((value as Date).getTime())}}`;
       case Uint8Array.prototype:
         return `{"$bytes":"${toBase64(value as Uint8Array)}"}`;

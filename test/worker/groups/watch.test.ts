@@ -19,6 +19,7 @@ const board = defineObject({
       return note;
     },
     echo: (state, value: unknown) => [value, state.notes.size],
+    reversed: (state, _watcher: number) => [state.queue.reverse(), state.notes.size],
     sorted: (state) => [state.queue.sort(), state.notes.size],
     queue: (state) => [state.queue, state.notes.size],
   },
@@ -69,6 +70,16 @@ describe.concurrent("watch", () => {
     await socket.expect('{"value":2}');
     await groups.delete("room");
     await socket.expect('{"value":null}');
+  });
+
+  it("serves reads that undo each other's changes, and more of them than one turn takes", async () => {
+    const { groups, room } = staged();
+    await room.put(["long", "x".repeat(1_000_000)]);
+    const sockets = await Promise.all(
+      Array.from({ length: 14 }, (_, at) => listen(groups.watch("room", "reversed", at))),
+    );
+    await room.put(["short", 1]);
+    for (const socket of sockets) await socket.expect('{"value":[[2,1,3],1]}', '{"value":[[2,1,3],2]}');
   });
 
   it("answers ping without a wake", async () => {

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import { defineObject } from "../../../../shared/node/objects/define-object.ts";
 import type { Untyped } from "../support/object-world.ts";
@@ -128,12 +128,33 @@ test("a read that sorts, and a promise that writes later, change no member", asy
   expect((await world.states()).map(({ queue }) => queue)).toEqual(three(["ann"]));
 });
 
-test("many reads at once do not see what one of them changes", () => {
-  const object = desk({ initial: () => ({ queue: ["zoe", "ann"] }) });
-  expect((object.create() as Untyped).readAll([object.reads.sorted(), object.reads.queue()])).toEqual([
-    ["ann", "zoe"],
-    ["zoe", "ann"],
-  ]);
+test("what a read has returned or thrown never changes", async () => {
+  const refuse = ({ queue }: Untyped) => {
+    throw new RaftLiteError("busy", "busy", { status: 409, details: { queue } });
+  };
+  const object: Untyped = desk({ reads: { refuse } });
+  const world = await ObjectWorld.start(object);
+  for (const command of ['join "zoe"', 'join "ann"']) await world.call(command);
+  const kept = await world.look(({ state }) => state.queue);
+  expect(await world.look(({ state }) => state.queue.reverse())).toEqual(["ann", "zoe"]);
+  expect(await world.look((machine) => Object.is(machine.state, machine.state))).toBe(true);
+  const { details } = await world.look(object.reads.refuse()).catch((error) => error);
+  await world.call("serve");
+  expect([kept, details.queue].map(String)).toEqual(["zoe,ann", "zoe,ann"]);
+});
+
+test("dates work before, under and after a fake system time", async () => {
+  const object = desk();
+  const world = await ObjectWorld.start(object);
+  await world.call("draw");
+  vi.setSystemTime(5000);
+  onTestFinished(() => void vi.useRealTimers());
+  await world.call("draw");
+  await world.call(object.commands.join([0, new Date(7)]));
+  await world.call("serve");
+  expect((await world.call("serve"))[1].getTime()).toBe(5000);
+  vi.useRealTimers();
+  expect(await world.call("serve")).toEqual([0, new Date(7)]);
 });
 
 test("a constant in `initial` is not shared", async () => {

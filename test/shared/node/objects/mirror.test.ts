@@ -7,6 +7,7 @@ import type { Untyped } from "../support/object-world.ts";
 
 /** The text shows order, shared objects and cycles too. */
 const textOf = (state: unknown) => [...stateToText(state)].join("");
+const hide = (value: object) => Object.defineProperty(value, "x", { value: 1 });
 const throughJson = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value));
 
 function objectsOf(state: object) {
@@ -93,6 +94,7 @@ test.each(seeds(30))(
       const copy = new Mirror();
       copy.apply(throughJson([...leader.dump()]));
       expect(copy.measure()).toBe(leader.measure());
+      expect(copy.memory).toBe(leader.memory);
       for (const mirror of [leader, copy, ...(random.chance(0.3) ? [follower] : [])])
         expect(textOf(mirror.open())).toBe(textOf(plain));
       if (random.chance(0.2)) changeAtRandom(follower.open(), random);
@@ -155,6 +157,18 @@ test.each<[string, (state: Untyped) => unknown]>([
     "state.got is an object with a getter, x",
     (state) => (state.got = Object.defineProperty({}, "x", { get: () => 1, enumerable: true })),
   ],
+  ["state is an object with a field that is not enumerable, x", (state) => hide(state)],
+  ["state.map is a Map with a field, x", (state) => hide(state.map)],
+  ["state.list is an array with holes or with names", (state) => hide(state.list)],
+  ["state.map is an object with a symbol as a name", (state) => (state.map[Symbol()] = 1)],
+  ["state.few is a Uint8Array with a field", (state) => (state.few = hide(new Uint8Array(1)))],
+  [
+    "state.many is a Uint8Array with a field",
+    (state) => (state.many = Object.assign(new Uint8Array(9000), { x: 1 })),
+  ],
+  ["Cannot add property x", (state) => (state.file.x = 1)],
+  ["state.row shares its bytes with state.file", (state) => (state.row = state.file.subarray(2))],
+  ["state.day is an object of class Day", (state) => (state.day = new (class Day extends Date {})())],
   ["state.bytes is an object of class Buffer", (state) => (state.bytes = Buffer.of(1))],
   [
     "state.list[0] is an object whose prototype was changed",
@@ -165,7 +179,28 @@ test.each<[string, (state: Untyped) => unknown]>([
     (state) => (state.deep = Array.from({ length: 600 }).reduce((inner) => [inner], [])),
   ],
 ])("what is no plain data is named: %s", (message, change) => {
-  expect(() => changed({ list: [{}], map: new Map([["k", {}]]) }, change)).toThrow(message);
+  expect(() => changed({ list: [{}], map: new Map([["k", {}]]), file: new Uint8Array(4) }, change)).toThrow(
+    message,
+  );
+});
+
+test("bytes may be replaced by views of them that do not overlap", () => {
+  const mirror = Mirror.of([Uint8Array.of(1, 2)]);
+  const list = mirror.open() as Uint8Array[];
+  const whole = list.pop()!;
+  list.push(whole.subarray(1), whole.subarray(0, 1));
+  mirror.apply(mirror.diff());
+  expect(mirror.open()).toEqual([Uint8Array.of(2), Uint8Array.of(1)]);
+});
+
+test("the size stays exact when an edit of a text splits a surrogate pair", () => {
+  const mirror = Mirror.of([""]);
+  for (const middle of ["😀", "😁", "\ud83d", "😀😀", "\ude00", ""]) {
+    const text = "😀".repeat(200) + middle;
+    (mirror.open() as string[])[0] = text;
+    mirror.apply(mirror.diff());
+    expect(mirror.measure()).toBe(Mirror.of([text]).measure());
+  }
 });
 
 test("an object that the program has frozen, or still holds, does not stay in the state", () => {

@@ -1,0 +1,19 @@
+/** Fake timers replace `Date` by a derived class, before or after this module is loaded. */
+function nativeDatePrototype(prototype: object): object {
+  return Object.hasOwn(prototype, "getTime")
+    ? prototype
+    : nativeDatePrototype(Object.getPrototypeOf(prototype));
+}
+
+export const NativeDate = nativeDatePrototype(Date.prototype).constructor as DateConstructor;
+
+/** As `Object.getPrototypeOf`, but a date of fake timers counts as a native one. */
+export function prototypeOf(value: object): object | null {
+  const prototype = Object.getPrototypeOf(value);
+  if (!(value instanceof NativeDate)) return prototype;
+  // A date that has outlived its fake timers still names the native constructor.
+  const isFake =
+    prototype === Date.prototype ||
+    (value.constructor === NativeDate && Object.getPrototypeOf(prototype) === NativeDate.prototype);
+  return isFake ? NativeDate.prototype : prototype;
+}
