@@ -7,6 +7,7 @@ export type { CommandOutcome, Health, NodeStatus, RequestOptions } from "../shar
 export type { DefinedObject, ObjectDefinition, ObjectHandler } from "../shared/node/objects/define-object.ts";
 export { defineObject } from "../shared/node/objects/define-object.ts";
 export type { Migration } from "../shared/node/objects/object-program.ts";
+export type { ArgumentSchema } from "../shared/node/objects/schemas.ts";
 export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
 export type {

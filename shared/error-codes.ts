@@ -31,6 +31,7 @@ type ListedCode =
   | "unknown-schema"
   | "bad-group-name"
   | "unknown-route"
+  | "unknown-method"
   | "unknown-node"
   | "method-not-allowed"
   | "request-timeout"

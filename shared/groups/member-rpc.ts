@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../errors.ts";
 import type { Command } from "../node/state-machine/command.ts";
+import type { MethodAnswer } from "../protocol/object-calls.ts";
 import type { CallId } from "../storage/entry.ts";
 import type { MemberReply } from "./attempts.ts";
 
@@ -13,7 +14,7 @@ export interface CommandRequest {
 export type HandleRequest =
   | CommandRequest
   /** A read of the program's state machine, by its name. */
-  | { readonly read: string; readonly argument: unknown }
+  | { readonly read: string; readonly argument: unknown; readonly isRemote?: true }
   /** A read of whether the group's object has an alarm. */
   | { readonly hasAlarm: true };
 
@@ -24,6 +25,8 @@ export type MemberAnswer = (
 ) & {
   /** The log's time, if the answer is the result of an entry. */
   readonly time?: number | undefined;
+  /** Replaces `value` for a read with `isRemote`. Members of earlier releases answer as to any read. */
+  readonly remote?: MethodAnswer;
 };
 
 export interface MemberRpc {

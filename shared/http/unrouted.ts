@@ -1,3 +1,4 @@
+import { OBJECT_PATH } from "../protocol/object-calls.ts";
 import type { HttpHost } from "./host.ts";
 import { httpError } from "./http-error.ts";
 import { percentDecoded } from "./percent-decoded.ts";
@@ -23,6 +24,8 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
     throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
   const allow = [...new Set(routes.filter(({ pattern }) => pattern.test(path)).map(({ method }) => method))];
   if (allow.length === 0) {
+    if (path.startsWith(OBJECT_PATH) && !routes.some((route) => route.path.startsWith(OBJECT_PATH)))
+      throw notRemoteError();
     // Every GET route also takes HEAD, so listing HEAD would only double the list.
     const listed = routes.filter(({ method }) => method !== "HEAD");
     const details = { routes: listed.map(({ method, path: shown }) => `${method} ${shown}`) };
@@ -33,4 +36,12 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
   if (request.method === "OPTIONS")
     return host.respond(null, { status: 204, headers: { allow: allow.join(", ") } });
   throw httpError(405, "method-not-allowed", `this route takes ${allow.join(", ")}`, { allow });
+}
+
+export function notRemoteError(): Error {
+  return httpError(
+    404,
+    "unknown-route",
+    "/v1/object/METHOD needs an object whose definition has the option `remote: true`",
+  );
 }

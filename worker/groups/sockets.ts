@@ -4,6 +4,9 @@ import type { ObjectSocket, SocketState } from "../platform.ts";
 
 /** The close code "Service Restart", after which a client is to connect again. */
 const RESTART = 1012;
+export const NORMAL_CLOSURE = 1000;
+/** No close frame may carry these codes (RFC 6455, section 7.4.1). */
+const RESERVED_CODES: readonly number[] = [1004, 1005, 1006, 1015];
 
 const platform = globalThis as unknown as {
   WebSocketPair: new () => [ObjectSocket, ObjectSocket];
@@ -33,4 +36,11 @@ export function useSockets(sockets: readonly ObjectSocket[], use: (socket: Objec
 
 export function closeSockets(state: SocketState, reason: string): void {
   useSockets(state.getWebSockets(), (socket) => socket.close(RESTART, reason));
+}
+
+/** Completes the closing handshake that a client has begun, with the client's own code and reason. */
+export function answerClose(socket: ObjectSocket, code: number, reason: string): void {
+  useSockets([socket], () =>
+    RESERVED_CODES.includes(code) ? socket.close(NORMAL_CLOSURE) : socket.close(code, reason),
+  );
 }

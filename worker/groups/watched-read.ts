@@ -16,9 +16,9 @@ export function bindRead(machine: GroupMachine | undefined, read: string, argume
 }
 
 /** A read's name and argument as printable ASCII, which a header and a socket's attachment can hold. Throws as `bindRead`. */
-export function watchedText(machine: GroupMachine, read: string, argument: unknown): string {
+export function watchedText(machine: GroupMachine, read: string, argument: unknown, isTyped = false): string {
   bindRead(machine, read, argument);
-  const text = [...stateToText([read, copyArgument(read, argument).value], true)]
+  const text = [...stateToText([read, copyArgument(read, argument).value, ...(isTyped ? [true] : [])], true)]
     .join("")
     .replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
   if (text.length <= MAX_WATCH_LENGTH) return text;
@@ -30,4 +30,9 @@ export function watchedText(machine: GroupMachine, read: string, argument: unkno
 export function parseWatchedRead(machine: GroupMachine | undefined, text: string): BoundRead {
   const [read, argument] = stateFromText(text) as [string, unknown];
   return bindRead(machine, read, argument);
+}
+
+/** Whether the socket is one of raft-lite/client, whose messages are `MethodAnswer`s. */
+export function isTypedWatch(text: string): boolean {
+  return (JSON.parse(text) as unknown[])[2] === true;
 }

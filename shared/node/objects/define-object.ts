@@ -17,6 +17,11 @@ import type { CommandMoment } from "../state-machine/deterministic-run.ts";
 import type { LegacyProgram } from "./legacy-state.ts";
 import { ObjectMachine } from "./object-machine.ts";
 import type { Migration, ObjectProgram } from "./object-program.ts";
+import type { RemoteMethods } from "./remote.ts";
+import { REMOTE } from "./remote.ts";
+import { RemoteMachine } from "./remote-machine.ts";
+import type { ArgumentSchema, TakingInputs, TakingOutputs } from "./schemas.ts";
+import { withSchemas } from "./schemas.ts";
 
 /**
  * Executes one command: changes `state` and returns the result. The leader runs it, and the log carries what it changed. So
@@ -26,7 +31,7 @@ import type { Migration, ObjectProgram } from "./object-program.ts";
  */
 export type ObjectHandler<State> = (state: State, argument: never, at: CommandMoment) => unknown;
 
-export interface ObjectDefinition<State, Handlers, Reads = NoReads> {
+export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = NoReads> {
   /**
    * Makes the state of a new object, which its first command stores. A state is made of JSON values, undefined, bigint,
    * Map, Set, Date and Uint8Array.
@@ -49,6 +54,13 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads> {
   readonly legacy?: LegacyProgram | StateMachineDefinition<any, any, any>;
   /** A command that takes the state beyond this size fails with `state-too-large`. Default: 8,000,000. */
   readonly maxStateBytes?: number;
+  /** Serves the commands and reads at /v1/object/METHOD, for `connect` and `watch` of raft-lite/client. Default: false. */
+  readonly remote?: boolean;
+  /**
+   * By the name of a command or read, a synchronous Standard Schema (zod, valibot, arktype) for its argument. It runs directly
+   * before the handler, which gets its output. A failure is `bad-argument` 400 with `details.issues`.
+   */
+  readonly schemas?: Schemas;
 }
 
 /** Goes wherever the result of `defineStateMachine` goes. */
@@ -75,12 +87,30 @@ export function defineObject<
   State,
   Handlers extends Record<string, ObjectHandler<State>>,
   Reads extends Record<string, ReadHandler<State>> = NoReads,
->(definition: ObjectDefinition<State, Handlers, Reads>): DefinedObject<State, Handlers, Reads> {
+  Schemas extends Record<string, ArgumentSchema> = NoReads,
+>(
+  definition: ObjectDefinition<State, Handlers, Reads, Schemas> & {
+    readonly commands: NoInfer<TakingOutputs<State, Schemas, [at: CommandMoment]>> & Record<string, unknown>;
+    readonly reads?: NoInfer<TakingOutputs<State, Schemas, []>>;
+    readonly schemas?: NoInfer<Record<Exclude<keyof Schemas, keyof Handlers | keyof Reads>, never>>;
+  },
+): DefinedObject<State, TakingInputs<Handlers, Schemas>, TakingInputs<Reads, Schemas>> {
   const program = checkDefinition(definition as ObjectDefinition<unknown, object, object>);
+  const methods = {
+    reads: readMakers(withSchemas(definition.reads ?? {}, definition.schemas)) as ReadMakers<
+      State,
+      TakingInputs<Reads, Schemas>
+    >,
+    commands: commandMakers(program.handlers.keys()) as CommandMakers<TakingInputs<Handlers, Schemas>>,
+  };
+  const { remote } = definition;
   return {
-    reads: readMakers(definition.reads ?? {}) as ReadMakers<State, Reads>,
-    commands: commandMakers(program.handlers.keys()) as CommandMakers<Handlers>,
-    create: () => new ObjectMachine<State>(program),
+    ...methods,
+    ...(remote && { [REMOTE]: true }),
+    create: () =>
+      remote
+        ? new RemoteMachine<State>(program, methods as unknown as RemoteMethods)
+        : new ObjectMachine<State>(program),
   };
 }
 
@@ -101,18 +131,49 @@ function checkDefinition(definition: ObjectDefinition<unknown, object, object>):
     checkFunction(handler, `command ${name}`);
   }
   for (const [name, read] of Object.entries(reads)) checkFunction(read, `read ${name}`);
+  const names = [...Object.keys(commands), ...Object.keys(reads)];
+  checkRemote(definition.remote, names);
+  checkSchemas(definition.schemas, names);
   if (alarmAt !== undefined) checkFunction(alarmAt, "alarmAt");
   if (!(typeof maxStateBytes === "number" && maxStateBytes > 0))
     throw badDefinition("maxStateBytes must be a number above 0");
   return {
     initial,
     // Looked up by what a client has sent: "constructor" and its like must find nothing.
-    handlers: new Map(Object.entries(commands)),
+    handlers: new Map(Object.entries(withSchemas(commands, definition.schemas))),
     alarmAt,
     migrations: checkMigrations(migrations),
     legacy: legacy === undefined ? undefined : checkLegacy(legacy),
     maxStateBytes,
   };
+}
+
+function checkRemote(remote: unknown, names: readonly string[]): void {
+  if (remote === undefined || remote === false) return;
+  if (remote !== true) throw badDefinition("remote must be true or false");
+  for (const [at, name] of names.entries()) {
+    if (name === "then" || name === "toJSON")
+      throw badDefinition(
+        `with remote, no command or read can be called "${name}": ${name === "then" ? "await" : "JSON.stringify"} would call it`,
+      );
+    if (names.indexOf(name) < at)
+      throw badDefinition(
+        `"${name}" is both a command and a read: with remote, a handle has one method of each name`,
+      );
+  }
+}
+
+function checkSchemas(schemas: unknown, names: readonly string[]): void {
+  if (schemas === undefined) return;
+  if (typeof schemas !== "object" || schemas === null)
+    throw badDefinition("schemas must be an object, as { book: schema }");
+  for (const [name, schema] of Object.entries(schemas)) {
+    if (!names.includes(name)) throw badDefinition(`schemas has "${name}", which is no command or read`);
+    if (typeof schema?.["~standard"]?.validate !== "function")
+      throw badDefinition(
+        `the schema of ${name} is no Standard Schema, as those of zod, valibot and arktype are`,
+      );
+  }
 }
 
 function checkMigrations(migrations: readonly Migration[]): Migration[] {

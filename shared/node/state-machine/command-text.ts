@@ -4,7 +4,7 @@ import { members, parseJson } from "../../util/json.ts";
 import type { TextCommand } from "./command.ts";
 import { stateFromText, stateToText } from "./state-text.ts";
 import type { ValueCopy } from "./value-copy.ts";
-import { copyValue } from "./value-copy.ts";
+import { copyValue, MAX_ARGUMENT_DEPTH } from "./value-copy.ts";
 
 /**
  * In the log a command of `defineStateMachine` is the text `NAME ARGUMENT`. With TEXT_SCHEMA the argument is JSON. With this
@@ -12,8 +12,6 @@ import { copyValue } from "./value-copy.ts";
  */
 export const TYPED_SCHEMA = 0x3e55_7e9d;
 
-/** No argument is so deep, and a deeper one could overflow the stack of code that walks through it. */
-const MAX_ARGUMENT_DEPTH = 100;
 /** A Set takes two levels of the text. */
 const MAX_TYPED_TEXT_DEPTH = 2 * MAX_ARGUMENT_DEPTH + 1;
 

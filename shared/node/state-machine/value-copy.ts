@@ -18,6 +18,9 @@ export function copyValue(value: unknown, name: string, deepest: number): ValueC
   return { value: copier.copy(value), isTyped: copier.isTyped };
 }
 
+/** No argument is so deep, and a deeper one could overflow the stack of code that walks through it. */
+export const MAX_ARGUMENT_DEPTH = 100;
+
 /** Stands for the copy of an object whose parts are being copied. */
 const OPEN = Symbol();
 

@@ -1,0 +1,98 @@
+import { RaftLiteError } from "../../errors.ts";
+import { copyResult, MAX_RESULT_DEPTH } from "../../node/state-machine/define-state-machine.ts";
+import { resultToJson } from "../../node/state-machine/result-json.ts";
+import { StateWriter } from "../../node/state-machine/state-writer.ts";
+import { TIME_HEADER } from "../../protocol/call-id.ts";
+import type { MethodAnswer, MethodRefusal } from "../../protocol/object-calls.ts";
+import { DIGEST_HEADER, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
+import { hashText } from "../../raft/encoding.ts";
+import { crc32c } from "../../storage/crc32c.ts";
+import { printable } from "../../text/printable.ts";
+import type { HttpHost } from "../host.ts";
+import { JSON_TYPE, withLogTime } from "../reply.ts";
+import type { MethodCall } from "./method-call.ts";
+
+/** An answer to a watch, as it is sent. */
+export interface WatchMessage {
+  readonly text: string;
+  readonly digest: string;
+}
+
+/** Runs a read. Throws if the node cannot open its state, because another node may. */
+export function answerOfRead(read: () => unknown): MethodAnswer {
+  try {
+    return { result: read() };
+  } catch (error) {
+    if (isReadRefusal(error)) return answerOfReadRefusal(error);
+    throw error;
+  }
+}
+
+export function isReadRefusal(error: unknown): error is RaftLiteError {
+  return error instanceof RaftLiteError && !(error.status === 503 && error.details.outcome === "none");
+}
+
+export function answerOfReadRefusal(error: RaftLiteError): MethodAnswer {
+  const { code, message, status } = error;
+  try {
+    return {
+      refusal: {
+        code,
+        message,
+        status,
+        details: copyResult(code, error.details) as MethodRefusal["details"],
+      },
+    };
+  } catch {
+    // As for a command, details that cannot be sent are omitted.
+    return { refusal: { code, message, status, details: {} } };
+  }
+}
+
+/** For a refusal that came through the log. Throws it unless it is the handler's, as for a call that has expired. */
+export function answerOfRefusal(
+  { code, message, status, details }: MethodRefusal,
+  time?: number,
+): MethodAnswer {
+  if (details.outcome === "none" && (status < 500 || details.applied === true))
+    return { refusal: { code, message, status, details } };
+  throw withLogTime(new RaftLiteError(code, message, { status, details }), time);
+}
+
+export function typedText(answer: MethodAnswer): string {
+  return [...new StateWriter(true, [], MAX_RESULT_DEPTH + 2).write(answer)].join("");
+}
+
+/** The digest is two unrelated 32-bit hashes, because the platform's own digests are asynchronous. */
+export function watchMessage(json: string): WatchMessage {
+  const text = printable(json);
+  return { text, digest: `${text.length} ${hashText(text)} ${crc32c(new TextEncoder().encode(text))}` };
+}
+
+/** null: the answer is still the one that the client has. */
+export function watchReply(host: HttpHost, message: WatchMessage | null): Response {
+  if (message === null) return host.respond(null, { status: 204, headers: {} });
+  const headers = { "content-type": TYPED_VALUE_TYPE, [DIGEST_HEADER]: message.digest };
+  return host.respond(message.text, { status: 200, headers });
+}
+
+/** For a caller that sends plain JSON, a refusal is thrown, and so becomes problem details. `time`: the log's time. */
+export function methodReply(
+  host: HttpHost,
+  { isTyped }: MethodCall,
+  answer: MethodAnswer,
+  time?: number,
+): Response {
+  const headers = {
+    "content-type": isTyped ? TYPED_VALUE_TYPE : JSON_TYPE,
+    ...(time !== undefined && { [TIME_HEADER]: String(time) }),
+  };
+  const reply = (json: string): Response => host.respond(printable(json), { status: 200, headers });
+  if (isTyped) return reply(typedText(answer));
+  if ("result" in answer) return reply(`{"result":${resultToJson(answer.result) ?? "null"}}`);
+  const { code, message, status, details } = answer.refusal;
+  throw withLogTime(
+    new RaftLiteError(code, message, { status, details: JSON.parse(resultToJson(details)!) }),
+    time,
+  );
+}

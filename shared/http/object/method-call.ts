@@ -1,0 +1,62 @@
+import type { RemoteMethods } from "../../node/objects/remote.ts";
+import { copyArgument } from "../../node/state-machine/command-text.ts";
+import { OBJECT_PATH, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
+import { parseJson } from "../../util/json.ts";
+import { httpError } from "../http-error.ts";
+import { parseValue } from "../json.ts";
+import { parameter, parametersOf } from "../parameters.ts";
+import { percentDecoded } from "../percent-decoded.ts";
+import type { HttpRequest } from "../request.ts";
+import { parseTypedArgument } from "./typed-argument.ts";
+
+export const METHOD_PATH = new RegExp(`^${OBJECT_PATH}([^/]+)$`);
+
+/** A request to /v1/object/METHOD. */
+export interface MethodCall {
+  readonly method: string;
+  readonly isRead: boolean;
+  readonly argument: unknown;
+  /** See `TYPED_VALUE_TYPE`. */
+  readonly isTyped: boolean;
+  /** For a watch: the digest of the answer that the client has, or "" if it has none. */
+  readonly known: string | undefined;
+}
+
+/** undefined: the path is that of another route. Throws `bad-path`. */
+export function methodIn(path: string): string | undefined {
+  const segment = METHOD_PATH.exec(path)?.[1];
+  const method = segment && percentDecoded(segment);
+  if (method === null) throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
+  return method;
+}
+
+/** Throws `unknown-method`. The message lists no names, because the caller may be allowed only some. */
+export function checkMethod({ commands, reads }: RemoteMethods, method: string, isWatched: boolean): void {
+  if (Object.hasOwn(reads, method) || (!isWatched && Object.hasOwn(commands, method))) return;
+  const name = JSON.stringify(method.slice(0, 100));
+  const message = isWatched
+    ? `no read is called ${name}, and only a read can be watched`
+    : `no command or read is called ${name}`;
+  throw httpError(404, "unknown-method", message);
+}
+
+export function parseMethodCall(
+  methods: RemoteMethods,
+  method: string,
+  request: HttpRequest,
+  body: string,
+): MethodCall {
+  const known = parameter({ parameters: parametersOf(request.url) }, "watch");
+  checkMethod(methods, method, known !== undefined);
+  const isTyped = request.headers.get("content-type")?.startsWith(TYPED_VALUE_TYPE) === true;
+  if (known !== undefined && !isTyped)
+    throw httpError(400, "bad-parameter", "the parameter watch is for `watch` of raft-lite/client");
+  const argument = isTyped ? parseTypedArgument(method, body) : parseJsonArgument(method, body);
+  return { method, isRead: Object.hasOwn(methods.reads, method), argument, isTyped, known };
+}
+
+function parseJsonArgument(method: string, body: string): unknown {
+  if (body.trim() === "") return undefined;
+  // `parseValue` explains a mistake. It does not come first, because it gives the field `Flags` a meaning.
+  return copyArgument(method, parseJson(body) ?? parseValue(body, '{"seat":"1A"} or "1A"')).value;
+}

@@ -1,0 +1,64 @@
+import { expect, expectTypeOf } from "vitest";
+import { z } from "zod";
+import { connect, watch } from "../../../../exports/client.ts";
+import { defineObject } from "../../../../exports/main.ts";
+import { startNode } from "../../../../exports/node-host.ts";
+import { test } from "../../../support/process/sandbox-test.ts";
+
+/** A second run would refuse the output of the first. */
+const length = z.object({ word: z.string() }).transform(({ word }) => word.length);
+const initial = () => ({ count: 0 });
+const define = (remote: boolean) =>
+  defineObject({
+    remote,
+    initial,
+    schemas: { add: length, plus: length, slow: z.string().refine(async () => true) },
+    commands: { add: (state, by) => (state.count += by.valueOf()), slow: () => 1, set: (state, to: number) => (state.count = to) },
+    reads: { plus: (state, by) => new Date(state.count + by.valueOf()), count: (state) => state.count },
+  });
+
+test("a schema runs once before its handler, however that is called", async ({ sandbox }) => {
+  const [port] = await sandbox.ports(1);
+  const words = define(true);
+  await using node = await startNode({ id: "A", port, dataDir: sandbox.folder("A"), stateMachine: words.create(), log: () => undefined });
+  const handle = connect<typeof words>({ nodes: [`http://127.0.0.1:${port}`] });
+  await node.execute(words.commands.add({ word: "a" }));
+  await node.execute('add {"word":"bc"}');
+  expect(await handle.add({ word: "def" })).toBe(6);
+  expect(await node.read(words.reads.plus({ word: "g" }))).toEqual(new Date(7));
+  expectTypeOf(handle.add).toEqualTypeOf<(argument: { word: string }) => Promise<number>>();
+  expectTypeOf(handle.plus).returns.toEqualTypeOf<Promise<Date>>();
+
+  const refusal = { code: "bad-argument", status: 400, details: { issues: [{ path: ["word"], message: expect.any(String) }] } };
+  // @ts-expect-error The word is no string.
+  await expect(handle.add({ word: 1 })).rejects.toMatchObject(refusal);
+  // @ts-expect-error The word is missing.
+  await expect(watch(handle, "plus", {}).next()).rejects.toMatchObject(refusal);
+  // @ts-expect-error The argument is missing.
+  await expect(handle.plus()).rejects.toMatchObject({ code: "bad-argument" });
+  // @ts-expect-error There is no such method.
+  await expect(handle.minus()).rejects.toMatchObject({ code: "unknown-method" });
+  await expect(handle.slow("")).rejects.toThrow("the schema of slow is asynchronous");
+});
+
+test("without remote, the route's 404 names the option", async ({ sandbox }) => {
+  const [port] = await sandbox.ports(1);
+  const words = define(false);
+  await using _node = await startNode({ id: "A", port, dataDir: sandbox.folder("A"), stateMachine: words.create(), log: () => undefined });
+  await expect(connect<typeof words>({ nodes: [`http://127.0.0.1:${port}`] }).count()).rejects.toThrow(/404 .*remote: true/);
+});
+
+test("a definition is refused for names that a handle cannot have, and for wrong schemas", () => {
+  const commands = { add: (_: unknown, by: number) => by };
+  for (const name of ["then", "toJSON", "add"]) {
+    const definition = { initial, commands, reads: { [name]: () => 1 } };
+    expect(defineObject(definition).reads).toHaveProperty(name);
+    expect(() => defineObject({ ...definition, remote: true })).toThrow(`"${name}"`);
+  }
+  // @ts-expect-error There is no such method.
+  expect(() => defineObject({ initial, commands, schemas: { ad: length } })).toThrow("no command or read");
+  // @ts-expect-error It is no schema.
+  expect(() => defineObject({ initial, commands, schemas: { add: {} } })).toThrow("no Standard Schema");
+  // @ts-expect-error The handler does not take the schema's output.
+  defineObject({ initial, commands, schemas: { add: z.string() } });
+});

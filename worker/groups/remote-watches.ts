@@ -1,0 +1,87 @@
+import { authorization } from "../../shared/http/access/auth.ts";
+import { webHost } from "../../shared/http/host.ts";
+import type { WatchMessage } from "../../shared/http/object/method-answer.ts";
+import { watchMessage, watchReply } from "../../shared/http/object/method-answer.ts";
+import { checkMethod } from "../../shared/http/object/method-call.ts";
+import { parseTypedArgument } from "../../shared/http/object/typed-argument.ts";
+import { parameter, parametersOf } from "../../shared/http/parameters.ts";
+import { percentDecoded } from "../../shared/http/percent-decoded.ts";
+import { POLL_MS, SOCKET_PROTOCOL, TOKEN_PROTOCOL } from "../../shared/protocol/object-calls.ts";
+import type { ObjectSocket } from "../platform.ts";
+import { openWatch } from "./forward.ts";
+import type { GroupMachine, GroupTarget } from "./handle.ts";
+import { NORMAL_CLOSURE, useSockets } from "./sockets.ts";
+import { watchedText } from "./watched-read.ts";
+
+/** The Worker's part of `watch` of raft-lite/client. */
+
+const PROTOCOL_HEADER = "sec-websocket-protocol";
+
+/** The Worker's end of a member's socket. */
+interface WorkerSocket extends ObjectSocket {
+  accept(): void;
+  addEventListener(type: string, listener: (event: { readonly data?: unknown }) => void): void;
+}
+
+export function isUpgrade({ method, headers }: Request): boolean {
+  return method === "GET" && headers.get("upgrade")?.toLowerCase() === "websocket";
+}
+
+function protocolsOf({ headers }: Request): string[] {
+  return (headers.get(PROTOCOL_HEADER) ?? "").split(",").map((name) => name.trim());
+}
+
+/** Copies a token from a socket's subprotocol to the header `authorization`, where the guard and `authorize` look for it. */
+export function withSocketToken(request: Request): Request {
+  if (!isUpgrade(request)) return request;
+  const offered = protocolsOf(request).find((name) => name.startsWith(TOKEN_PROTOCOL)) ?? "";
+  const token = percentDecoded(offered.slice(TOKEN_PROTOCOL.length).replace(/../g, "%$&")) ?? "";
+  if (!/^[!-~]+$/.test(token)) return request;
+  const headers = new Headers(request.headers);
+  headers.set("authorization", authorization(token));
+  return new Request(request, { headers });
+}
+
+export async function openRemoteSocket(
+  machine: GroupMachine,
+  target: GroupTarget,
+  read: string,
+  request: Request,
+): Promise<Response> {
+  checkMethod(machine, read, true);
+  const argument = parseTypedArgument(
+    read,
+    parameter({ parameters: parametersOf(request.url) }, "argument") ?? "",
+  );
+  const reply = await openWatch(target, watchedText(machine, read, argument, true));
+  if (reply.status === 101 && protocolsOf(request).includes(SOCKET_PROTOCOL))
+    reply.headers.set(PROTOCOL_HEADER, SOCKET_PROTOCOL);
+  return reply;
+}
+
+/** Waits for an answer whose digest is not `known`. The Worker waits on a socket, so the member can hibernate. */
+export async function longPoll(
+  target: GroupTarget,
+  watched: string,
+  known: string,
+  signal: AbortSignal,
+): Promise<Response> {
+  const opened = await openWatch(target, watched);
+  const { webSocket } = opened as { readonly webSocket?: WorkerSocket | null };
+  if (!webSocket) return opened;
+  const { promise, resolve } = Promise.withResolvers<WatchMessage | null>();
+  const end = (): void => resolve(null);
+  const timer = setTimeout(end, signal.aborted ? 0 : POLL_MS);
+  signal.addEventListener("abort", end);
+  webSocket.addEventListener("close", end);
+  webSocket.addEventListener("error", end);
+  webSocket.addEventListener("message", ({ data }) => {
+    const message = watchMessage(String(data));
+    if (message.digest !== known) resolve(message);
+  });
+  webSocket.accept();
+  const message = await promise;
+  clearTimeout(timer);
+  useSockets([webSocket], (socket) => socket.close(NORMAL_CLOSURE));
+  return watchReply(webHost, message);
+}
