@@ -1,9 +1,5 @@
 import { RaftLiteError } from "raft-lite";
-import { parseBooking } from "./show.ts";
-import { shows } from "./shows.ts";
-
-/** Every name that is written becomes three billed objects, so the public cannot choose names. */
-const NAMES = ["friday", "saturday"];
+import { NAMES, shows } from "./shows.ts";
 
 export class Show extends shows.Member {}
 
@@ -11,13 +7,14 @@ export default {
   async fetch(request) {
     const { pathname } = new URL(request.url);
     if (pathname.startsWith("/g/")) return await shows.fetch(request);
+    // The page needs only the line above. The rest shows a route of the Worker's own.
     const [, name = "", action] = /^\/shows\/(\w+)(\/hold)?$/.exec(pathname) ?? [];
     if (!NAMES.includes(name)) return Response.json({ detail: "there is no such show" }, { status: 404 });
     const group = shows.getByName(name);
     try {
-      if (request.headers.get("upgrade") === "websocket") return await shows.watch(name, "seats");
       if (request.method !== "POST") return Response.json(await group.seats());
-      const booking = parseBooking(await request.json().catch(() => null));
+      // The schema checks the body.
+      const booking = (await request.json().catch(() => null)) as Parameters<typeof group.book>[0];
       if (action === "/hold") return Response.json({ until: await group.hold(booking) });
       return Response.json({ booked: await group.book(booking) });
     } catch (error) {

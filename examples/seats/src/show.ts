@@ -1,12 +1,14 @@
 import type { Migration } from "raft-lite";
 import { defineObject, RaftLiteError } from "raft-lite";
+import * as z from "zod";
 
-/** Rows 1 to 4, seats A to F. */
-const SEAT = /^[1-4][A-F]$/;
-const MAX_NAME_LENGTH = 40;
 export const HOLD_MS = 60_000;
 
-type Booking = { seat: string; who: string };
+const booking = z.object({
+  seat: z.string().regex(/^[1-4][A-F]$/, "the seats are 1A to 4F"),
+  who: z.string().max(40).regex(/\S/, "a booking needs a name"),
+});
+
 /** `until`: when the hold ends, in milliseconds since the epoch; null: the seat is booked. */
 type Seat = { who: string; until: number | null };
 
@@ -24,16 +26,18 @@ export const migrations: Migration[] = [
 /** The seats of one show. The leader runs a handler once, so it may use the clock. */
 export const show = defineObject({
   initial: () => ({ seats: new Map<string, Seat>() }),
+  remote: true,
+  schemas: { hold: booking, book: booking },
   commands: {
     /** Returns when the hold ends. */
-    hold(state, { seat, who }: Booking) {
+    hold(state, { seat, who }) {
       if (state.seats.has(seat)) throw taken(seat);
       const until = Date.now() + HOLD_MS;
       state.seats.set(seat, { who, until });
       return until;
     },
     /** Books a free seat, or one that the same person holds. Returns the number of booked seats. */
-    book(state, { seat, who }: Booking) {
+    book(state, { seat, who }) {
       const before = state.seats.get(seat);
       if (before !== undefined && (before.until === null || before.who !== who)) throw taken(seat);
       state.seats.set(seat, { who, until: null });
@@ -55,12 +59,4 @@ export const show = defineObject({
 
 function taken(seat: string): RaftLiteError {
   return new RaftLiteError("taken", `${seat} is taken`, { status: 409 });
-}
-
-/** Checks a request's body in the Worker, so that a wrong one costs no write. */
-export function parseBooking(body: unknown): Booking {
-  const { seat, who } = Object(body) as Record<string, unknown>;
-  const isName = typeof who === "string" && who.trim() !== "" && who.length <= MAX_NAME_LENGTH;
-  if (typeof seat === "string" && SEAT.test(seat) && isName) return { seat, who };
-  throw new RaftLiteError("bad-booking", 'send a booking such as {"seat":"1A","who":"ann"}', { status: 400 });
 }

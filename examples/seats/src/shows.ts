@@ -2,13 +2,17 @@ import { DurableObject, env } from "cloudflare:workers";
 import { createRaftGroups } from "raft-lite/worker";
 import { show } from "./show.ts";
 
+/** Every name that is written becomes three billed objects, so the public cannot choose names. */
+export const NAMES = ["friday", "saturday"];
+const PUBLIC_METHODS = ["seats", "hold", "book"];
+
 export const shows = createRaftGroups(DurableObject, {
   env,
   binding: "SHOWS",
   machine: show,
   alarm: (group) => group.expire(),
-  // The routes under /g can delete a show, or download it.
-  authorize: isAdmin,
+  // The other routes under /g can delete a show, or download it.
+  authorize: (request, name, method = "") => (NAMES.includes(name) && PUBLIC_METHODS.includes(method)) || isAdmin(request),
 });
 
 /** Without the secret ADMIN_TOKEN no request is an admin's. */

@@ -1,3 +1,5 @@
+import { connect, watch } from "raft-lite/client";
+import type { show } from "../src/show.ts";
 import { reset } from "cloudflare:test";
 import { exports } from "cloudflare:workers";
 import { afterEach, expect, test, vi } from "vitest";
@@ -54,15 +56,16 @@ test("the alarm ends a hold, and leaves a booking", async () => {
   expect(await seatsOf("friday")).toEqual({ "1B": bookedBy("bob") });
 });
 
-test("the socket sends the seats, and again after a booking", async () => {
-  const socket = (await ask("/shows/friday", { headers: { upgrade: "websocket" } })).webSocket!;
-  const messages: unknown[] = [];
-  socket.addEventListener("message", ({ data }) => void messages.push(JSON.parse(String(data))));
-  socket.accept();
-  await vi.waitFor(() => expect(messages).toEqual([{ value: {} }]));
-  await book("1A", "ann");
-  await vi.waitFor(() => expect(messages.at(-1)).toEqual({ value: { "1A": bookedBy("ann") } }));
-  socket.close();
+test("a visitor can book and watch, and can call only what is listed", async () => {
+  const open = (name: string) => connect<typeof show>({ nodes: [`https://seats.test/g/${name}`], fetch: (request) => exports.default.fetch(request) });
+  const friday = open("friday");
+  const seats = watch(friday, "seats");
+  expect((await seats.next()).value).toEqual({});
+  await friday.book({ seat: "1A", who: "ann" });
+  expect((await seats.next()).value).toEqual({ "1A": bookedBy("ann") });
+  await seats.return();
+  await expect(friday.expire()).rejects.toMatchObject({ status: 403 });
+  await expect(open("monday").seats()).rejects.toMatchObject({ status: 403 });
 });
 
 test("the migrations keep the bookings of the first version", () => {
@@ -71,7 +74,7 @@ test("the migrations keep the bookings of the first version", () => {
   expect(state).toEqual({ seats: new Map([["1A", bookedBy("ann")]]) });
 });
 
-test("only an admin may use the routes of a group", async () => {
+test("only an admin may use the other routes of a group", async () => {
   await book("1A", "ann");
   const remove = (token: string) =>
     ask("/g/friday", { method: "DELETE", headers: { authorization: `Bearer ${token}` } });

@@ -24,6 +24,7 @@ export class LongPolls {
 
   /** Resolves with the first answer that differs, or with null if the wait ends before that. */
   async next(poll: LongPoll, signal: AbortSignal | undefined): Promise<WatchMessage | null> {
+    // The state may have changed since the caller's read.
     const present = poll.read();
     if (present.digest !== poll.known) return present;
     let found: WatchMessage | null = null;

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { connect, watch } from "../../../exports/client.ts";
 import { DIGEST_HEADER, SOCKET_HEADER, TYPED_VALUE_TYPE } from "../../../shared/protocol/object-calls.ts";
-import type { till } from "../../worker/support/remote-object.ts";
+import type { till } from "../../support/remote-object.ts";
 
 const handle = () => connect<typeof till>({ nodes: ["http://127.0.0.1:1/g/a"] });
 const headers = { "content-type": TYPED_VALUE_TYPE, [DIGEST_HEADER]: "d", [SOCKET_HEADER]: "1" };

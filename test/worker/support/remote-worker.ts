@@ -3,7 +3,7 @@ import { defineObject } from "../../../shared/node/objects/define-object.ts";
 import { createRaftObject } from "../../../worker/create-raft-object.ts";
 import { createRaftWorker } from "../../../worker/create-raft-worker.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
-import { till } from "./remote-object.ts";
+import { till } from "../../support/remote-object.ts";
 
 const cluster = createRaftWorker();
 const groups = createRaftGroups(DurableObject, {
