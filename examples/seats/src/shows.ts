@@ -12,7 +12,8 @@ export const shows = createRaftGroups(DurableObject, {
   machine: show,
   alarm: (group) => group.expire(),
   // The other routes under /g can delete a show, or download it.
-  authorize: (request, name, method = "") => (NAMES.includes(name) && PUBLIC_METHODS.includes(method)) || isAdmin(request),
+  authorize: (request, name, method = "") =>
+    (NAMES.includes(name) && PUBLIC_METHODS.includes(method)) || isAdmin(request),
 });
 
 /** Without the secret ADMIN_TOKEN no request is an admin's. */

@@ -1,8 +1,8 @@
-import { connect, watch } from "raft-lite/client";
-import type { show } from "../src/show.ts";
 import { reset } from "cloudflare:test";
 import { exports } from "cloudflare:workers";
+import { connect, watch } from "raft-lite/client";
 import { afterEach, expect, test, vi } from "vitest";
+import type { show } from "../src/show.ts";
 import { HOLD_MS, migrations } from "../src/show.ts";
 import { shows } from "../src/shows.ts";
 
@@ -57,7 +57,11 @@ test("the alarm ends a hold, and leaves a booking", async () => {
 });
 
 test("a visitor can book and watch, and can call only what is listed", async () => {
-  const open = (name: string) => connect<typeof show>({ nodes: [`https://seats.test/g/${name}`], fetch: (request) => exports.default.fetch(request) });
+  const open = (name: string) =>
+    connect<typeof show>({
+      nodes: [`https://seats.test/g/${name}`],
+      fetch: (request) => exports.default.fetch(request),
+    });
   const friday = open("friday");
   const seats = watch(friday, "seats");
   expect((await seats.next()).value).toEqual({});

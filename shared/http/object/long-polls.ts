@@ -8,8 +8,8 @@ interface LongPoll {
   readonly key: string;
   /** The digest of the answer that the client has. */
   readonly known: string;
-  /** Reads the node's own state. */
-  readonly read: () => WatchMessage;
+  /** Reads the node's own state. null: only a new request can read it. */
+  readonly read: () => WatchMessage | null;
 }
 
 /** The watches that wait at one node. After a turn that has changed the state, each distinct read runs once. */
@@ -26,7 +26,7 @@ export class LongPolls {
   async next(poll: LongPoll, signal: AbortSignal | undefined): Promise<WatchMessage | null> {
     // The state may have changed since the caller's read.
     const present = poll.read();
-    if (present.digest !== poll.known) return present;
+    if (present?.digest !== poll.known) return present;
     let found: WatchMessage | null = null;
     const subscribe = (wake: () => void) => {
       this.#waiting.set(poll, (message) => {
@@ -47,11 +47,11 @@ export class LongPolls {
 
   #refresh(): void {
     this.#isRefreshDue = false;
-    const messages = new Map<string, WatchMessage>();
+    const messages = new Map<string, WatchMessage | null>();
     for (const [{ key, known, read }, end] of this.#waiting) {
       try {
         const message = getOrAdd(messages, key, read);
-        if (message.digest !== known) end(message);
+        if (message?.digest !== known) end(message);
       } catch {
         // The state cannot be opened. The client's next request gets that error.
         end(null);

@@ -1,13 +1,13 @@
 import { RaftLiteError } from "../../errors.ts";
 import { copyResult, MAX_RESULT_DEPTH } from "../../node/state-machine/define-state-machine.ts";
 import { resultToJson } from "../../node/state-machine/result-json.ts";
-import { StateWriter } from "../../node/state-machine/state-writer.ts";
 import { TIME_HEADER } from "../../protocol/call-id.ts";
 import type { MethodAnswer, MethodRefusal } from "../../protocol/object-calls.ts";
 import { DIGEST_HEADER, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
 import { hashText } from "../../raft/encoding.ts";
 import { crc32c } from "../../storage/crc32c.ts";
 import { printable } from "../../text/printable.ts";
+import { StateWriter } from "../../util/state-writer.ts";
 import type { HttpHost } from "../host.ts";
 import { JSON_TYPE, withLogTime } from "../reply.ts";
 import type { MethodCall } from "./method-call.ts";

@@ -5,6 +5,7 @@ import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "../../storage/deletion.
 import type { LogEntry } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { joinBytes } from "../../util/join-bytes.ts";
+import { stateFromText } from "../../util/state-text.ts";
 import type { Command } from "../state-machine/command.ts";
 import type {
   CommandRunner,
@@ -16,7 +17,6 @@ import type {
 import { decodeArgument, describeTyped, partsOf, TYPED_SCHEMA } from "../state-machine/command-text.ts";
 import type { MemoryStateMachine } from "../state-machine/define-state-machine.ts";
 import { OPEN_STATE, RUNNER } from "../state-machine/hooks.ts";
-import { stateFromText } from "../state-machine/state-text.ts";
 import type { ObjectCosts } from "../state-machine/work.ts";
 import { BYTES_PER_WORK, WORK_PER_TURN } from "../state-machine/work.ts";
 import { isChange, PIECE_BYTES, readHead, writeChange } from "./change-entry.ts";

@@ -1,5 +1,5 @@
+import { stateToText } from "../../util/state-text.ts";
 import type { Moment } from "../state-machine/deterministic-run.ts";
-import { stateToText } from "../state-machine/state-text.ts";
 import type { LegacyProgram } from "./legacy-state.ts";
 import { Mirror } from "./mirror.ts";
 

@@ -1,6 +1,6 @@
 import { asResult, isLookalike } from "../../protocol/refusal.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
-import { stateFromText, stateToText } from "./state-text.ts";
+import { stateFromText, stateToText } from "../../util/state-text.ts";
 
 /** What the first entry of a call gave its client. */
 export interface FirstOutcome {

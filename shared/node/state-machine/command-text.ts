@@ -1,10 +1,10 @@
 import { RaftLiteError } from "../../errors.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { members, parseJson } from "../../util/json.ts";
+import { stateFromText, stateToText } from "../../util/state-text.ts";
+import type { ValueCopy } from "../../util/value-copy.ts";
+import { copyValue, MAX_ARGUMENT_DEPTH } from "../../util/value-copy.ts";
 import type { TextCommand } from "./command.ts";
-import { stateFromText, stateToText } from "./state-text.ts";
-import type { ValueCopy } from "./value-copy.ts";
-import { copyValue, MAX_ARGUMENT_DEPTH } from "./value-copy.ts";
 
 /**
  * In the log a command of `defineStateMachine` is the text `NAME ARGUMENT`. With TEXT_SCHEMA the argument is JSON. With this

@@ -1,4 +1,4 @@
-import { stateAndDeletedFromText, stateToText } from "./state-text.ts";
+import { stateAndDeletedFromText, stateToText } from "../../util/state-text.ts";
 
 /** How a state in memory is stored. */
 export interface StateForm<State> {

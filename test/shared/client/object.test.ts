@@ -26,7 +26,10 @@ beforeEach(() => {
   sockets = [];
   vi.useFakeTimers();
   vi.stubGlobal("WebSocket", ScriptedSocket);
-  vi.stubGlobal("fetch", vi.fn(async () => new Response('{"result":0}', { headers })));
+  vi.stubGlobal(
+    "fetch",
+    vi.fn(async () => new Response('{"result":0}', { headers })),
+  );
 });
 
 afterEach(() => void vi.useRealTimers().unstubAllGlobals());
@@ -52,15 +55,21 @@ test("a watch pings, and replaces its socket after 15 minutes or a missing pong"
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test.each([429, 503])("after %i a watch pauses for up to a minute, until its signal fires", async (status) => {
-  vi.stubGlobal("fetch", async () => new Response("", { status }));
-  const stop = new AbortController();
-  const times: number[] = [];
-  const next = watch(handle(), "count", { signal: stop.signal, onRetry: () => times.push(Date.now()) }).next();
-  await vi.advanceTimersByTimeAsync(600_000);
-  const longest = Math.max(...times.slice(1).map((time, at) => time - times[at]!));
-  expect(longest).toBeGreaterThanOrEqual(30_000);
-  expect(longest).toBeLessThanOrEqual(60_000);
-  stop.abort("enough");
-  await expect(next).rejects.toBe("enough");
-});
+test.each([429, 503])(
+  "after %i a watch pauses for up to a minute, until its signal fires",
+  async (status) => {
+    vi.stubGlobal("fetch", async () => new Response("", { status }));
+    const stop = new AbortController();
+    const times: number[] = [];
+    const next = watch(handle(), "count", {
+      signal: stop.signal,
+      onRetry: () => times.push(Date.now()),
+    }).next();
+    await vi.advanceTimersByTimeAsync(600_000);
+    const longest = Math.max(...times.slice(1).map((time, at) => time - times[at]!));
+    expect(longest).toBeGreaterThanOrEqual(30_000);
+    expect(longest).toBeLessThanOrEqual(60_000);
+    stop.abort("enough");
+    await expect(next).rejects.toBe("enough");
+  },
+);

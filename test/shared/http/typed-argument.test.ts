@@ -1,7 +1,10 @@
 import { expect, test } from "vitest";
 import { parseTypedArgument } from "../../../shared/http/object/typed-argument.ts";
 
-const doubling = JSON.stringify([[], ...Array.from({ length: 60 }, (_, at) => [{ $same: at + 1 }, { $same: at + 1 }])]);
+const doubling = JSON.stringify([
+  [],
+  ...Array.from({ length: 60 }, (_, at) => [{ $same: at + 1 }, { $same: at + 1 }]),
+]);
 
 test.each([
   ["a map without an array", '{"$map":{"length":4}}', "malformed"],

@@ -11,7 +11,11 @@ const groups = createRaftGroups(DurableObject, {
   machine: till,
   authorize: (_, name, method) => name !== "listed" || method === "count",
 });
-const local = createRaftGroups(DurableObject, { env, path: "/local", machine: defineObject({ initial: () => ({}), commands: { add: () => 1 } }) });
+const local = createRaftGroups(DurableObject, {
+  env,
+  path: "/local",
+  machine: defineObject({ initial: () => ({}), commands: { add: () => 1 } }),
+});
 
 export class RaftObject extends createRaftObject(DurableObject, { stateMachine: () => till.create() }) {}
 export class RaftGroup extends groups.Member {}

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { Mirror } from "../../../../shared/node/objects/mirror.ts";
-import { stateFromText, stateToText } from "../../../../shared/node/state-machine/state-text.ts";
+import { stateFromText, stateToText } from "../../../../shared/util/state-text.ts";
 import { Random } from "../../../../sim/random.ts";
 import { seeds } from "../../../support/seed.ts";
 import type { Untyped } from "../support/object-world.ts";

@@ -13,14 +13,24 @@ const define = (remote: boolean) =>
     remote,
     initial,
     schemas: { add: length, plus: length, slow: z.string().refine(async () => true) },
-    commands: { add: (state, by) => (state.count += by.valueOf()), slow: () => 1, set: (state, to: number) => (state.count = to) },
+    commands: {
+      add: (state, by) => (state.count += by.valueOf()),
+      slow: () => 1,
+      set: (state, to: number) => (state.count = to),
+    },
     reads: { plus: (state, by) => new Date(state.count + by.valueOf()), count: (state) => state.count },
   });
 
 test("a schema runs once before its handler, however that is called", async ({ sandbox }) => {
   const [port] = await sandbox.ports(1);
   const words = define(true);
-  await using node = await startNode({ id: "A", port, dataDir: sandbox.folder("A"), stateMachine: words.create(), log: () => undefined });
+  await using node = await startNode({
+    id: "A",
+    port,
+    dataDir: sandbox.folder("A"),
+    stateMachine: words.create(),
+    log: () => undefined,
+  });
   const handle = connect<typeof words>({ nodes: [`http://127.0.0.1:${port}`] });
   await node.execute(words.commands.add({ word: "a" }));
   await node.execute('add {"word":"bc"}');
@@ -29,7 +39,11 @@ test("a schema runs once before its handler, however that is called", async ({ s
   expectTypeOf(handle.add).toEqualTypeOf<(argument: { word: string }) => Promise<number>>();
   expectTypeOf(handle.plus).returns.toEqualTypeOf<Promise<Date>>();
 
-  const refusal = { code: "bad-argument", status: 400, details: { issues: [{ path: ["word"], message: expect.any(String) }] } };
+  const refusal = {
+    code: "bad-argument",
+    status: 400,
+    details: { issues: [{ path: ["word"], message: expect.any(String) }] },
+  };
   // @ts-expect-error The word is no string.
   await expect(handle.add({ word: 1 })).rejects.toMatchObject(refusal);
   // @ts-expect-error The word is missing.
@@ -44,8 +58,16 @@ test("a schema runs once before its handler, however that is called", async ({ s
 test("without remote, the route's 404 names the option", async ({ sandbox }) => {
   const [port] = await sandbox.ports(1);
   const words = define(false);
-  await using _node = await startNode({ id: "A", port, dataDir: sandbox.folder("A"), stateMachine: words.create(), log: () => undefined });
-  await expect(connect<typeof words>({ nodes: [`http://127.0.0.1:${port}`] }).count()).rejects.toThrow(/404 .*remote: true/);
+  await using _node = await startNode({
+    id: "A",
+    port,
+    dataDir: sandbox.folder("A"),
+    stateMachine: words.create(),
+    log: () => undefined,
+  });
+  await expect(connect<typeof words>({ nodes: [`http://127.0.0.1:${port}`] }).count()).rejects.toThrow(
+    /404 .*remote: true/,
+  );
 });
 
 test("a definition is refused for names that a handle cannot have, and for wrong schemas", () => {

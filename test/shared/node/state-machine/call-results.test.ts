@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { outcomeToText } from "../../../../shared/node/state-machine/call-results.ts";
-import { stateToText } from "../../../../shared/node/state-machine/state-text.ts";
-import { StateWriter } from "../../../../shared/node/state-machine/state-writer.ts";
+import { stateToText } from "../../../../shared/util/state-text.ts";
+import { StateWriter } from "../../../../shared/util/state-writer.ts";
 
 const outcome = (result: unknown) => ({ index: 3, ordinal: 1, term: 2, schema: 2, result });
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { stateFromText, stateToText } from "../../../../shared/node/state-machine/state-text.ts";
+import { stateFromText, stateToText } from "../../../../shared/util/state-text.ts";
 
 const write = (state: unknown) => [...stateToText(state)].join("");
 const back = (state: unknown) => stateFromText(write(state));

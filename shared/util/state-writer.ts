@@ -1,5 +1,5 @@
-import { toBase64 } from "../../util/base64.ts";
-import { NativeDate, prototypeOf } from "../../util/prototype-of.ts";
+import { toBase64 } from "./base64.ts";
+import { NativeDate, prototypeOf } from "./prototype-of.ts";
 
 /** Reading a deeper state could overflow the stack, which is smaller on some machines. */
 const MAX_STATE_DEPTH = 500;

@@ -1,4 +1,4 @@
-import { fromBase64 } from "../../util/base64.ts";
+import { fromBase64 } from "./base64.ts";
 import { StateWriter } from "./state-writer.ts";
 
 /**
