@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** About 1 % above the measured size, so that a change that adds much is noticed. */
+/** The ceiling is set once for a release. A change does not raise it. */
 const MAX_BYTES = 850_000;
 
 test("the Worker deploys, without a network, and is small", { timeout: 120_000 }, () => {

@@ -25,12 +25,14 @@ interface Job {
 /** Writes what a handler has done to the live objects as edits (edits.ts). */
 export class EditWriter {
   readonly #partOf: (live: object) => Part | undefined;
+  readonly #isLenient: boolean;
   readonly #jobs: Job[] = [];
   /** The edit of each new object. */
   readonly #numbers = new Map<object, number>();
 
-  /** `partOf`: the part of a live object, if the last walk has reached it. */
-  constructor(partOf: (live: object) => Part | undefined) {
+  /** `partOf`: the part of a live object, if the last walk has reached it. `isLenient`: as for `kindOf`. */
+  constructor(partOf: (live: object) => Part | undefined, isLenient = false) {
+    this.#isLenient = isLenient;
     this.#partOf = partOf;
   }
 
@@ -43,7 +45,7 @@ export class EditWriter {
     const edits: Edit[] = [];
     // Writing one job adds others.
     for (const job of this.#jobs) edits.push(this.#editOf(job));
-    this.#refuseSharedBytes(all);
+    if (!this.#isLenient) this.#refuseSharedBytes(all);
     return edits;
   }
 
@@ -61,7 +63,7 @@ export class EditWriter {
 
   #editOf(job: Job): Edit {
     const { live, isInPlace, depth, place } = job;
-    const kind = depth > MAX_DEPTH + 1 ? `more than ${MAX_DEPTH} levels deep` : kindOf(live);
+    const kind = depth > MAX_DEPTH + 1 ? `more than ${MAX_DEPTH} levels deep` : kindOf(live, this.#isLenient);
     if (typeof kind === "string") throw new TypeError(`${place()} is ${kind}`);
     const base = job.base?.kind === kind ? job.base : null;
     if (isInPlace && base === null)

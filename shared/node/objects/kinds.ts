@@ -31,16 +31,21 @@ const MAX_LISTED_BYTES = 4096;
 
 type Fields = Record<string, unknown>;
 
-/** The kind of an object, or in words why it is no plain data. An object of a derived class would not come back as one. */
-export function kindOf(value: object): Kind | string {
+/**
+ * The kind of an object, or in words why it is no plain data. An object of a derived class would not come back as one.
+ * `isLenient` ignores the fields that release 0.4 dropped.
+ */
+export function kindOf(value: object, isLenient = false): Kind | string {
   const kind = PROTOTYPES.indexOf(prototypeOf(value)) as Kind | -1;
   if (kind === -1) return `an object of class ${value.constructor?.name}`;
   if (Object.getOwnPropertySymbols(value).length > 0) return "an object with a symbol as a name";
-  if (kind === BYTES) return hasField(value as Uint8Array) ? "a Uint8Array with a field" : kind;
-  const names = Object.getOwnPropertyNames(value);
+  if (kind === BYTES) return !isLenient && hasField(value as Uint8Array) ? "a Uint8Array with a field" : kind;
+  const names = isLenient ? Object.keys(value) : Object.getOwnPropertyNames(value);
   if (kind === ARRAY) {
     // The positions come first, then `length`, then names of its own.
-    const isDense = names.length === (value as unknown[]).length + 1 && names.at(-1) === "length";
+    if (names.at(-1) === "length") names.pop();
+    const { length } = value as unknown[];
+    const isDense = names.length === length && (length === 0 || names.at(-1) === String(length - 1));
     return isDense ? kind : "an array with holes or with names";
   }
   if (kind > ARRAY) {
@@ -50,7 +55,7 @@ export function kindOf(value: object): Kind | string {
   }
   for (const name of names) {
     const { get, set, enumerable } = Object.getOwnPropertyDescriptor(value, name)!;
-    if (get ?? set) return `an object with a ${get ? "getter" : "setter"}, ${name}`;
+    if (get || (set && !isLenient)) return `an object with a ${get ? "getter" : "setter"}, ${name}`;
     if (!enumerable) return `an object with a field that is not enumerable, ${name}`;
   }
   return kind;
@@ -93,8 +98,7 @@ export function createEmpty(kind: Kind, items: readonly unknown[]): object {
   if (kind === MAP) return new Map();
   if (kind === SET) return new Set();
   if (kind === DATE) return new NativeDate(0);
-  // Adding a field throws, because a search for one would list every byte at every call.
-  return Object.preventExtensions(new Uint8Array(bytesOf(items).length));
+  return new Uint8Array(bytesOf(items).length);
 }
 
 /** Gives `live` exactly these items, in their order. It removes only what is out of place. */

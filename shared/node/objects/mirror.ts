@@ -1,3 +1,4 @@
+import { warn } from "../../text/warn.ts";
 import { EditWriter, MAX_DEPTH, placeOf } from "./edit-writer.ts";
 import type { AppliedEdits, Edit } from "./edits.ts";
 import { IN_PLACE, readEdits, writePrimitive } from "./edits.ts";
@@ -7,6 +8,10 @@ import { isPart, isUnchanged, memoryOf, Part, pathOf } from "./part.ts";
 
 /** `outgrows` walks the state again only after it may have grown by this much. */
 const REMEASURED_BYTES = 1_000_000;
+
+/** Every group of a program has the same losses, so each is warned of once. */
+const warnedLosses = new Set<string>();
+const MAX_WARNED_LOSSES = 20;
 
 /**
  * The replicated state, as a graph of parts that only edits change. Handlers and reads get *live* objects that mirror the
@@ -34,12 +39,12 @@ export class Mirror {
   /** The program may keep the live objects, so they must never change again. */
   #isLent = false;
 
-  /** A mirror of a copy of `state`. Throws as `diff` does. */
+  /** A mirror of a copy of `state`. Throws as `lenientDiff` does. */
   static of(state: unknown): Mirror {
     const mirror = new Mirror();
     mirror.open();
     (mirror.#root.live as unknown[]).push(state);
-    mirror.apply(mirror.diff());
+    mirror.apply(mirror.lenientDiff());
     mirror.discardLive();
     return mirror;
   }
@@ -52,6 +57,14 @@ export class Mirror {
       this.discardLive();
       this.#build();
     }
+    return (this.#root.live as unknown[])[0];
+  }
+
+  /** As `open`, with objects that no handler gets. Adding a field to their bytes does not throw (see `lenientDiff`). */
+  openForMigration(): unknown {
+    this.discardLive();
+    this.#build(true);
+    this.#isLent = true;
     return (this.#root.live as unknown[])[0];
   }
 
@@ -83,12 +96,14 @@ export class Mirror {
     }
   }
 
-  #build(): void {
+  #build(isLenient = false): void {
     const liveOf = (item: unknown): unknown => {
       if (!isPart(item)) return item;
       if (item.generation === this.#generation) return item.live;
       item.generation = this.#generation;
       item.live = createEmpty(item.kind, item.items);
+      // Adding a field throws, because a search for one would list every byte at every call.
+      if (item.kind === BYTES && !isLenient) Object.preventExtensions(item.live);
       this.#parts.set(item.live, item);
       this.#stale.add(item);
       return item.live;
@@ -116,7 +131,7 @@ export class Mirror {
   }
 
   /** What was done to the live objects since `open`. Throws a TypeError that names a value that is no plain data. */
-  diff(): Edit[] {
+  diff(isLenient = false): Edit[] {
     const changed = this.#walk().filter((part) => !isUnchanged(part));
     const partOf = (live: object) => {
       const part = this.#parts.get(live);
@@ -124,12 +139,30 @@ export class Mirror {
       return part?.walk === this.#walks ? part : undefined;
     };
     try {
-      return new EditWriter(partOf).write(changed, this.#walk());
+      return new EditWriter(partOf, isLenient).write(changed, this.#walk());
     } catch {
       // The value may be in an object that was removed. Only this rare case pays for a second walk.
       const kept = reachableFrom(this.#root.live!);
       const isKept = ({ live }: Part) => kept.has(live!);
-      return new EditWriter(partOf).write(changed.filter(isKept), this.#walk().filter(isKept));
+      return new EditWriter(partOf, isLenient).write(changed.filter(isKept), this.#walk().filter(isKept));
+    }
+  }
+
+  /**
+   * As `diff`, but it only warns of hidden fields and shared bytes, which release 0.4 accepted. A refusal of `initial` or
+   * of a migration would fail every call.
+   */
+  lenientDiff(): Edit[] {
+    try {
+      return this.diff();
+    } catch (error) {
+      const edits = this.diff(true);
+      const { message } = error as TypeError;
+      if (!warnedLosses.has(message) && warnedLosses.size < MAX_WARNED_LOSSES) {
+        warnedLosses.add(message);
+        warn(`The state does not keep all that \`initial\` or a migration has made: ${message}`);
+      }
+      return edits;
     }
   }
 

@@ -103,7 +103,10 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   }
 
   #migrate(missing: readonly Migration[]): Mirror {
-    return migrateAll(this.#legacy === null ? this.#changes.applied().open() : this.#legacy.copy(), missing);
+    return migrateAll(
+      this.#legacy === null ? this.#changes.applied().openForMigration() : this.#legacy.copy(),
+      missing,
+    );
   }
 
   // ---- the costs ----

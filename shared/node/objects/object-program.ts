@@ -80,7 +80,7 @@ export function haveSameState(one: Mirror, other: Mirror): boolean {
 /** The state of a legacy program may need several migrations to become plain data. */
 function copyIfPlain(state: unknown): unknown {
   try {
-    return Mirror.of(state).open();
+    return Mirror.of(state).openForMigration();
   } catch {
     return state;
   }

@@ -117,8 +117,8 @@ function addMigrations(program: ObjectProgram, draft: ChangeDraft): void {
   const missing = missingMigrations(program, tags);
   if (missing.length === 0) return;
   for (const migration of missing) {
-    migrate(draft.mirror.open(), migration);
-    draft.add(draft.mirror.diff());
+    migrate(draft.mirror.openForMigration(), migration);
+    draft.add(draft.mirror.lenientDiff());
   }
   draft.facts = { ...draft.facts, tags: [...tags, ...missing.map(({ tag }) => tag)] };
 }

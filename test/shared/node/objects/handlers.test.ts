@@ -143,6 +143,46 @@ test("what a read has returned or thrown never changes", async () => {
   expect([kept, details.queue].map(String)).toEqual(["zoe,ann", "zoe,ann"]);
 });
 
+test("the next read does not change what a function of the state has thrown", async () => {
+  const world = await ObjectWorld.start(desk({ initial: () => ({ queue: ["zoe", "ann"] }) }));
+  const refuse = ({ state }: Untyped) => {
+    throw new Error("busy", { cause: state.queue });
+  };
+  const { cause } = await world.look(refuse).catch((error) => error);
+  await world.look(({ state }) => state.queue.reverse());
+  expect(cause).toEqual(["zoe", "ann"]);
+});
+
+test.each<[string, (state: Untyped) => unknown]>([
+  ["not enumerable, x", (state) => Object.defineProperty(state, "x", { value: 1 })],
+  ["with names", (state) => Object.defineProperty(state.queue, "x", { value: 1 })],
+  [
+    "a setter, x",
+    (state) => (state.inner = Object.defineProperty({}, "x", { set: Number, enumerable: true })),
+  ],
+  ["Uint8Array with a field", (state) => (state.file.x = 1)],
+  ["shares its bytes", (state) => (state.row = state.file.subarray(1))],
+])("`initial` and a migration warn once of what fails a command: %s", async (message, up) => {
+  const warn = vi.spyOn(console, "warn").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const initial = () => {
+    const state = { queue: [], file: new Uint8Array(2) };
+    up(state);
+    return state;
+  };
+  const commands = {
+    join: (state: Untyped) => state.queue.push(0),
+    lose: (state: Untyped) => void up(state),
+  };
+  const world = await ObjectWorld.start(desk({ initial, commands }));
+  expect(await world.call("join")).toBe(1);
+  await world.deploy(desk({ commands, migrations: ["a", "b"].map((tag) => ({ tag, up })) }));
+  expect(await world.look(({ state }) => state.queue)).toEqual([0]);
+  expect(await world.call("join")).toBe(2);
+  await expect(world.call("lose")).rejects.toMatchObject({ code: "command-failed" });
+  expect(warn.mock.calls).toEqual([[expect.stringContaining(message)]]);
+});
+
 test("dates work before, under and after a fake system time", async () => {
   const object = desk();
   const world = await ObjectWorld.start(object);
