@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../shared/errors.ts";
-import { errorReply } from "../shared/http/reply.ts";
+import { errorReply, jsonReply } from "../shared/http/reply.ts";
 import type { HttpRequest } from "../shared/http/request.ts";
 import { isDiskFull } from "./disk/data-directory.ts";
 import { hasSpaceToStart } from "./disk/disk-space.ts";
 import { nodeHttpHost } from "./http/http-host.ts";
+import { isLivenessProbe } from "./http/liveness-route.ts";
 import type { HttpServer } from "./http/server.ts";
 import { listen } from "./http/server.ts";
 import type { NodeParts, NodeSettings, RunningNode } from "./run-node.ts";
@@ -111,7 +112,10 @@ export class DiskFullSupervisor {
       status: 503,
       details: { outcome: "none", node: id, reason },
     });
-    const handler = async (request: HttpRequest) => errorReply(nodeHttpHost, request, error);
+    const handler = async (request: HttpRequest) =>
+      isLivenessProbe(request.method, nodeHttpHost.sentPath?.(request))
+        ? jsonReply(nodeHttpHost, { ok: true, node: id })
+        : errorReply(nodeHttpHost, request, error);
     const ports = clientPort === null ? [port] : [port, clientPort];
     return Promise.all(
       ports.map((one) => listen({ host, port: one, handler, tls: tls && new TlsListener(tls, "clients") })),

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { isLivenessProbe } from "./liveness-route.ts";
 
 const MAX_CONNECTIONS = 20_000;
 /** File descriptors that are kept free: for the data, for peers, and for refusing clients beyond the limit. */
@@ -22,7 +23,8 @@ export function defaultMaxConnections(): number {
 
 /**
  * How many connections are served at a time. A client beyond the limit gets an error at its first request. Peers are
- * always served: without them the node would be cut off from its cluster.
+ * always served: without them the node would be cut off from its cluster. So are liveness probes, or a busy node
+ * would be restarted.
  */
 export class ConnectionLimit {
   readonly #most: number;
@@ -46,8 +48,8 @@ export class ConnectionLimit {
   }
 
   /** Why a request is not answered; null when it is. */
-  refusalOf({ socket, url = "" }: IncomingMessage): RaftLiteError | null {
-    if (!this.#tooMany.has(socket) || OF_PEERS.test(url)) return null;
+  refusalOf({ socket, method, url = "" }: IncomingMessage): RaftLiteError | null {
+    if (!this.#tooMany.has(socket) || OF_PEERS.test(url) || isLivenessProbe(method, url)) return null;
     const message = `this node serves ${this.#most} connections at a time: close some that are idle, or use them for several requests`;
     return new RaftLiteError("too-many-connections", message, { status: 503, details: { outcome: "none" } });
   }

@@ -51,19 +51,15 @@ async function lockMetrics(store: StoreReader | null, pacer: Pacer): Promise<Met
   }
 }
 
-/**
- * Prometheus' text exposition format 0.0.4.
- *
- * @internal
- */
-export function expositionText(metrics: readonly (Metric | MetricFamily)[]): string {
-  return metrics.map(exposition).join("");
+/** Prometheus' text exposition format 0.0.4. */
+export function expositionText(metrics: readonly (Metric | MetricFamily)[], prefix = "raft_lite_"): string {
+  return metrics.map((metric) => exposition(metric, prefix)).join("");
 }
 
-function exposition(metric: Metric | MetricFamily): string {
+function exposition(metric: Metric | MetricFamily, prefix: string): string {
   const samples: MetricFamily["samples"] = "samples" in metric ? metric.samples : [metric];
   if (samples.length === 0) return "";
-  const name = `raft_lite_${metric.name}`;
+  const name = prefix + metric.name;
   const lines = samples.map(
     ({ suffix = "", labels = {}, value }) => `${name}${suffix}${labelText(labels)} ${numberText(value)}\n`,
   );

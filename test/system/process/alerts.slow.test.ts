@@ -211,7 +211,7 @@ describe.skipIf(!has("promtool"))("promtool", () => {
       .match(/^\|[^|]*/gm)!
       .join("");
     expect(new Set(firstColumn.match(/(?<= `)\w+/g))).toEqual(
-      new Set(input.match(/(?<=TYPE raft_lite_)\w+/g)),
+      new Set(input.replaceAll("raft_lite_", "").match(/(?<=TYPE )\w+/g)),
     );
   });
 });

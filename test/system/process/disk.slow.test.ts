@@ -76,6 +76,7 @@ describe.runIf(canMount())("a full disk", () => {
       const { status, text } = await call(`${full.url}/health`);
       return status === 503 && /its disk is full; it goes on by itself/.test(text);
     });
+    expect((await call(`${full.url}/livez`)).status).toBe(200);
     expect(full.process.stderr).toMatch(/^raft-lite: The disk of data directory \S+ is full\. [^\n]*\n/);
     const refusal = JSON.parse((await full.command("SET x=0")).text);
     expect(refusal).toMatchObject({ code: "storage-full", outcome: "none" });

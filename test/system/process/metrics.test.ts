@@ -1,8 +1,13 @@
+import { Agent } from "node:http";
 import { expect } from "vitest";
+import { startNode } from "../../../ec2-node/start-node.ts";
+import { connect, watch } from "../../../exports/client.ts";
 import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
 import { RELEASE } from "../../../shared/release.ts";
+import { call } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
+import { till } from "../../support/remote-object.ts";
 
 test("/metrics has the version of package.json, sessions, held locks, and the refusals of both ports", async ({
   sandbox,
@@ -35,4 +40,51 @@ test("/metrics has the version of package.json, sessions, held locks, and the re
     'refused_requests_total{code="unknown-route"}': 2,
     'refused_requests_total{code="timeout"}': 0,
   });
+});
+
+test("/metrics times clients' requests in both lanes and on both ports, but no long polls or probes", async ({
+  sandbox,
+}) => {
+  await using node = await startNode({
+    id: "A",
+    host: "127.0.0.1",
+    port: 0,
+    clientPort: 0,
+    dataDir: sandbox.folder("A"),
+  });
+  // Only keep-alive connections take the fast lane.
+  const agent = new Agent({ keepAlive: true });
+  sandbox.atEnd(() => agent.destroy());
+  const startedAt = performance.now();
+  await call(`${node.url}/v1/kv/x`, { method: "PUT", body: "1", agent });
+  const { headers } = await call(`http://127.0.0.1:${node.clientPort}/v1/kv/x`);
+  expect((await call(`${node.url}/command`, { body: "{" })).status).toBe(400);
+  const seconds = (performance.now() - startedAt) / 1000;
+  const poll = `?index=${headers["x-consul-index"]}&wait=20ms`;
+  for (const path of [`/v1/kv/x${poll}`, `/v1/session/list${poll}`, "/health", "/livez", "/v1/observe"])
+    expect((await call(node.url + path, { agent })).status).toBe(200);
+
+  const samples = samplesOf((await call(`${node.url}/metrics`)).text);
+  expect(samples.raft_lite_request_duration_seconds_count).toBe(3);
+  expect(samples['raft_lite_request_duration_seconds_bucket{le="10"}']).toBe(3);
+  expect(samples.raft_lite_request_duration_seconds_sum).toBeGreaterThan(0);
+  expect(samples.raft_lite_request_duration_seconds_sum).toBeLessThan(seconds);
+  expect(samples.process_resident_memory_bytes! / process.memoryUsage.rss()).toBeCloseTo(1, 0);
+  expect(samples.nodejs_heap_size_used_bytes).toBeLessThanOrEqual(samples.nodejs_heap_size_total_bytes!);
+});
+
+test("/metrics times the calls of an object, but not its watches", async ({ sandbox }) => {
+  await using node = await startNode({
+    id: "A",
+    host: "127.0.0.1",
+    port: 0,
+    dataDir: sandbox.folder("A"),
+    stateMachine: till.create(),
+  });
+  await call(`${node.url}/v1/object/add`, { body: "2" });
+  for await (const count of watch(connect<typeof till>({ nodes: [node.url] }), "count"))
+    if (count === 2) break;
+  expect(samplesOf((await call(`${node.url}/metrics`)).text).raft_lite_request_duration_seconds_count).toBe(
+    1,
+  );
 });

@@ -8,7 +8,7 @@ import { jsonOf } from "./form.ts";
 /** The routes that only observe. */
 
 const EXPOSITION =
-  /^(# (HELP raft_lite_[a-z_]+ .+|TYPE raft_lite_[a-z_]+ (counter|gauge|histogram))|raft_lite_[a-z_]+(\{([a-z]+="[\w.+-]+",?)+\})? -?[0-9.]+(e[+-]?[0-9]+)?)$/;
+  /^(# (HELP (raft_lite|process|nodejs)_[a-z_]+ .+|TYPE (raft_lite|process|nodejs)_[a-z_]+ (counter|gauge|histogram))|(raft_lite|process|nodejs)_[a-z_]+(\{([a-z]+="[\w.+-]+",?)+\})? -?[0-9.]+(e[+-]?[0-9]+)?)$/;
 
 export function checkObservation(
   expected: ObserveExpectation,
