@@ -6,6 +6,7 @@ const COMMANDS = new Map<string, () => Promise<Command>>([
   ["start", async () => (await import("./commands/start-command.ts")).startCommand()],
   ["node", async () => (await import("./commands/node-command.ts")).nodeCommand()],
   ["status", async () => (await import("./commands/status-command.ts")).statusCommand()],
+  ["health", async () => (await import("./commands/health-command.ts")).healthCommand()],
   ["members", async () => (await import("./commands/members-command.ts")).membersCommand()],
   ["command", async () => (await import("./commands/command-command.ts")).commandCommand()],
   ["kv", async () => (await import("./commands/kv-command.ts")).kvCommand()],

@@ -3,7 +3,9 @@ import { Command } from "commander";
 import { parseTimings } from "../../shared/config/timings.ts";
 import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
+import { warnOfMisspeltVariables } from "../support/misspelt-variables.ts";
 import { commandLine } from "../support/shell-text.ts";
+import { variableText } from "../support/variables.ts";
 import type { NodeFlags } from "./process-settings.ts";
 
 /** Flags that keep unauthorized callers out. */
@@ -13,8 +15,6 @@ const PROTECTIONS = ["--secret-file", "--token-file", "--tls-cert", "--tls-key",
  * second cluster, or data outside its volume.
  */
 const NEVER_EMPTY = [...PROTECTIONS, "--id", "--peers", "--join", "--host", "--data-dir"];
-/** Kubernetes and Docker set RAFT_PORT to such a value beside a service named `raft`. */
-const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
 
 type GivenFlags = Partial<NodeFlags>;
 
@@ -72,9 +72,8 @@ function readVariables(command: Command): void {
 /** undefined: the variable counts as not set. Throws usage errors. */
 function readVariable(option: Option): string | string[] | true | undefined {
   const name = option.envVar!;
-  // cmd.exe keeps the space in `set RAFT_ID=A && …`.
-  const text = process.env[name]!.trim();
-  if (text === "" || (name.endsWith("_PORT") && SERVICE_LINK.test(text))) return undefined;
+  const text = variableText(name);
+  if (text === undefined) return undefined;
   if (option.required) return option.parseArg ? [text] : text;
   if (/^(1|true|yes|on)$/i.test(text)) return true;
   if (/^(0|false|no|off)$/i.test(text)) return undefined;
@@ -110,6 +109,7 @@ export function namingVariables<Result>(command: Command, read: () => Result): R
  * error for a security variable, which would otherwise be ignored silently.
  */
 export function dropVariables(node: Command, starter: string): void {
+  warnOfMisspeltVariables(node);
   for (const { long, envVar } of node.options) {
     if (process.env[envVar!] !== undefined && PROTECTIONS.includes(long!))
       throw usageError(

@@ -19,6 +19,8 @@ const EXAMPLES: readonly (readonly [purpose: string, line: string, isFirstStep?:
   ["Store the keys of that file in another cluster", "kv import app.json --url 10.0.0.1:8000"],
   ["Show the leader and the followers", "status", true],
   ["Ask a cluster on other machines", "status --url 10.0.0.1:8000"],
+  ["Check the node in this container", "health"],
+  ["Check a node on another machine", "health --url 10.0.0.1:8000"],
   ["List the members", "members list"],
   ["Remove the member C", "members remove C"],
   ["Set x to 5", 'command "SET x=5"'],

@@ -12,6 +12,8 @@ export interface JsonRequest {
   readonly body?: unknown;
   readonly token?: string | null;
   readonly timeoutMs: number;
+  /** Only for a request to this machine that carries no token. */
+  readonly acceptsAnyCertificate?: boolean;
 }
 
 export interface JsonReply {
@@ -28,7 +30,13 @@ export interface JsonReply {
  */
 export async function requestJson(
   url: string,
-  { body, method = body === undefined ? "GET" : "POST", token = null, timeoutMs }: JsonRequest,
+  {
+    body,
+    method = body === undefined ? "GET" : "POST",
+    token = null,
+    timeoutMs,
+    acceptsAnyCertificate,
+  }: JsonRequest,
 ): Promise<JsonReply> {
   const text = body === undefined ? "" : JSON.stringify(body);
   try {
@@ -37,6 +45,7 @@ export async function requestJson(
       // The connection is closed after the reply, so that it does not keep the process alive.
       agent: false,
       ca: trustedCa(),
+      ...(acceptsAnyCertificate && { rejectUnauthorized: false }),
       signal: AbortSignal.timeout(timeoutMs),
       headers: {
         accept: "application/json",
@@ -98,7 +107,7 @@ export async function firstReached<Result>(
   throw first;
 }
 
-const HEALTH_TIMEOUT_MS = 3000;
+export const HEALTH_TIMEOUT_MS = 3000;
 
 /** The node for a request that is not repeated: a healthy one, else one that answers, else the first. */
 export async function chooseNode(urls: readonly string[]): Promise<string> {

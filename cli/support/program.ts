@@ -3,7 +3,9 @@ import { Command, CommanderError } from "commander";
 import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { RELEASE } from "../../shared/release.ts";
 import { printable } from "../../shared/text/printable.ts";
+import { isSupervised } from "../node/supervision.ts";
 import { examplesOf } from "./examples.ts";
+import { warnOfMisspeltVariables } from "./misspelt-variables.ts";
 import { print, printError } from "./output.ts";
 import { commandLine } from "./shell-text.ts";
 import type { TypedLine } from "./typed-line.ts";
@@ -52,6 +54,8 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
       .showHelpAfterError(usage(command, typed));
   }
   try {
+    // A supervisor has the same variables, and has warned already.
+    if (!isSupervised()) warnOfMisspeltVariables(line.command);
     checkFlags(line);
     await program.parseAsync(asksForVersion(line) ? ["--version"] : joinPeerWords(line.words), {
       from: "user",

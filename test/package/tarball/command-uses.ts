@@ -25,7 +25,17 @@ export async function runUse(use: CommandUse, raftLite: InstalledCommand): Promi
 export const QUICK_USES: readonly CommandUse[] = [
   {
     name: "a cluster is started, used, disturbed, shrunk and verified",
-    commands: ["start", "command", "status", "members", "lock", "chaos", "members remove", "verify"],
+    commands: [
+      "start",
+      "command",
+      "status",
+      "health",
+      "members",
+      "lock",
+      "chaos",
+      "members remove",
+      "verify",
+    ],
     async run(raftLite) {
       const [port] = await raftLite.sandbox.ports(3);
       const url = `http://127.0.0.1:${port}`;
@@ -33,6 +43,7 @@ export const QUICK_USES: readonly CommandUse[] = [
       await until("two nodes follow", () => cluster.count(/\] Follows /) >= 2);
       expect(await raftLite.run(["command", "SET x=5", "--url", url])).toContain("OK");
       expect(await raftLite.run(["status", url])).toMatch(/^A +(Leader|Follower) /m);
+      expect(await raftLite.run(["health", "--url", url])).toContain("A is healthy");
       expect((await raftLite.run(["members", url])).match(/^[ABC] +voter /gm)).toHaveLength(3);
       expect(await raftLite.run(["lock", "job", "--url", url, "--", "echo", "inside"])).toBe("inside\n");
       const page = await fetch(url, { headers: { accept: "text/html" } });

@@ -1,0 +1,50 @@
+import type { Command } from "commander";
+import { DEFAULT_HOST, DEFAULT_PORT } from "../../ec2-node/defaults.ts";
+import { readHost } from "../../ec2-node/options/checks.ts";
+import { localAddress } from "../../ec2-node/options/self.ts";
+import { wholeNumber } from "../../shared/config/numbers.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { members } from "../../shared/util/json.ts";
+import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
+import type { JsonRequest } from "../support/http-json.ts";
+import { HEALTH_TIMEOUT_MS, requestJson } from "../support/http-json.ts";
+import { print } from "../support/output.ts";
+import { failure } from "../support/reply-text.ts";
+import { readNodeUrl } from "../support/trusted-ca.ts";
+import { variableText } from "../support/variables.ts";
+
+interface Target extends Pick<JsonRequest, "token" | "acceptsAnyCertificate"> {
+  readonly url: string;
+}
+
+/** `raft-lite health`: asks one node for its /health, once. */
+export function healthCommand(): Command {
+  const command = callingCommand("health");
+  command.options.find(({ long }) => long === "--url")!.description =
+    "one node (default: the node at RAFT_HOST and RAFT_PORT, or 127.0.0.1:8000)";
+  return command
+    .description("check one node: exit with 0 if it is healthy, and otherwise with 1")
+    .argument("[url]", "the same as --url")
+    .action(async (typed: string | undefined) => {
+      const { url, ...request } = targetOf(command, typed === undefined ? [] : [typed]);
+      const reply = await requestJson(`${url}/health`, { ...request, timeoutMs: HEALTH_TIMEOUT_MS });
+      if (reply.status !== 200) throw failure(url, reply);
+      const { node = url, warning } = members(reply.body);
+      print([`${node} is healthy${warning === undefined ? "" : `, with a warning: ${warning}`}`]);
+    });
+}
+
+function targetOf(command: Command, words: readonly string[]): Target {
+  const isTyped = words.length > 0 || command.getOptionValueSource("url") === "cli";
+  // In a node's container, RAFT_ADDRESS may name the whole cluster for the other commands.
+  const urls = isTyped || variableText("RAFT_ID") === undefined ? givenUrls(command, words) : [];
+  if (urls.length > 1) throw usageError("health checks one node: give one address with --url, or use status");
+  if (urls[0] !== undefined) return { url: urls[0], token: givenToken(command) };
+  const address = localAddress(
+    readHost(variableText("RAFT_HOST") ?? DEFAULT_HOST, "RAFT_HOST"),
+    wholeNumber("RAFT_PORT", variableText("RAFT_PORT") ?? String(DEFAULT_PORT), 1, 65535),
+  );
+  if (variableText("RAFT_TLS_CERT") === undefined) return { url: readNodeUrl("RAFT_HOST", address) };
+  // A node's certificate rarely names the loopback address. This request stays on the machine, and carries no token.
+  return { url: `https://${address}`, acceptsAnyCertificate: true };
+}

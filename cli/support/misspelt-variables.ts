@@ -1,0 +1,47 @@
+import type { Command } from "commander";
+import { bareName } from "../../shared/protocol/stray-guard.ts";
+import { warn } from "../../shared/text/warn.ts";
+import { editDistance } from "./edit-distance.ts";
+import { variableText } from "./variables.ts";
+
+/** A node reads these too. They have no flag. */
+const NODE_VARIABLES = ["RAFT_SECRET", "RAFT_CHAOS"];
+/** Words that users add to a name or leave out, after its prefix or at its end. */
+const OPTIONAL_WORDS = /(?<=^raft)(lite|node)+|(ms|list|urls?|path|dir|directory)$/g;
+/** From this length on, a name may have two wrong letters. */
+const LONG_NAME = 11;
+
+/** Warns of each variable whose name is nearly one that the command reads. No value is shown, because it may be a secret. */
+export function warnOfMisspeltVariables(command: Command): void {
+  const known = variablesOf(command);
+  if (known.includes("RAFT_ID")) known.push(...NODE_VARIABLES);
+  for (const name of Object.keys(process.env)) {
+    const isRead = known.includes(process.platform === "win32" ? name.toUpperCase() : name);
+    // Names such as DRAFT_ID and KRAFT_PORT belong to other programs.
+    if (isRead || !/^[\W_]*r/i.test(name) || variableText(name) === undefined) continue;
+    const meant = nearest(name, known) ?? nearest(name.replace(/_FILE$/i, ""), known);
+    if (meant !== undefined) warn(`the variable ${name} is not read: did you mean ${meant}?`);
+  }
+}
+
+function variablesOf({ options, parent }: Command): string[] {
+  return [...options.flatMap(({ envVar }) => envVar ?? []), ...(parent ? variablesOf(parent) : [])];
+}
+
+function nearest(name: string, known: readonly string[]): string | undefined {
+  const mistakes = (one: string): number =>
+    Math.min(typingMistakes(bareName(name), bareName(one)), typingMistakes(stem(name), stem(one)));
+  return known
+    .filter((one) => mistakes(one) <= (stem(one).length < LONG_NAME ? 1 : 2))
+    .sort((a, b) => mistakes(a) - mistakes(b))[0];
+}
+
+function stem(name: string): string {
+  return bareName(name).replace(OPTIONAL_WORDS, "");
+}
+
+/** Two swapped letters count as one mistake. */
+function typingMistakes(typed: string, meant: string): number {
+  const distance = editDistance(typed, meant);
+  return distance === 2 && [...typed].sort().join() === [...meant].sort().join() ? 1 : distance;
+}

@@ -1,0 +1,9 @@
+/** Beside a service named `raft`, Kubernetes and Docker set RAFT_PORT to such a value. */
+const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
+
+/** A variable's value; undefined if it is not set, is empty, or is a platform's link to a service. */
+export function variableText(name: string): string | undefined {
+  // cmd.exe keeps the space in `set RAFT_ID=A && …`.
+  const text = process.env[name]?.trim() ?? "";
+  return text === "" || (name.endsWith("_PORT") && SERVICE_LINK.test(text)) ? undefined : text;
+}

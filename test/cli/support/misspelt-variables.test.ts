@@ -1,0 +1,76 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Command } from "commander";
+import { expect, vi } from "vitest";
+import { kvCommand } from "../../../cli/commands/kv-command.ts";
+import { nodeCommand } from "../../../cli/commands/node-command.ts";
+import { serviceCommand } from "../../../cli/commands/service-command.ts";
+import { warnOfMisspeltVariables } from "../../../cli/support/misspelt-variables.ts";
+import { CHECKOUT } from "../../support/process/sandbox.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+function warnings(variables: Record<string, string>, ...commands: Command[]): string[] {
+  for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);
+  const lines: string[] = [];
+  using _warn = vi.spyOn(console, "warn").mockImplementation((line) => lines.push(line));
+  commands.forEach(warnOfMisspeltVariables);
+  return lines;
+}
+
+test.each([
+  ["RAFT_PEER", "RAFT_PEERS"],
+  ["raftPeers", "RAFT_PEERS"],
+  ["RAFT_LITE_PEERS", "RAFT_PEERS"],
+  ["RATF_PEERS", "RAFT_PEERS"],
+  ["RAFT_LITE_PORT", "RAFT_PORT"],
+  ["RAFT_DATADIR", "RAFT_DATA_DIR"],
+  ["RAFT_DATA_DRI", "RAFT_DATA_DIR"],
+  ["RAFT_DATA", "RAFT_DATA_DIR"],
+  ["RAFT_NODE_ID", "RAFT_ID"],
+  ["RAFT_SECERT", "RAFT_SECRET"],
+  ["RAFT_TLS_CERT_FILE", "RAFT_TLS_CERT"],
+])("the warning for %s suggests %s", (name, meant) => {
+  expect(warnings({ [name]: "1" }, nodeCommand())).toEqual([
+    `raft-lite: Warning: the variable ${name} is not read: did you mean ${meant}?`,
+  ]);
+});
+
+test("a subcommand warns of the variables of its parent", () => {
+  expect(warnings({ RAFT_ADRESS: "a:1" }, kvCommand().commands[0]!)).toEqual([
+    expect.stringContaining("RAFT_ADDRESS?"),
+  ]);
+});
+
+test("documented variables and those of other programs cause no warning", () => {
+  const manual = readFileSync(join(CHECKOUT, "docs/reference/cli.md"), "utf8");
+  const names = [...manual.match(/(?<=^\|.*)RAFT_\w+/gm)!, "DRAFT_ID", "RUST_LOG", "REDIS_PORT"];
+  const variables = Object.fromEntries(names.map((name) => [name, "1"]));
+  expect(warnings(variables, nodeCommand(), serviceCommand(), kvCommand())).toEqual([]);
+});
+
+test.each(["RAFT", "RAFT_LITE", "RAFT_PEERS", "RAFT_LITE_PEERS", "RAFT_CLIENT", "RAFT_0", "RAFT_NODE"])(
+  "the variables that Kubernetes sets for the service %s cause no warning",
+  (service) => {
+    const variables = {
+      [`${service}_SERVICE_HOST`]: "10.0.0.1",
+      [`${service}_SERVICE_PORT`]: "80",
+      [`${service}_SERVICE_PORT_HTTP`]: "80",
+      [`${service}_PORT`]: "tcp://10.0.0.1:80",
+      [`${service}_PORT_80_TCP`]: "tcp://10.0.0.1:80",
+      [`${service}_PORT_80_TCP_ADDR`]: "10.0.0.1",
+      [`${service}_PORT_80_TCP_PORT`]: "80",
+      [`${service}_PORT_80_TCP_PROTO`]: "tcp",
+    };
+    expect(warnings(variables, serviceCommand(), kvCommand())).toEqual([]);
+  },
+);
+
+test.for(["node --id A", "start --nodes 1"])("%s warns once, and runs", async (line, { sandbox }) => {
+  const [port] = await sandbox.ports(1);
+  const env = { ...process.env, RAFT_SECERT: "swordfish", RAFT_CLIENT_PORT: "tcp://127.0.0.1:1" };
+  const running = sandbox.raftLite("A", [...line.split(" "), "--host", "127.0.0.1", "--port", `${port}`], {
+    env,
+  });
+  await running.line(/Became Leader/);
+  expect((running.stdout + running.stderr).match(/RAFT_SECERT|swordfish/g)).toEqual(["RAFT_SECERT"]);
+});
