@@ -15,7 +15,7 @@ import { nodeIdProblem } from "../shared/protocol/ids.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import type { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { DEFAULT_PORT, LOCAL_HOST, TRACE_DIRECTORY } from "./defaults.ts";
-import { checkPorts, readHost, readJoinOptions, readPeers, readUrl } from "./options/checks.ts";
+import { checkPorts, readAutoJoin, readHost, readJoinOptions, readPeers, readUrl } from "./options/checks.ts";
 import { ownAddresses } from "./options/self.ts";
 import type { NodeSettings } from "./run-node.ts";
 import type { TlsSettings } from "./tls/settings.ts";
@@ -45,6 +45,11 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    * Default: a cluster of one. They form the cluster when it begins, and supply addresses afterwards.
    */
   readonly peers?: readonly string[] | undefined;
+  /**
+   * With the same `peers` at every node, at least three: a node without a cluster joins the cluster that it finds there. It
+   * founds one only while all listed nodes answer and none has a cluster. Otherwise it waits.
+   */
+  readonly autoJoin?: boolean | undefined;
   /** Any nodes of a running cluster that this node is to join. It then never founds one. Use it instead of `peers`. */
   readonly join?: readonly string[] | undefined;
   /**
@@ -158,6 +163,7 @@ export function readStartNodeOptions(
     host,
     peers: readPeers({ peers, join: joined }, self, "peers", "join"),
     joins: readJoinOptions({ id, join: joined, replace, learner }, ""),
+    autoJoin: readAutoJoin({ peers, autoJoin: options.autoJoin }, self, "autoJoin", "peers"),
     dataDirectory: dataDir,
     quota:
       options.quota === undefined

@@ -5,7 +5,8 @@ import { commandLine } from "../support/shell-text.ts";
 export type Changes = Readonly<Record<string, string | number | true | null>>;
 
 /** The flags that say where a node is, and in which cluster. */
-const PLACE_FLAGS = "--port --client-port --advertise --trace --peers --join --replace --learner".split(" ");
+const PLACE_FLAGS =
+  "--port --client-port --advertise --trace --peers --auto-join --join --replace --learner".split(" ");
 
 /** The line with which this `node` command was started, with these changes, to be pasted into a shell. */
 export function nodeLine(command: Command, changes: Changes): string {

@@ -21,9 +21,11 @@ type GivenFlags = Partial<NodeFlags>;
 /** For each variable: whether the typed flags overrule it. */
 const CONFLICTS: { readonly [Name in keyof GivenFlags]: (typed: GivenFlags, all: GivenFlags) => unknown } = {
   peers: (typed) => typed.join ?? typed.replace ?? typed.learner,
-  join: (typed) => typed.peers,
-  replace: (typed, all) => typed.peers ?? (typed.learner && all.replace !== all.id),
-  learner: (typed, all) => typed.peers ?? (typed.replace !== undefined && all.replace !== all.id),
+  autoJoin: (typed) => typed.join ?? typed.replace ?? typed.learner,
+  join: (typed) => typed.peers ?? typed.autoJoin,
+  replace: (typed, all) => typed.peers ?? typed.autoJoin ?? (typed.learner && all.replace !== all.id),
+  learner: (typed, all) =>
+    typed.peers ?? typed.autoJoin ?? (typed.replace !== undefined && all.replace !== all.id),
   port: (typed, all) => typed.clientPort === all.port && all.port !== "0",
   clientPort: (typed, all) => typed.port === all.clientPort && all.port !== "0",
   heartbeat: (typed, all) => typed.labTiming ?? (typed.electionTimeout && !timingsFit(all)),

@@ -2,6 +2,7 @@ import { baseUrl } from "../../shared/config/base-url.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
+import { MIN_LISTED_NODES } from "../auto-join/decision.ts";
 import type { PeerAddress } from "./peers.ts";
 import { parsePeers } from "./peers.ts";
 import type { SelfDescription } from "./self.ts";
@@ -14,6 +15,7 @@ export interface FoundOrJoinOptions {
   readonly id: string;
   readonly peers?: readonly string[] | undefined;
   readonly join?: readonly string[] | undefined;
+  readonly autoJoin?: boolean | undefined;
   readonly replace?: string | undefined;
   readonly learner?: boolean | undefined;
 }
@@ -36,6 +38,22 @@ export function readPeers(
   if (joined !== undefined && others.length === 0)
     throw usageError(`${name} names no other node: give the URL of a node of the cluster`);
   return others;
+}
+
+/** undefined: auto-join is off. Errors call the two settings `name` and `listName`. Throws usage errors. */
+export function readAutoJoin(
+  { peers, autoJoin = false }: Pick<FoundOrJoinOptions, "peers" | "autoJoin">,
+  self: SelfDescription,
+  name = "--auto-join",
+  listName = "--peers",
+): { readonly isListed: boolean } | undefined {
+  if (typeof autoJoin !== "boolean") throw usageError(`${name} must be true or false`);
+  if (!autoJoin) return undefined;
+  const listed = peers === undefined ? [] : parsePeers(peers, listName);
+  const others = withoutSelf(listed, self, listName);
+  const isListed = others.length < listed.length;
+  if (others.length + Number(isListed) >= MIN_LISTED_NODES) return { isListed };
+  throw usageError(`${name} needs ${listName} with at least three nodes: give every node the same list`);
 }
 
 /** `prefix` stands before a setting's name in errors: "--" for flags, "" for the options of `startNode`. */

@@ -231,6 +231,8 @@ export type RaftEvent =
   | { readonly type: "shortened"; readonly index: LogIndex }
   /** The voters that this node has found while its log has no configuration. null: do not stand for election. */
   | { readonly type: "discovered"; readonly configuration: Configuration | null }
+  /** This node may no longer found a cluster. It gives up its campaign, and the votes that it has received. */
+  | { readonly type: "withdraw" }
   /** The connection with the current leader closed, and a new one was refused. */
   | { readonly type: "peer-lost"; readonly peer: NodeId }
   /** A call to this peer failed, so its messages may not have arrived. */

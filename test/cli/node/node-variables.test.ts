@@ -33,6 +33,12 @@ const only = (address: string) => [expect.objectContaining({ address })];
 test.each<[Record<string, string>, string, object]>([
   [{ RAFT_PORT: "1", RAFT_PEERS: B }, `--port 2 --peers ${C}`, { port: 2, peers: only(C) }],
   [{ RAFT_PEERS: B }, `--join ${C}`, { peers: only(C), joins: {} }],
+  [{ RAFT_PEERS: B, RAFT_AUTO_JOIN: "1" }, `--join ${C}`, { joins: {}, autoJoin: undefined }],
+  [
+    { RAFT_PEERS: `A=a:1,${B},${C}`, RAFT_JOIN: B },
+    "--auto-join",
+    { joins: null, autoJoin: { isListed: true } },
+  ],
   [{ RAFT_JOIN: B, RAFT_REPLACE: "B", RAFT_LEARNER: "1" }, `--peers ${C}`, { peers: only(C), joins: null }],
   [
     { RAFT_JOIN: B, RAFT_PEERS: C, RAFT_REPLACE: "B" },

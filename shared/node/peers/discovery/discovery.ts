@@ -2,6 +2,7 @@ import { findNode, hasNode, nodesOf } from "../../../raft/configuration.ts";
 import { AUTOMATIC_LEVEL, FIRST_LEVEL } from "../../../raft/level.ts";
 import { findMember } from "../../../raft/quorum.ts";
 import type { Configuration, Member, NodeId, Slot } from "../../../raft/types.ts";
+import type { AutoJoinPlan } from "../../auto-join.ts";
 import { hasOpenSlot } from "../admission/checks.ts";
 import type { MemberLevels } from "../identity/member-levels.ts";
 import type { MembershipOptions, OwnMembership } from "../identity/own-membership.ts";
@@ -24,6 +25,8 @@ export interface DiscoveryOptions extends MembershipOptions {
  * that the list supplies addresses and the claimants of open slots.
  */
 export class Discovery {
+  /** See `PeerDirectory.setPlan`. */
+  plan: AutoJoinPlan | null = null;
   readonly #options: DiscoveryOptions;
   readonly #known: KnownPeers;
   readonly #list: PeerList;
@@ -55,6 +58,7 @@ export class Discovery {
   addressesToAsk(): string[] {
     // Called in every turn: no address is computed while there is none to ask.
     const addresses: string[] = [];
+    if (this.plan?.action === "wait") return addresses;
     // An object's name is its address, and its incarnation never changes, so there is nothing to ask a member.
     const trustsLog = this.#options.dialsMembers?.() === false && this.#own.isBoundVoter;
     for (const listed of this.#list.all) {
@@ -108,6 +112,8 @@ export class Discovery {
 
   /** Whether the node at this listed address is identified, but has not yet reported the same cluster size. */
   isSizePendingAt(address: string): boolean {
+    // A waiting node reports no size, and may wait for a long time.
+    if (this.#options.autoJoins && this.plan?.action !== "found") return false;
     const listed = this.#list.at(address);
     return (
       listed !== undefined &&
@@ -214,6 +220,8 @@ export class Discovery {
         ? { ...found, address }
         : { id: null, address };
     });
+    if (this.#options.autoJoins && (this.plan?.action !== "found" || slots.some((slot) => slot.id === null)))
+      return null;
     const level = Math.min(
       AUTOMATIC_LEVEL,
       ...[self, ...slots].map((one) => (one.id === null ? FIRST_LEVEL : this.#levels.of(one.id))),
@@ -244,13 +252,18 @@ export class Discovery {
 
   /** Why this node does not take part, or takes part without a peer, in one line. */
   problem(): string | null {
+    if (this.plan?.action === "wait") return this.plan.reason;
     const [first] = this.#list.all;
     if (first && this.findsOnlyItself()) return onlyItselfRefusal(this.#options.id, first.address).message;
     // At a member, a listed address beyond the cluster's size is harmless.
     const problems = this.#list.all.flatMap((one) =>
       one.problem === null || this.#isOutdated(one) ? [] : one.problem,
     );
-    return (this.outside ?? problems.find(({ code }) => code !== NOT_A_MEMBER))?.message ?? null;
+    return (
+      (this.outside ?? problems.find(({ code }) => code !== NOT_A_MEMBER))?.message ??
+      this.plan?.reason ??
+      null
+    );
   }
 
   /** Whether the problem at this address no longer matters: the address served only for joining, or its node was removed. */

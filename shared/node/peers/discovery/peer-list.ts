@@ -1,4 +1,5 @@
 import type { NodeId } from "../../../raft/types.ts";
+import type { AutoJoinPlan } from "../../auto-join.ts";
 import type { ListedPeer } from "../../node-options.ts";
 import type { Introduction } from "../../wire/messages.ts";
 import type { PeerRefusal } from "../identity/peer-refusals.ts";
@@ -117,6 +118,17 @@ export class PeerList {
       if ((listed.found?.id ?? listed.expectedId) !== id || listed.found?.storeId === storeId) continue;
       listed.found = null;
       listed.problem = null;
+    }
+  }
+
+  /** Forgets what a survey has outdated. A node may wait for so long that its peers lose their disks or get a cluster. */
+  followPlan({ action, answers }: AutoJoinPlan): void {
+    // Hints are at the end of the list.
+    while (action !== "join" && this.all.at(-1)?.isHint) this.all.pop();
+    for (const [address, { storeId, clusterId }] of answers) {
+      const listed = this.at(address)!;
+      if (listed.found?.storeId !== storeId) listed.found = null;
+      listed.clusterId ??= clusterId;
     }
   }
 

@@ -8,6 +8,8 @@ export interface MembershipOptions extends Pick<SelfOptions, "id" | "storeId" | 
   readonly clusterId: string | null;
   /** The node joins an existing cluster, and must not found one. */
   readonly neverFounds?: boolean | undefined;
+  /** See `NodeOptions.autoJoin`. */
+  readonly autoJoins?: boolean;
   /** Whether a leader was heard lately. */
   readonly hasLeader?: () => boolean;
 }
@@ -52,16 +54,16 @@ export class OwnMembership {
     return !this.#isVoter(this.#configuration) && hasLeader?.() === false;
   }
 
-  /** This node reuses its id, and its addition is not committed yet. Peers may still know the earlier member. */
+  /** This node may reuse an id, and its addition is not committed yet. Peers may still know the earlier member. */
   get isReusingId(): boolean {
     const { id, joins } = this.#options;
-    return joins?.replaces === id && this.generation === null;
+    return (joins?.replaces === id || joins?.cluster !== undefined) && this.generation === null;
   }
 
   /** This node was started to join a cluster that existed already, or has reused an id. */
   get isJoiner(): boolean {
-    const { neverFounds, joins } = this.#options;
-    return neverFounds === true || joins?.replaces !== undefined || (this.generation ?? 0) > 0;
+    const { neverFounds, autoJoins, joins } = this.#options;
+    return neverFounds || autoJoins || joins?.replaces !== undefined || (this.generation ?? 0) > 0;
   }
 
   get isLearner(): boolean {

@@ -25,8 +25,8 @@ export interface SelfOptions {
   readonly stateMachineVersion?: number;
   /** The highest level that this node's state machine knows. */
   readonly knownLevel?: number;
-  /** How this node joins an existing cluster. undefined: it is a founder. */
-  readonly joins?: JoinOptions | undefined;
+  /** How this node joins an existing cluster. undefined: it is a founder. `PeerDirectory.setPlan` changes it. */
+  joins?: JoinOptions | undefined;
   /** Whether this node has no disk space for new values. */
   readonly isFull?: () => boolean;
 }

@@ -1,0 +1,53 @@
+/** Decides what a node without a cluster does under `--auto-join` (docs/internals/bootstrap.md#auto-join). Pure. */
+
+export const MIN_LISTED_NODES = 3;
+
+/** What a survey has found at one listed address. `clusterId` is null if the reply names no cluster. */
+export type SurveyResult = { readonly address: string; readonly clusterId: string | null } & (
+  | { readonly type: "answer"; readonly storeId: string }
+  /** The address leads to the surveying node. */
+  | { readonly type: "self" }
+  /** A member of the cluster has the surveying node's id, with another store id. */
+  | { readonly type: "id-taken" }
+  /** Any other refusal, or no reply. `problem` names the address. */
+  | { readonly type: "no-answer"; readonly problem: string }
+);
+
+export type Decision =
+  | { readonly type: "found" }
+  | { readonly type: "join"; readonly clusterId: string }
+  /** `address`: a member that can be asked for the removal. */
+  | { readonly type: "wait-for-removal"; readonly address: string }
+  | { readonly type: "wait"; readonly reason: string };
+
+/** `findings`: one for each listed address, all from one survey. `isListed`: the list names this node. */
+export function decide(findings: readonly SurveyResult[], isListed: boolean): Decision {
+  const members = findings.filter(({ clusterId }) => clusterId !== null);
+  const clusterId = members[0]?.clusterId ?? null;
+  if (members.some((one) => one.clusterId !== clusterId)) {
+    const places = members.map((one) => `${one.address} is in ${one.clusterId}`);
+    return wait(`the listed nodes are in different clusters: ${places.join(", ")}`);
+  }
+  if (clusterId !== null) {
+    // Members disagree while one of them lags. The leader decides then.
+    if (members.some(({ type }) => type === "answer")) return { type: "join", clusterId };
+    const taken = members.find(({ type }) => type === "id-taken");
+    return taken ? { type: "wait-for-removal", address: taken.address } : wait(problemsOf(members));
+  }
+  const problems = problemsOf(findings);
+  if (problems !== "")
+    return wait(`no cluster was found, and a founding needs all listed nodes: ${problems}`);
+  if (!isListed) return wait("no cluster was found, and only listed nodes may found one");
+  const others = findings.flatMap((one) => (one.type === "answer" ? one.storeId : []));
+  if (new Set(others).size < others.length || others.length + 1 < MIN_LISTED_NODES)
+    return wait("several listed addresses lead to the same node: list each node once");
+  return { type: "found" };
+}
+
+function wait(reason: string): Decision {
+  return { type: "wait", reason };
+}
+
+function problemsOf(findings: readonly SurveyResult[]): string {
+  return findings.flatMap((one) => (one.type === "no-answer" ? one.problem : [])).join("; ");
+}

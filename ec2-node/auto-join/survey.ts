@@ -1,0 +1,41 @@
+import type { SurveyingNode } from "../../shared/node/auto-join.ts";
+import { refusalBy, unreadableRefusal } from "../../shared/node/peers/identity/peer-refusals.ts";
+import { failureOfError } from "../../shared/node/peers/transport/peer-health.ts";
+import type { TransportReply } from "../../shared/node/ports.ts";
+import type { Introduction } from "../../shared/node/wire/messages.ts";
+import { decodeResponse, encodeExchange } from "../../shared/node/wire/wire.ts";
+import type { SurveyResult } from "./decision.ts";
+
+/** Asks all listed addresses which cluster they are in, without asking to join. Never rejects. */
+export function survey(node: SurveyingNode): Promise<SurveyResult[]> {
+  const { joins: _joins, ...self } = node.introduction();
+  return Promise.all(
+    node.addresses.map((address) => {
+      const call = encodeExchange({ ...self, to: address, surveys: true, messages: [] });
+      return node.host.transport.post(address, call, node.timeoutMs).then(
+        (reply) => findingOf(address, reply, self),
+        (error: unknown) => noAnswer(address, `${address} ${failureOfError(error).problem}`),
+      );
+    }),
+  );
+}
+
+function findingOf(address: string, { status, body }: TransportReply, self: Introduction): SurveyResult {
+  if (status !== 200) {
+    const { refusal, clusterId } = refusalBy(address, status, body);
+    const isTaken = clusterId !== null && (refusal.code === "wrong-store" || refusal.code === "duplicate-id");
+    return isTaken ? { type: "id-taken", address, clusterId } : noAnswer(address, refusal.message, clusterId);
+  }
+  try {
+    const { storeId, clusterId } = decodeResponse(body as string, self.id);
+    return storeId === self.storeId
+      ? { type: "self", address, clusterId: null }
+      : { type: "answer", address, clusterId, storeId };
+  } catch (error) {
+    return noAnswer(address, unreadableRefusal(address, error).message);
+  }
+}
+
+function noAnswer(address: string, problem: string, clusterId: string | null = null): SurveyResult {
+  return { type: "no-answer", address, clusterId, problem };
+}

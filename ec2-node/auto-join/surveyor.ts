@@ -1,0 +1,91 @@
+import type { AutoJoinPlan, SurveyingNode, Surveyor } from "../../shared/node/auto-join.ts";
+import type { Decision, SurveyResult } from "./decision.ts";
+import { decide } from "./decision.ts";
+import { survey } from "./survey.ts";
+
+const PAUSE_MS = 250;
+/** A survey permits a founding for this time from its start. A slow network gets up to one call timeout more. */
+const PERMISSION_MS = 1000;
+const LOG_AGAIN_AFTER_MS = 60_000;
+const NEVER = Number.POSITIVE_INFINITY;
+const ASKING = "waits for the answers of the listed nodes";
+
+export interface SurveyorOptions {
+  /** The node's settings show that the list names it. Otherwise a survey may find that out. */
+  readonly isListed: boolean;
+  /** Formats a command of `raft-lite` for the operator's shell. */
+  readonly commandLine?: ((words: readonly string[]) => string) | undefined;
+}
+
+/** Repeats the survey while a node has no cluster, and turns each decision into the node's plan. */
+export class ListSurveyor implements Surveyor {
+  readonly #node: SurveyingNode;
+  readonly #options: SurveyorOptions;
+  readonly #id: string;
+  #plan: AutoJoinPlan;
+  #surveyAt = 0;
+  #permittedUntil = NEVER;
+  #logged: { readonly reason: string; readonly at: number } | null = null;
+
+  constructor(node: SurveyingNode, options: SurveyorOptions) {
+    this.#node = node;
+    this.#options = options;
+    this.#id = node.introduction().id;
+    const reason = `node ${this.#id} ${ASKING}`;
+    this.#plan = { action: "wait", reason, isListed: options.isListed, answers: new Map() };
+  }
+
+  get pollAt(): number {
+    return Math.min(this.#surveyAt, this.#permittedUntil);
+  }
+
+  poll(now: number): AutoJoinPlan {
+    if (now >= this.#surveyAt) {
+      this.#surveyAt = NEVER;
+      void survey(this.#node).then((findings) => this.#record(findings, now));
+    }
+    if (now >= this.#permittedUntil) {
+      this.#permittedUntil = NEVER;
+      this.#plan = { ...this.#plan, action: "wait", reason: `node ${this.#id} ${ASKING}` };
+    }
+    const { reason } = this.#plan;
+    if (reason !== this.#logged?.reason || now >= this.#logged.at + LOG_AGAIN_AFTER_MS) {
+      this.#logged = { reason, at: now };
+      this.#node.notify(reason);
+    }
+    return this.#plan;
+  }
+
+  #record(findings: readonly SurveyResult[], startedAt: number): void {
+    const now = this.#node.host.clock.now();
+    const isListed = this.#options.isListed || findings.some(({ type }) => type === "self");
+    const decision = decide(findings, isListed);
+    this.#plan = {
+      action: decision.type === "wait-for-removal" ? "wait" : decision.type,
+      ...(decision.type === "join" && { joins: { cluster: decision.clusterId } }),
+      reason: `node ${this.#id} ${this.#describe(decision)}`,
+      isListed,
+      answers: new Map(findings.filter((one) => one.type === "answer").map((one) => [one.address, one])),
+    };
+    const extraMs = Math.min(2 * (now - startedAt), this.#node.timeoutMs);
+    this.#permittedUntil = decision.type === "found" ? startedAt + PERMISSION_MS + extraMs : NEVER;
+    this.#surveyAt = now + PAUSE_MS;
+    this.#node.schedule();
+  }
+
+  #describe(decision: Decision): string {
+    switch (decision.type) {
+      case "found":
+        return "may found a cluster: all listed nodes answer, and none has one";
+      case "join":
+        return `asks to join cluster ${decision.clusterId}, and waits for its leader`;
+      case "wait":
+        return `waits: ${decision.reason}`;
+      case "wait-for-removal": {
+        const words = ["members", "remove", this.#id, "--url", decision.address];
+        const line = this.#options.commandLine?.(words) ?? `raft-lite ${words.join(" ")}`;
+        return `waits: a member has its id, with another data directory. If that directory is lost, run: ${line}`;
+      }
+    }
+  }
+}
