@@ -1,4 +1,4 @@
-import { OBJECT_PATH } from "../protocol/object-calls.ts";
+import { METHOD_PATH } from "../protocol/object-calls.ts";
 import type { HttpHost } from "./host.ts";
 import { httpError } from "./http-error.ts";
 import { percentDecoded } from "./percent-decoded.ts";
@@ -24,8 +24,7 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
     throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
   const allow = [...new Set(routes.filter(({ pattern }) => pattern.test(path)).map(({ method }) => method))];
   if (allow.length === 0) {
-    if (path.startsWith(OBJECT_PATH) && !routes.some((route) => route.path.startsWith(OBJECT_PATH)))
-      throw notRemoteError();
+    if (METHOD_PATH.test(path)) throw notRemoteError();
     // Every GET route also takes HEAD, so listing HEAD would only double the list.
     const listed = routes.filter(({ method }) => method !== "HEAD");
     const details = { routes: listed.map(({ method, path: shown }) => `${method} ${shown}`) };

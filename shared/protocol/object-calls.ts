@@ -3,6 +3,7 @@ import type { RaftLiteError } from "../errors.ts";
 /** What `connect` and `watch` share with the route of an object (docs/internals/objects.md, "Remote calls"). */
 
 export const OBJECT_PATH = "/v1/object/";
+export const METHOD_PATH: RegExp = /^\/v1\/object\/([^/]+)$/;
 
 /** A body of this type is written as a state is. A request has the argument, and its response a `MethodAnswer`. */
 export const TYPED_VALUE_TYPE = "application/vnd.raft-lite.value+json";

@@ -1,4 +1,7 @@
 import type { NodeApi } from "../../node/api.ts";
+import { remoteOf } from "../../node/objects/remote.ts";
+import { runnerOf } from "../../node/state-machine/hooks.ts";
+import type { StateMachine } from "../../node/state-machine/state-machine.ts";
 import { POLL_MS } from "../../protocol/object-calls.ts";
 import { getOrAdd } from "../../util/get-or-add.ts";
 import type { WatchMessage } from "./method-answer.ts";
@@ -14,12 +17,17 @@ interface LongPoll {
 
 /** The watches that wait at one node. After a turn that has changed the state, each distinct read runs once. */
 export class LongPolls {
-  readonly #node: NodeApi;
+  readonly #node: Pick<NodeApi, "wait">;
+  readonly #machine: StateMachine;
   readonly #waiting = new Map<LongPoll, (message: WatchMessage | null) => void>();
+  /** The polls whose read has not run since a change, the stalest first. */
+  readonly #due = new Set<LongPoll>();
+  #hasChanged = false;
   #isRefreshDue = false;
 
-  constructor(node: NodeApi) {
+  constructor(node: Pick<NodeApi, "wait">, machine: StateMachine) {
     this.#node = node;
+    this.#machine = machine;
   }
 
   /** Resolves with the first answer that differs, or with null if the wait ends before that. */
@@ -28,27 +36,47 @@ export class LongPolls {
     const present = poll.read();
     if (present?.digest !== poll.known) return present;
     let found: WatchMessage | null = null;
+    const { listeners } = remoteOf(this.#machine)!;
     const subscribe = (wake: () => void) => {
+      listeners.add(this.#recordChange);
       this.#waiting.set(poll, (message) => {
         found = message;
         wake();
       });
-      return () => void this.#waiting.delete(poll);
+      return () => {
+        this.#waiting.delete(poll);
+        this.#due.delete(poll);
+        // A Durable Object makes routes for each host name, and a listener would keep all of them in memory.
+        if (this.#waiting.size === 0) listeners.delete(this.#recordChange);
+      };
     };
     await this.#node.wait(subscribe, { waitMs: POLL_MS, signal });
     return found;
   }
 
-  readonly refreshSoon = (): void => {
-    if (this.#isRefreshDue || this.#waiting.size === 0) return;
-    this.#isRefreshDue = true;
-    queueMicrotask(() => this.#refresh());
+  readonly #recordChange = (): void => {
+    this.#hasChanged = true;
+    this.#refreshSoon();
   };
 
+  #refreshSoon(): void {
+    if (this.#isRefreshDue) return;
+    this.#isRefreshDue = true;
+    setTimeout(() => this.#refresh(), 0);
+  }
+
+  /** Each read walks the whole state, so many reads of a large state take several turns. */
   #refresh(): void {
     this.#isRefreshDue = false;
     const messages = new Map<string, WatchMessage | null>();
-    for (const [{ key, known, read }, end] of this.#waiting) {
+    if (this.#hasChanged) for (const poll of this.#waiting.keys()) this.#due.add(poll);
+    this.#hasChanged = false;
+    const maxReads = runnerOf(this.#machine)?.costs?.readsPerTurn;
+    for (const poll of this.#due) {
+      const { key, known, read } = poll;
+      if (messages.size === maxReads && !messages.has(key)) continue;
+      this.#due.delete(poll);
+      const end = this.#waiting.get(poll)!;
       try {
         const message = getOrAdd(messages, key, read);
         if (message?.digest !== known) end(message);
@@ -57,5 +85,6 @@ export class LongPolls {
         end(null);
       }
     }
+    if (this.#due.size > 0) this.#refreshSoon();
   }
 }

@@ -1,6 +1,8 @@
 import type { RemoteMethods } from "../../node/objects/remote.ts";
 import { copyArgument } from "../../node/state-machine/command-text.ts";
-import { OBJECT_PATH, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
+import type { CallId } from "../../protocol/call-id.ts";
+import { METHOD_PATH, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
+import { hashText } from "../../raft/encoding.ts";
 import { parseJson } from "../../util/json.ts";
 import { httpError } from "../http-error.ts";
 import { parseValue } from "../json.ts";
@@ -8,8 +10,6 @@ import { parameter, parametersOf } from "../parameters.ts";
 import { percentDecoded } from "../percent-decoded.ts";
 import type { HttpRequest } from "../request.ts";
 import { parseTypedArgument } from "./typed-argument.ts";
-
-export const METHOD_PATH = new RegExp(`^${OBJECT_PATH}([^/]+)$`);
 
 /** A request to /v1/object/METHOD. */
 export interface MethodCall {
@@ -38,6 +38,11 @@ export function checkMethod({ commands, reads }: RemoteMethods, method: string, 
     ? `no read is called ${name}, and only a read can be watched`
     : `no command or read is called ${name}`;
   throw httpError(404, "unknown-method", message);
+}
+
+/** A repeated id gets the first result. Each method has its own ids, so that an open method returns no result of a closed one. */
+export function callIdFor(method: string, call: CallId | undefined): CallId | undefined {
+  return call && { id: `${call.id}-${hashText(method).toString(36)}`, until: call.until };
 }
 
 export function parseMethodCall(

@@ -66,6 +66,11 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
 /** Goes wherever the result of `defineStateMachine` goes. */
 export type DefinedObject<State, Handlers, Reads = NoReads> = DefinedStateMachine<State, Handlers, Reads>;
 
+/** Refuses a schema without a method. The second case is the compiler's first pass, which skips reads without annotations. */
+type SchemasOfMethods<Handlers, Reads, Schemas> =
+  | { readonly schemas?: NoInfer<Record<Exclude<keyof Schemas, keyof Handlers | keyof Reads>, never>> }
+  | { readonly reads: [keyof Reads] extends [never] ? unknown : never };
+
 const DEFAULT_MAX_STATE_BYTES = 8_000_000;
 
 /**
@@ -92,8 +97,7 @@ export function defineObject<
   definition: ObjectDefinition<State, Handlers, Reads, Schemas> & {
     readonly commands: NoInfer<TakingOutputs<State, Schemas, [at: CommandMoment]>> & Record<string, unknown>;
     readonly reads?: NoInfer<TakingOutputs<State, Schemas, []>>;
-    readonly schemas?: NoInfer<Record<Exclude<keyof Schemas, keyof Handlers | keyof Reads>, never>>;
-  },
+  } & SchemasOfMethods<Handlers, Reads, Schemas>,
 ): DefinedObject<State, TakingInputs<Handlers, Schemas>, TakingInputs<Reads, Schemas>> {
   const program = checkDefinition(definition as ObjectDefinition<unknown, object, object>);
   const methods = {

@@ -52,6 +52,9 @@ type Taking<Handler, Input> = Handler extends (...rest: never[]) => infer Result
 
 /** A command's refusal is stored in the log, and a long array can have an issue for each item. */
 const MAX_ISSUES = 100;
+/** In characters. Every issue can repeat a long key or value of the argument. */
+const MAX_MESSAGE_LENGTH = 1_000;
+const MAX_KEY_LENGTH = 200;
 
 /** The same handlers. Each one that has a schema validates its argument first. */
 export function withSchemas<Handlers extends object>(
@@ -72,10 +75,12 @@ function validate(name: string, schema: ArgumentSchema, argument: unknown): unkn
   if (!found.issues) return found.value;
   // The libraries' other fields may hold functions, or the whole argument.
   const issues = [...found.issues].slice(0, MAX_ISSUES).map(({ message, path = [] }) => ({
-    message,
+    message: String(message).slice(0, MAX_MESSAGE_LENGTH),
     path: Array.from(path, (step) => {
       const key = typeof step === "object" && step !== null ? step.key : step;
-      return typeof key === "number" ? key : String(key);
+      // The key of a Map can be an object, for which `String` may throw.
+      if (Object(key) === key) return "(object)";
+      return typeof key === "number" ? key : String(key).slice(0, MAX_KEY_LENGTH);
     }),
   }));
   const { path = [], message = "its schema refuses it" } = issues[0] ?? {};

@@ -73,3 +73,17 @@ test.each([429, 503])(
     await expect(next).rejects.toBe("enough");
   },
 );
+
+test("a watch polls ten times a second if each request has a new result", async () => {
+  let polls = 0;
+  const fetch = async () => new Response(`{"result":${++polls}}`, { headers });
+  const follow = async () => {
+    for await (const count of watch(connect<typeof till>({ nodes: ["http://127.0.0.1:1"], fetch }), "count"))
+      if (count === 20) break;
+  };
+  const followed = follow();
+  await vi.advanceTimersByTimeAsync(950);
+  expect(polls).toBe(11);
+  await vi.advanceTimersByTimeAsync(1_000);
+  await followed;
+});

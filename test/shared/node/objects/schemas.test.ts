@@ -84,3 +84,18 @@ test("a definition is refused for names that a handle cannot have, and for wrong
   // @ts-expect-error The handler does not take the schema's output.
   defineObject({ initial, commands, schemas: { add: z.string() } });
 });
+
+test("a refusal stays small for long keys and messages, and takes an object as a key", () => {
+  const long = "k".repeat(5_000);
+  const issues = [{ message: long, path: [long, { key: { toString: 1 } as never }, 3] }];
+  const refusing = defineObject({
+    initial,
+    schemas: { count: { "~standard": { validate: () => ({ issues }) } } },
+    commands: {},
+    reads: { count: (state) => state.count },
+  });
+  const details = { issues: [{ message: long.slice(0, 1_000), path: [long.slice(0, 200), "(object)", 3] }] };
+  expect(() => refusing.reads.count()(refusing.create())).toThrow(
+    expect.objectContaining({ code: "bad-argument", details }),
+  );
+});
