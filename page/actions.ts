@@ -28,7 +28,8 @@ const MAX_BATCH_VALUE_BYTES = 128 * 1024;
 export async function sendCommand(node: SeenNode | undefined, cmd: string, timeout = "5s"): Promise<string> {
   if (node === undefined) return NO_NODE;
   const answer = await post<CommandReply>(`${node.url}/command?timeout=${timeout}`, { cmd });
-  if (!answer.ok) return `${node.id} gave no OK for ${shortened(cmd, 40)}. ${failureText(answer)}`;
+  const receiver = node.isRelayed ? "The cluster" : node.id;
+  if (!answer.ok) return `${receiver} gave no OK for ${shortened(cmd, 40)}. ${failureText(answer)}`;
   const { index, term, leader, result } = answer.body;
   const shown = shortened(result === "OK" ? result : (JSON.stringify(result) ?? "OK"), 500);
   if (/^\s*GET\s/i.test(cmd)) return result === null ? "There is no such key." : `The value is ${shown}.`;

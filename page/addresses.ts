@@ -21,6 +21,13 @@ export function browserUrl(home: string, address: string): string {
   return url.href.replace(/\/$/, "");
 }
 
+/** Whether `home` is another address than that of the process that answered there: a proxy's, a tunnel's or a load balancer's. */
+export function isProxied(home: string, { workerPath, raft }: ObserveReply): boolean {
+  if (workerPath !== undefined) return false;
+  const [page, own] = [new URL(home), new URL(browserUrl(home, raft.address))];
+  return isLoopback(page) && isLoopback(own) ? page.port !== own.port : page.host !== own.host;
+}
+
 function isLoopback({ hostname }: URL): boolean {
   return /^(localhost|\[::1\]|127(\.\d+){3})$/.test(hostname);
 }

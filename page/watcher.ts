@@ -1,9 +1,10 @@
 import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import type { ChaosState } from "../shared/protocol/chaos.ts";
-import { browserUrl, urlOf } from "./addresses.ts";
+import { browserUrl } from "./addresses.ts";
 import type { DrawnMessage } from "./messages.ts";
 import { messagesBetween } from "./messages.ts";
-import type { PageResponse, Problem } from "./requests.ts";
+import { NodePaths } from "./node-paths.ts";
+import type { Problem } from "./requests.ts";
 import { get, setToken, sleep } from "./requests.ts";
 import type { LiveNode, SeenNode } from "./seen-node.ts";
 import { byKnowledge, isCutOff } from "./seen-node.ts";
@@ -17,7 +18,6 @@ const QUIET_EVERY_MS = 350;
 const LATE_MS = 240;
 /** As long as a message and its reply travel in the picture (picture.css). */
 const MESSAGE_MS = 1800;
-const DIRECT_AGAIN_MS = 3000;
 /** A group's Worker tries its members for this long before it says that all are stopped. It passes a silent one after 2 s. */
 const FIND_MS = 3000;
 
@@ -31,9 +31,7 @@ export class Watcher {
   homeProblem: Problem | null = null;
   #home: string;
   readonly #onChange: () => void;
-  /** When the page next tries to reach a relayed node directly. */
-  readonly #directAt = new WeakMap<SeenNode, number>();
-  #first: ObserveReply | null = null;
+  #paths: NodePaths | null = null;
   /** The report that `nodes` was made from. */
   #membersReport: ObserveReply | null = null;
   #clusterId: string | null = null;
@@ -48,7 +46,7 @@ export class Watcher {
   get reached(): LiveNode[] {
     const delay = (node: LiveNode) => Number(node.isLate || isCutOff(node));
     return byKnowledge(this.nodes)
-      .filter(({ isRelayed }) => !isRelayed)
+      .filter(({ isRelayed, url }) => !isRelayed || (this.#paths?.isBalanced && url === this.#home))
       .sort((a, b) => delay(a) - delay(b));
   }
 
@@ -79,8 +77,8 @@ export class Watcher {
     const through = others
       .filter(({ report }) => report.workerPath === undefined)
       .map(({ url }) => `${url}/${node.id}`);
-    const bases =
-      node.contact === "up" && !node.isRelayed && !node.isLate ? [node.url] : [...through, node.url];
+    const own = this.#paths?.isOnlyRelayed(node.id) ? `${this.#home}/${node.id}` : node.url;
+    const bases = node.contact === "up" && !node.isRelayed && !node.isLate ? [own] : [...through, own];
     return bases.map((base) => `${base}/chaos`);
   }
 
@@ -90,7 +88,7 @@ export class Watcher {
     for (await this.pause(0); ; await this.pause(QUIET_EVERY_MS)) {
       const answer = await get<ObserveReply>(`${base}/v1/observe?timeout=${FIND_MS}ms`, FIND_MS + 1000);
       if (answer.ok) {
-        this.#first = answer.body;
+        this.#paths = new NodePaths(this.#home, answer.body);
         this.homeProblem = null;
         this.nodes = [];
         this.#takeMembers(answer.body);
@@ -122,11 +120,11 @@ export class Watcher {
     const members = [{ id: self, address: raft.address }, ...raft.peers];
     const nodes = members.map(({ id, address }) => {
       if (id === null) return newNode(new URL(address).host, address, "down");
-      const url = urlOf(this.#home, this.#first!, id, address);
+      const { url, isRelayed } = this.#paths!.pathOf(id, address);
       const known = this.nodes.find((node) => node.id === id);
       // It may have moved.
       if (known !== undefined) return known.contact === "up" ? known : Object.assign(known, { url });
-      const node = newNode(id, url, "asking");
+      const node = { ...newNode(id, url, "asking"), isRelayed };
       void this.#follow(node);
       return node;
     });
@@ -145,7 +143,8 @@ export class Watcher {
         node.isLate = true;
         this.#onChange();
       });
-      const answer = await this.#ask(node, `run=${run}&after=${after}&logMark=${node.report?.logMark ?? ""}`);
+      const query = `run=${run}&after=${after}&logMark=${node.report?.logMark ?? ""}`;
+      const answer = await this.#paths!.poll(node, query, this.reached.find((other) => other !== node)?.url);
       const { runMs, wasPaused } = timer.stop();
       if (!this.nodes.includes(node)) return;
       // A sleeping laptop breaks its connections, and an old answer would look like a wrong clock. So the page asks once more.
@@ -163,38 +162,16 @@ export class Watcher {
         this.#takeReport(node, answer.body);
       } else if (answer.status === 401) this.needsToken = true;
       else await this.#takeSilence(node, answer.problem);
+      if (this.#paths!.isBalanced && this.#membersReport?.raft.commitIndex === 0) await this.#findMembers();
       this.#onChange();
       await this.pause(node.report?.raft.quiet ? QUIET_EVERY_MS : POLL_EVERY_MS);
     }
   }
 
-  /** Tries the path that worked last, and then the other: directly, or through another node. */
-  async #ask(node: SeenNode, query: string): Promise<PageResponse<ObserveReply>> {
-    const relay = this.reached.find((other) => other !== node)?.url ?? this.#home;
-    const canRelay = this.#first?.workerPath === undefined && relay !== node.url;
-    const ask = async (isRelayed: boolean): Promise<PageResponse<ObserveReply>> => {
-      const url = isRelayed ? `${relay}/v1/observe?node=${node.id}&` : `${node.url}/v1/observe?`;
-      const answer = await get<ObserveReply>(url + query);
-      if (!answer.ok) return answer;
-      // In the browser's network, that address may be another program's.
-      return answer.body?.node === node.id ? answer : { ok: false, status: 0, problem: {} };
-    };
-    const isRelayed = node.isRelayed && canRelay;
-    // The direct request may have failed only because the node was starting. It is retried in parallel with the relay,
-    // because it may hang.
-    if (isRelayed && Date.now() >= (this.#directAt.get(node) ?? 0)) {
-      this.#directAt.set(node, Date.now() + DIRECT_AGAIN_MS);
-      void ask(false).then(({ ok }) => {
-        if (ok) node.isRelayed = false;
-      });
-    }
-    node.isRelayed = isRelayed;
-    const answer = await ask(isRelayed);
-    // The loss of a node is shown at once.
-    if (answer.ok || !canRelay || node.contact === "up" || ![0, 502].includes(answer.status)) return answer;
-    const other = await ask(!isRelayed);
-    if (other.ok) node.isRelayed = !isRelayed;
-    return other;
+  /** A load balancer may first have chosen a node that has not joined, and so does not know the members. */
+  async #findMembers(): Promise<void> {
+    const answer = await get<ObserveReply>(`${this.#home}/v1/observe`);
+    if (answer.ok && answer.body?.raft?.commitIndex > 0) this.#takeMembers(answer.body);
   }
 
   #takeReport(node: SeenNode, answer: ObserveReply): void {

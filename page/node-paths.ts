@@ -1,0 +1,96 @@
+import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
+import { isProxied, urlOf } from "./addresses.ts";
+import type { PageResponse } from "./requests.ts";
+import { get, hasToken } from "./requests.ts";
+import type { SeenNode } from "./seen-node.ts";
+
+const DIRECT_AGAIN_MS = 3000;
+/** A load balancer may pass a poll to a node that is down, is cut off or has not joined. So a failed poll is repeated. */
+const MAX_TRIES = 10;
+/** Three nodes can each wait 1.5 s for a member that hangs. */
+const UNREACHABLE_RETRY_MS = 4000;
+/** A proxy that has shown only one node may still be a load balancer. */
+const PROXY_RETRY_MS = 500;
+
+type Polled = PageResponse<ObserveReply>;
+
+/** Chooses the path of each poll: to the node itself, through another node, or through the page's own address. */
+export class NodePaths {
+  /** Different nodes have answered at the page's address. From then on every poll goes there, and names its node. */
+  isBalanced = false;
+  readonly #home: string;
+  readonly #first: ObserveReply;
+  readonly #isProxied: boolean;
+  /** When the page next tries to reach a relayed node directly. */
+  readonly #directAt = new WeakMap<SeenNode, number>();
+
+  /** `first`: the first answer at `home`. */
+  constructor(home: string, first: ObserveReply) {
+    this.#home = home;
+    this.#first = first;
+    this.#isProxied = isProxied(home, first);
+  }
+
+  /** The path to try first for a member. */
+  pathOf(id: string, address: string): Pick<SeenNode, "url" | "isRelayed"> {
+    if (this.isOnlyRelayed(id)) return { url: this.#home, isRelayed: true };
+    const url = urlOf(this.#home, this.#first, id, address);
+    return { url, isRelayed: this.#isProxied && url !== this.#home };
+  }
+
+  /** Behind a proxy, a member's address gets no token: in the browser's network it may belong to another program. */
+  isOnlyRelayed(id: string): boolean {
+    return this.isBalanced || (this.#isProxied && hasToken() && id !== this.#first.node);
+  }
+
+  /** Polls a node, and updates its path. `relay`: the base URL of another node that answers. */
+  async poll(node: SeenNode, query: string, relay: string = this.#home): Promise<Polled> {
+    const startedAt = Date.now();
+    for (let tries = 1; ; tries++) {
+      const answer = await this.#tryPaths(node, query, relay);
+      const isKnownDown = node.contact !== "up" && node.contact !== "asking";
+      if (answer.ok || answer.status === 401 || isKnownDown || tries === MAX_TRIES) return answer;
+      if (!this.#mayRetry(answer.problem.code, Date.now() - startedAt)) return answer;
+    }
+  }
+
+  #mayRetry(code: string | undefined, elapsedMs: number): boolean {
+    if (this.isBalanced) return code !== "node-unreachable" || elapsedMs < UNREACHABLE_RETRY_MS;
+    return this.#isProxied && elapsedMs < PROXY_RETRY_MS;
+  }
+
+  /** Tries the path that worked last, and then the other. */
+  async #tryPaths(node: SeenNode, query: string, relay: string): Promise<Polled> {
+    if (this.isOnlyRelayed(node.id)) {
+      node.url = this.#home;
+      node.isRelayed = true;
+      return await this.#ask(node, query, this.#home);
+    }
+    const canRelay = this.#first.workerPath === undefined && relay !== node.url;
+    const isRelayed = node.isRelayed && canRelay;
+    // The direct request may have failed only because the node was starting. It is retried in parallel with the relay,
+    // because it may hang.
+    if (isRelayed && Date.now() >= (this.#directAt.get(node) ?? 0)) {
+      this.#directAt.set(node, Date.now() + DIRECT_AGAIN_MS);
+      void this.#ask(node, query, null).then(({ ok }) => {
+        if (ok && !this.isBalanced) node.isRelayed = false;
+      });
+    }
+    node.isRelayed = isRelayed;
+    const answer = await this.#ask(node, query, isRelayed ? relay : null);
+    // The loss of a node is shown at once.
+    if (answer.ok || !canRelay || node.contact === "up" || ![0, 502].includes(answer.status)) return answer;
+    const other = await this.#ask(node, query, isRelayed ? null : relay);
+    if (other.ok) node.isRelayed = !isRelayed;
+    return other;
+  }
+
+  async #ask({ id, url }: SeenNode, query: string, relay: string | null): Promise<Polled> {
+    const target = relay === null ? `${url}/v1/observe?` : `${relay}/v1/observe?node=${id}&`;
+    const answer = await get<ObserveReply>(target + query);
+    if (!answer.ok || answer.body?.node === id) return answer;
+    if (relay === null && url === this.#home) this.isBalanced = true;
+    // In the browser's network, a member's address may be another program's.
+    return { ok: false, status: 0, problem: {} };
+  }
+}
