@@ -27,6 +27,7 @@ test.each([
   ["RAFT_DATA_DRI", "RAFT_DATA_DIR"],
   ["RAFT_DATA", "RAFT_DATA_DIR"],
   ["RAFT_NODE_ID", "RAFT_ID"],
+  ["RAFT_AUTOJOIN", "RAFT_AUTO_JOIN"],
   ["RAFT_SECERT", "RAFT_SECRET"],
   ["RAFT_TLS_CERT_FILE", "RAFT_TLS_CERT"],
 ])("the warning for %s suggests %s", (name, meant) => {

@@ -46,3 +46,10 @@ test("/livez is served beyond the limit of connections", async ({ sandbox }) => 
   expect((await call(`${server.url}/health`)).status).toBe(503);
   expect((await call(`${server.url}/livez`)).text).toBe("served");
 });
+
+test("/livez is 200 while a node with autoJoin waits", async ({ sandbox }) => {
+  const peers = (await sandbox.ports(3)).map((port) => `127.0.0.1:${port}`);
+  await using node = await startNode({ ...LOCAL, dataDir: sandbox.folder("A"), peers, autoJoin: true });
+  expect((await call(`${node.url}/health`)).status).toBe(503);
+  expect(await call(`${node.url}/livez`)).toMatchObject(ALIVE);
+});
