@@ -156,13 +156,23 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
   });
 
   const AS_PROCESS_1 = ["--pid", "--fork"];
-  test.runIf(spawnSync("unshare", [...AS_PROCESS_1, "true"]).status === 0)(
-    "as process 1 ends with the exit code of a killed program",
-    async () => {
-      const words = [...AS_PROCESS_1, process.execPath, join(home, "bin/raft-lite.js"), "be-killed"];
-      expect(await once(run("unshare", words, "--no-strip-types").process, "close")).toEqual([137, null]);
-    },
-  );
+  const canBeProcess1 = spawnSync("unshare", [...AS_PROCESS_1, "true"]).status === 0;
+  test.runIf(canBeProcess1)("as process 1 ends with the exit code of a killed program", async () => {
+    const words = [...AS_PROCESS_1, process.execPath, join(home, "bin/raft-lite.js"), "be-killed"];
+    expect(await once(run("unshare", words, "--no-strip-types").process, "close")).toEqual([137, null]);
+  });
+
+  test.runIf(canBeProcess1).each([
+    ["SIGTERM", 143],
+    ["SIGINT", 130],
+  ])("as process 1 ends at a %s that comes before the program has a listener", async (signal, code) => {
+    writeFileSync(
+      join(home, "cli/main.ts"),
+      `process.kill(process.pid, "${signal}"); setTimeout(() => {}, 5000);`,
+    );
+    const words = [...AS_PROCESS_1, process.execPath, join(home, "bin/raft-lite.js"), "node"];
+    expect(await once(run("unshare", words, "").process, "close")).toEqual([code, null]);
+  });
 
   test("delivers a CTRL+C once, though the terminal sends it to both", async () => {
     const output = launch("wait");
