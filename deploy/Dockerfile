@@ -1,0 +1,22 @@
+# Installs the package that `npm pack --pack-destination deploy` writes. See docs/operating/containers.md.
+# The base needs Node, npm and a shell.
+ARG BASE=node:24-slim
+FROM ${BASE}
+
+COPY raft-lite-*.tgz /tmp/raft-lite.tgz
+RUN npm install --global --ignore-scripts --no-audit --no-fund --no-update-notifier /tmp/raft-lite.tgz \
+    && rm -rf /tmp/* /root/.npm \
+    && mkdir /data \
+    && chown 1000:1000 /data
+
+# Kubernetes can verify runAsNonRoot only for a numeric user.
+USER 1000:1000
+# A subdirectory, because the root of a volume may hold lost+found and belong to root.
+ENV RAFT_DATA_DIR=/data/node
+VOLUME /data
+EXPOSE 8000
+HEALTHCHECK --interval=10s --timeout=10s --start-period=30s CMD ["raft-lite", "health"]
+
+# Without a shell, the node is process 1 and receives SIGTERM itself.
+ENTRYPOINT ["raft-lite"]
+CMD ["node"]

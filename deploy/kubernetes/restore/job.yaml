@@ -1,0 +1,49 @@
+# Restores a backup into a new volume for the first pod. Follow "Restore" in docs/operating/containers.md.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-raft-lite-0
+  labels: { app: raft-lite }
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests: { storage: 10Gi }
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: raft-lite-restore
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: restore
+          image: localhost/raft-lite
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          args:
+            - restore
+            - /backups/DAY.backup
+            - --id=raft-lite-0
+            - --data-dir=/data/node
+            - --advertise=http://raft-lite-0.raft-lite-peers:8000
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: backups, mountPath: /backups, readOnly: true }
+      volumes:
+        - name: data
+          persistentVolumeClaim: { claimName: data-raft-lite-0 }
+        - name: backups
+          persistentVolumeClaim: { claimName: raft-lite-backups }
