@@ -1,7 +1,10 @@
 /**
- * `raft-lite/core`: consensus as a pure state machine. One event in, the work it wants done out; no I/O, no clock, no
- * timer, no randomness of its own. Imports nothing.
+ * Consensus as a pure state machine. One event in, the work it wants done out; no I/O, no clock, no timer, no randomness
+ * of its own. Imports nothing.
+ *
+ * @module raft-lite/core
  */
+
 export { InvariantViolation } from "../shared/errors.ts";
 export type { RaftSettings } from "../shared/raft/core.ts";
 export { defaultLimits } from "../shared/raft/core.ts";

@@ -1,4 +1,8 @@
-/** `raft-lite/http`: a node's whole HTTP API as one function from a fetch Request to a Response. */
+/**
+ * A node's whole HTTP API as one function from a fetch Request to a Response.
+ *
+ * @module raft-lite/http
+ */
 
 export type { PageOptions, PageRefusal } from "../shared/http/browser/page-rules.ts";
 export type { StoreReader } from "../shared/http/context.ts";

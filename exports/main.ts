@@ -1,7 +1,10 @@
 /**
- * `raft-lite`: what programs around a cluster share, wherever they run: state machines, commands, errors. The parts
- * that need more have entries of their own.
+ * What programs around a cluster share, wherever they run: state machines, commands, errors. The parts that need more have
+ * entries of their own.
+ *
+ * @module raft-lite
  */
+
 export { RaftLiteError } from "../shared/errors.ts";
 export type { CommandOutcome, Health, NodeStatus, RequestOptions } from "../shared/node/api.ts";
 export type { DefinedObject, ObjectDefinition, ObjectHandler } from "../shared/node/objects/define-object.ts";

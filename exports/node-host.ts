@@ -1,4 +1,9 @@
-/** `raft-lite/node-host`: a node of a cluster within a Node process, started by one call. */
+/**
+ * A node of a cluster within a Node process, started by one call.
+ *
+ * @module raft-lite/node-host
+ */
+
 export type { HostedNode } from "../ec2-node/start-node.ts";
 export { startNode } from "../ec2-node/start-node.ts";
 export type { StartNodeOptions } from "../ec2-node/start-node-options.ts";

@@ -1,7 +1,10 @@
 /**
- * `raft-lite/node`: one running node, and the ports through which it meets its host and its state machine. Runs
- * wherever JavaScript does; `raft-lite/node-host` is the host for Node.
+ * One running node, and the ports through which it meets its host and its state machine. Runs wherever JavaScript does;
+ * `raft-lite/node-host` is the host for Node.
+ *
+ * @module raft-lite/node
  */
+
 export { InvariantViolation, RaftLiteError } from "../shared/errors.ts";
 export type {
   CommandOutcome,

@@ -1,7 +1,8 @@
 /**
- * `raft-lite/sim`: whole nodes with your own state machine in them, in virtual time, through crashes, partitions and
- * everything else that can go wrong, with checked results. The same seed is the same run. For Node: it simulates disks
- * with SQLite.
+ * Whole nodes with your own state machine in them, in virtual time, through crashes, partitions and everything else that
+ * can go wrong, with checked results. The same seed is the same run. For Node: it simulates disks with SQLite.
+ *
+ * @module raft-lite/sim
  */
 
 export type {

@@ -1,4 +1,9 @@
-/** `raft-lite/store`: the key-value store as a state machine, and the commands that it understands. */
+/**
+ * The key-value store as a state machine, and the commands that it understands.
+ *
+ * @module raft-lite/store
+ */
+
 export type { Refusal } from "../shared/protocol/refusal.ts";
 export type { Batch, DeleteOperation, Operation, PutOperation } from "../shared/store/commands/operations.ts";
 export { encodeOperations, OPERATIONS_SCHEMA } from "../shared/store/commands/operations.ts";

@@ -1,7 +1,10 @@
 /**
- * `raft-lite/worker`: a cluster of Durable Objects, or a group of three for every name, in a Worker project of your own. Imports nothing of the platform's:
- * `DurableObject` is handed in by the program, which has it.
+ * A cluster of Durable Objects, or a group of three for every name, in a Worker project of your own. Imports nothing of
+ * the platform's: `DurableObject` is handed in by the program, which has it.
+ *
+ * @module raft-lite/worker
  */
+
 export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export { KeyValueStore } from "../shared/store/key-value-store.ts";
 export type { RaftObject, RaftObjectClass, RaftObjectOptions } from "../worker/create-raft-object.ts";
