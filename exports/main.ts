@@ -7,12 +7,9 @@
 
 export { RaftLiteError } from "../shared/errors.ts";
 export type { CommandOutcome, Health, NodeStatus, RequestOptions } from "../shared/node/api.ts";
-export type { DefinedObject, ObjectDefinition, ObjectHandler } from "../shared/node/objects/define-object.ts";
-export { defineObject } from "../shared/node/objects/define-object.ts";
-export type { Migration } from "../shared/node/objects/object-program.ts";
-export type { ArgumentSchema } from "../shared/node/objects/schemas.ts";
 export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
+export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
 export type {
   CommandHandler,
   CommandMakers,
@@ -23,10 +20,17 @@ export type {
   ReadHandler,
   ReadMakers,
   StateMachineDefinition,
-} from "../shared/node/state-machine/define-state-machine.ts";
-export { defineStateMachine } from "../shared/node/state-machine/define-state-machine.ts";
-export type { CommandMoment, Moment } from "../shared/node/state-machine/deterministic-run.ts";
-export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
+} from "../shared/programs/define-state-machine.ts";
+export { defineStateMachine } from "../shared/programs/define-state-machine.ts";
+export type { CommandMoment, Moment } from "../shared/programs/deterministic-run.ts";
+export type {
+  DefinedObject,
+  ObjectDefinition,
+  ObjectHandler,
+} from "../shared/programs/objects/define-object.ts";
+export { defineObject } from "../shared/programs/objects/define-object.ts";
+export type { Migration } from "../shared/programs/objects/object-program.ts";
+export type { ArgumentSchema } from "../shared/programs/objects/schemas.ts";
 export type { LogIndex } from "../shared/raft/types.ts";
 export type { LogEntry } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";

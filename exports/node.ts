@@ -43,6 +43,7 @@ export type {
 export { TransportError } from "../shared/node/ports.ts";
 export { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
+export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
 export type {
   CommandHandler,
   CommandMakers,
@@ -52,10 +53,9 @@ export type {
   ReadHandler,
   ReadMakers,
   StateMachineDefinition,
-} from "../shared/node/state-machine/define-state-machine.ts";
-export { defineStateMachine } from "../shared/node/state-machine/define-state-machine.ts";
-export type { CommandMoment, Moment } from "../shared/node/state-machine/deterministic-run.ts";
-export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
+} from "../shared/programs/define-state-machine.ts";
+export { defineStateMachine } from "../shared/programs/define-state-machine.ts";
+export type { CommandMoment, Moment } from "../shared/programs/deterministic-run.ts";
 export type { Refusal } from "../shared/protocol/refusal.ts";
 export { isRefusal, refusal, refusalError } from "../shared/protocol/refusal.ts";
 export type { LogEntry, Origin, Payload } from "../shared/storage/entry.ts";

@@ -1,5 +1,5 @@
 import type { Clock } from "../../shared/node/ports.ts";
-import { runDeterministically } from "../../shared/node/state-machine/deterministic-run.ts";
+import { runDeterministically } from "../../shared/programs/deterministic-run.ts";
 import type { Random } from "../random.ts";
 
 /** Calls `work` while `Date`, `Math.random` and the random values of `crypto` are those of a simulated machine. */

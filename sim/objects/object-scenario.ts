@@ -1,6 +1,6 @@
-import { readHead } from "../../shared/node/objects/change-entry.ts";
 import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { readHead } from "../../shared/programs/objects/change-entry.ts";
 import { isRefusal } from "../../shared/protocol/refusal.ts";
 import { DELETION_SCHEMA } from "../../shared/storage/deletion.ts";
 import { CHANGE_SCHEMA, SESSION_SCHEMA } from "../../shared/storage/entry.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { MemoryStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
-import { defineStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
+import type { MemoryStateMachine } from "../../shared/programs/define-state-machine.ts";
+import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
 import type { Clients, Operation } from "../../sim/checkers/history.ts";
 import { simulate } from "../../sim/simulate.ts";
 

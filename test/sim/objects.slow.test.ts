@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Clients, Operation, SimulationOptions } from "../../exports/sim.ts";
 import { simulate } from "../../exports/sim.ts";
-import { defineObject } from "../../shared/node/objects/define-object.ts";
+import { defineObject } from "../../shared/programs/objects/define-object.ts";
 import { runObject } from "../../sim/run-seed.ts";
 
 const holds = defineObject({

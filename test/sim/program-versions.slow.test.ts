@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { MemoryStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
-import { defineStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
+import type { MemoryStateMachine } from "../../shared/programs/define-state-machine.ts";
+import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
 import type { Clients, HistoryRecord, Operation } from "../../sim/checkers/history.ts";
 import { invariantNames } from "../../sim/invariants/violation.ts";
 import type { Random } from "../../sim/random.ts";

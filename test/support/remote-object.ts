@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import { defineObject } from "../../shared/node/objects/define-object.ts";
+import { defineObject } from "../../shared/programs/objects/define-object.ts";
 
 /** Problem details have fields of these names too. */
 export const DETAILS = { at: new Date(5), status: "sold", code: 7n };

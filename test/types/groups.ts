@@ -1,7 +1,7 @@
 import { DurableObject } from "cloudflare:workers";
 import { createClient } from "../../shared/client/client.ts";
-import { defineObject } from "../../shared/node/objects/define-object.ts";
-import { defineStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
+import { defineObject } from "../../shared/programs/objects/define-object.ts";
 import { createRaftGroups } from "../../worker/groups/create-raft-groups.ts";
 
 /** What a Worker writes to use groups. This file compiles only while their types fit; it is never run. */

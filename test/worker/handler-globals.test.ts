@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { defineStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
 
 test("workerd lets a handler's clocks and random numbers follow from its entry, with the values of Node", () => {
   const { commands, create } = defineStateMachine({

@@ -1,7 +1,7 @@
 import type { NodeApi } from "../../node/api.ts";
-import { remoteOf } from "../../node/objects/remote.ts";
 import { runnerOf } from "../../node/state-machine/hooks.ts";
 import type { StateMachine } from "../../node/state-machine/state-machine.ts";
+import { remoteOf } from "../../programs/objects/remote.ts";
 import { POLL_MS } from "../../protocol/object-calls.ts";
 import { getOrAdd } from "../../util/get-or-add.ts";
 import type { WatchMessage } from "./method-answer.ts";

@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
-import { copyResult, MAX_RESULT_DEPTH } from "../../node/state-machine/define-state-machine.ts";
 import { resultToJson } from "../../node/state-machine/result-json.ts";
+import { copyResult, MAX_RESULT_DEPTH } from "../../programs/define-state-machine.ts";
 import { TIME_HEADER } from "../../protocol/call-id.ts";
 import type { MethodAnswer, MethodRefusal } from "../../protocol/object-calls.ts";
 import { DIGEST_HEADER, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";

@@ -1,5 +1,5 @@
-import type { RemoteMethods } from "../../node/objects/remote.ts";
 import { copyArgument } from "../../node/state-machine/command-text.ts";
+import type { RemoteMethods } from "../../programs/objects/remote.ts";
 import type { CallId } from "../../protocol/call-id.ts";
 import { METHOD_PATH, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
 import { hashText } from "../../raft/encoding.ts";

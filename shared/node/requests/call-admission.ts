@@ -2,8 +2,8 @@ import type { RaftLiteError } from "../../errors.ts";
 import { DELETION_SCHEMA } from "../../storage/deletion.ts";
 import type { CallId } from "../../storage/entry.ts";
 import { CHANGE_SCHEMA } from "../../storage/entry.ts";
+import type { AppliedCalls } from "../dedup/applied-calls.ts";
 import { MAX_CALL_MS } from "../defaults.ts";
-import type { AppliedCalls } from "../state-machine/applied-calls.ts";
 import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusals.ts";
 
 /** Ids that may be needed at a time. With their results they take about 300 bytes each. */

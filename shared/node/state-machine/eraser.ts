@@ -6,7 +6,7 @@ import type { LogStore } from "../../storage/log-store.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import { runSteps } from "../../util/run-steps.ts";
-import type { CommandDedup } from "./command-dedup.ts";
+import type { CommandDedup } from "../dedup/command-dedup.ts";
 import { openStateMachine } from "./open-state-machine.ts";
 import type { StateMachine } from "./state-machine.ts";
 import type { StoredState } from "./stored-state.ts";

@@ -17,7 +17,7 @@ import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
 import { writeBackup } from "../../../cli/backup/write-backup.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "../../../shared/node/snapshots/frames.ts";
-import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import { call } from "../../support/process/http.ts";
 import { storedContent, unpackMember } from "../../system/compat/support/released-data.ts";
 

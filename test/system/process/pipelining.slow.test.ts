@@ -2,7 +2,7 @@ import { expect, vi } from "vitest";
 import { createCa } from "../../../cli/certs/issue.ts";
 import { PeerStream } from "../../../ec2-node/peers/peer-stream.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
-import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import { writeSet } from "../../ec2-node/tls/support.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { defineObject } from "../../../shared/node/objects/define-object.ts";
+import { defineObject } from "../../../shared/programs/objects/define-object.ts";
 import type { GroupHandle, GroupMachine } from "../../../worker/groups/handle.ts";
 import { ids } from "../support/cluster.ts";
 import { refusedCalls } from "../support/object-calls.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import type { CallId } from "../../../shared/protocol/call-id.ts";
 import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
 import { counter, problemOf, Stage } from "../support/stage.ts";

@@ -2,7 +2,7 @@ import { reset } from "cloudflare:test";
 import { DurableObject } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
 import type { Settings } from "../../../worker/settings.ts";
 import { ids } from "../support/cluster.ts";

@@ -1,6 +1,6 @@
 import { DurableObject, env } from "cloudflare:workers";
-import { defineObject } from "../../../shared/node/objects/define-object.ts";
-import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
+import { defineObject } from "../../../shared/programs/objects/define-object.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
 import { answerCounts, counted } from "./counted-objects.ts";
 

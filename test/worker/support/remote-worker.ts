@@ -1,5 +1,5 @@
 import { DurableObject, env } from "cloudflare:workers";
-import { defineObject } from "../../../shared/node/objects/define-object.ts";
+import { defineObject } from "../../../shared/programs/objects/define-object.ts";
 import { createRaftObject } from "../../../worker/create-raft-object.ts";
 import { createRaftWorker } from "../../../worker/create-raft-worker.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";

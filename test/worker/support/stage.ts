@@ -3,7 +3,7 @@ import { env } from "cloudflare:workers";
 import { expect } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { NodeStatus } from "../../../shared/node/api.ts";
-import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import type { RaftGroupsOptions, RaftMachineGroups } from "../../../worker/groups/create-raft-groups.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
 import type { GroupHandle, GroupMachine } from "../../../worker/groups/handle.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { AppliedCalls } from "../../../../shared/node/dedup/applied-calls.ts";
 import { callRefusal } from "../../../../shared/node/requests/call-admission.ts";
-import { AppliedCalls } from "../../../../shared/node/state-machine/applied-calls.ts";
 import type { LogEntry } from "../../../../shared/storage/entry.ts";
 
 const NOW = 1_000_000;

@@ -1,0 +1,234 @@
+import { SeededRandom, seedOf } from "../node/state-machine/entry-random.ts";
+import type { LogIndex } from "../raft/types.ts";
+import type { LogEntry } from "../storage/entry.ts";
+import { isOffStack } from "./call-stack.ts";
+
+/** Where a command stands in the log. */
+export interface Moment {
+  /** Milliseconds since the epoch, at the leader that appended the command. Never decreases along the log. */
+  readonly time: number;
+  /** The Raft index of its entry: no other command has it. */
+  readonly index: LogIndex;
+}
+
+/**
+ * All that a handler may know beside state and argument. Its random values are the same on every node and at every
+ * replay. They are no secret.
+ */
+export interface CommandMoment extends Moment {
+  /** As `Math.random`. */
+  readonly random: () => number;
+  /** As `crypto.randomUUID`. */
+  readonly randomUUID: () => string;
+}
+
+/** The clock moves on by a millisecond after this many readings in one run, so that a loop that waits for it ends. */
+const READINGS_PER_MS = 100_000;
+
+/** The time and the random numbers of one call of a handler or of `initial`. */
+class Run {
+  /** null: `initial` runs. */
+  readonly #entry: LogEntry | null;
+  #readings = 0;
+  #ofMoment: SeededRandom | undefined;
+  #ofGlobals: SeededRandom | undefined;
+
+  constructor(entry: LogEntry | null) {
+    this.#entry = entry;
+  }
+
+  now(): number {
+    return (this.#entry?.data.time ?? 0) + Math.floor(this.#readings++ / READINGS_PER_MS);
+  }
+
+  get ofMoment(): SeededRandom {
+    this.#ofMoment ??= this.#random("moment");
+    return this.#ofMoment;
+  }
+
+  /** A sequence of its own, because a logger or another library may draw from it on one node alone. */
+  get ofGlobals(): SeededRandom {
+    this.#ofGlobals ??= this.#random("globals");
+    return this.#ofGlobals;
+  }
+
+  #random(use: string): SeededRandom {
+    return new SeededRandom(`${this.#entry === null ? "initial" : seedOf(this.#entry)} ${use}`);
+  }
+}
+
+let running: Run | null = null;
+
+const realNow = Date.now;
+/** The real time at which `running` was last known to be executing. */
+let runningAt = 0;
+
+/**
+ * The run that is executing. A platform that terminates a script, as Workers do at the CPU limit, runs no `finally` and
+ * keeps the isolate. So a replaced global checks that its run still exists: once per millisecond, because the check is slow.
+ */
+function currentRun(): Run | null {
+  if (running !== null && realNow() !== runningAt) endTerminatedRun();
+  return running;
+}
+
+function endTerminatedRun(): void {
+  if (isOffStack(runWithGlobals)) restoreGlobals();
+  else runningAt = realNow();
+}
+
+function restoreGlobals(): void {
+  for (const replacement of REPLACEMENTS) replacement.remove();
+  running = null;
+}
+
+/** Its functions are not enumerable, because programs keep the moment in their state and compare it. */
+export function momentOf(entry: LogEntry): CommandMoment {
+  const moment = { time: entry.data.time, index: entry.index };
+  Object.defineProperty(moment, "random", RANDOM);
+  return Object.defineProperty(moment, "randomUUID", RANDOM_UUID) as CommandMoment;
+}
+
+const RANDOM = { value: () => randomOfMoment().fraction() };
+const RANDOM_UUID = { value: () => randomOfMoment().uuid() };
+
+function randomOfMoment(): SeededRandom {
+  const run = currentRun();
+  if (run === null) throw new TypeError("random and randomUUID work only while the handler runs");
+  return run.ofMoment;
+}
+
+type Method = (...given: never[]) => unknown;
+
+/**
+ * Replaces one global function while a run lasts. It puts back what it found, so fake timers and spies survive. A
+ * library may keep the replacement, which therefore calls the original outside a run.
+ */
+class ReplacedGlobal {
+  readonly #name: string;
+  readonly #make: (original: Method) => Method;
+  #holder: Record<string, Method> | null = null;
+  #original: Method | undefined;
+  #replacement: Method | undefined;
+
+  constructor(name: string, make: (original: Method) => Method) {
+    this.#name = name;
+    this.#make = make;
+  }
+
+  install(object: object | undefined): void {
+    const name = this.#name;
+    // The method is replaced where it is defined: adding and deleting a property is slow.
+    let holder = (object ?? null) as Record<string, Method> | null;
+    while (holder !== null && !Object.hasOwn(holder, name)) holder = Object.getPrototypeOf(holder);
+    const original = holder?.[name];
+    if (holder === null || original === undefined) return;
+    if (original !== this.#original) this.#replacement = this.#make(original);
+    this.#original = original;
+    try {
+      this.#holder = holder;
+      holder[name] = this.#replacement!;
+    } catch {
+      this.#holder = null;
+      // The object is frozen, as under Node's --frozen-intrinsics. Handlers that keep the rules still work.
+    }
+  }
+
+  remove(): void {
+    if (this.#holder !== null) this.#holder[this.#name] = this.#original!;
+    this.#holder = null;
+  }
+}
+
+function method(name: string, inRun: (run: Run, argument: never) => unknown): ReplacedGlobal {
+  return new ReplacedGlobal(
+    name,
+    (original) =>
+      function (this: unknown, ...given) {
+        const run = currentRun();
+        return run === null ? original.apply(this, given) : inRun(run, given[0]!);
+      },
+  );
+}
+
+const dateProxies = new WeakMap<Method, Method>();
+
+/** A proxy makes ordinary dates, and keeps `instanceof` and the static methods. */
+function proxyOfDate(original: Method): Method {
+  const proxy: Method =
+    dateProxies.get(original) ??
+    new Proxy(original, {
+      construct(target, given, derived) {
+        const run = given.length > 0 ? null : currentRun();
+        return Reflect.construct(
+          target,
+          run === null ? given : [run.now()],
+          derived === proxy ? target : derived,
+        );
+      },
+      apply(target) {
+        const run = currentRun();
+        return run === null ? target() : dateText(run.now());
+      },
+    });
+  dateProxies.set(original, proxy);
+  return proxy;
+}
+
+/** What `Date()` returns in UTC. The nodes' own time zones may differ. */
+function dateText(time: number): string {
+  const [weekday, day, month, year, clock] = new Date(time).toUTCString().split(/,? /);
+  return `${weekday} ${month} ${day} ${year} ${clock} GMT+0000 (Coordinated Universal Time)`;
+}
+
+const dateNow = method("now", (run) => run.now());
+const performanceNow = method("now", (run) => run.now());
+const mathRandom = method("random", (run) => run.ofGlobals.fraction());
+const randomUuid = method("randomUUID", (run) => run.ofGlobals.uuid());
+const randomValues = method("getRandomValues", (run, array: ArrayBufferView) => {
+  run.ofGlobals.fill(new Uint8Array(array.buffer, array.byteOffset, array.byteLength));
+  return array;
+});
+const dateClass = new ReplacedGlobal("Date", proxyOfDate);
+/** Keeps `date.constructor === Date` true. */
+const dateConstructor = new ReplacedGlobal("constructor", proxyOfDate);
+const REPLACEMENTS = [
+  dateNow,
+  performanceNow,
+  mathRandom,
+  randomUuid,
+  randomValues,
+  dateClass,
+  dateConstructor,
+];
+
+/**
+ * Calls `work` while the global clocks and random numbers follow from `entry`. With null the time is 0, and the numbers are
+ * always the same. `work` is synchronous, so no other code sees the replacements.
+ */
+export function runDeterministically<Result>(entry: LogEntry | null, work: () => Result): Result {
+  if (running !== null) endTerminatedRun();
+  return runWithGlobals(entry, work);
+}
+
+function runWithGlobals<Result>(entry: LogEntry | null, work: () => Result): Result {
+  const outer = running;
+  runningAt = realNow();
+  running = new Run(entry);
+  try {
+    if (outer === null) {
+      const { crypto, performance } = globalThis;
+      dateNow.install(Date);
+      performanceNow.install(performance);
+      mathRandom.install(Math);
+      randomUuid.install(crypto);
+      randomValues.install(crypto);
+      dateConstructor.install(Date.prototype);
+      dateClass.install(globalThis);
+    }
+    return work();
+  } finally {
+    if (outer === null) restoreGlobals();
+    else running = outer;
+  }
+}

@@ -1,0 +1,163 @@
+import { warn } from "../text/warn.ts";
+import { NativeDate, prototypeOf } from "../util/prototype-of.ts";
+
+/**
+ * Returns a function that makes a state from `initial`. The objects that two calls of `initial` have in common are the
+ * program's constants, and those of plain data are copied. All other objects stay as they are, because a closure or a private
+ * field may refer to them.
+ *
+ * A constant of a class, and a frozen constant that is no plain data, keep their identity and cause one warning. No snapshot
+ * can hold them, so a handler may compare with them. Only the program can copy them, and what private fields and closures
+ * hold: `recode` does so with its `encode` and `decode`.
+ */
+export function initialStateMaker<State>(
+  initial: () => State,
+  recode: ((state: State) => State) | undefined,
+): () => State {
+  let hasWarned = false;
+  return () => {
+    const constants = objectsIn(initial());
+    const root = initial();
+    const copier = new ConstantCopier(constants, root);
+    const state = copier.unshare(root) as State;
+    if (recode !== undefined && (copier.shared !== null || copier.mayHideConstants)) {
+      try {
+        return recode(state);
+      } catch {
+        // `encode` may rely on a field that the first command sets.
+      }
+    }
+    if (copier.shared !== null && !hasWarned) {
+      hasWarned = true;
+      warn(
+        `initial returns a constant of class ${copier.shared.constructor?.name ?? "Object"} that is not copied. ` +
+          "It is shared by all nodes and groups of this process, and must not be changed",
+      );
+    }
+    return state;
+  };
+}
+
+/** Whether an object is or holds a function, an accessor, a symbol, a regular expression or an object of a class. */
+function holdsCode(value: object): boolean {
+  return [...objectsIn(value)].some(
+    (object) =>
+      object instanceof RegExp ||
+      blankCopy(object) === null ||
+      fieldsOf(object).some(([, field]) => !("value" in field)) ||
+      partsOf(object).some((part) => typeof part === "function" || typeof part === "symbol"),
+  );
+}
+
+/** Frozen objects of classes cannot be changed, so sharing them needs no warning. */
+function isFrozenInstance(object: object): boolean {
+  return Object.isFrozen(object) && blankCopy(object) === null;
+}
+
+function partsOf(object: object): unknown[] {
+  const members = object instanceof Map ? [...object].flat() : object instanceof Set ? [...object] : [];
+  return [...fieldsOf(object).map(([, { value }]) => value), ...members];
+}
+
+function objectsIn(state: unknown): ReadonlySet<object> {
+  const found = new Set<object>(isObject(state) ? [state] : []);
+  // The loop also visits what it adds.
+  for (const object of found) for (const part of partsOf(object)) if (isObject(part)) found.add(part);
+  return found;
+}
+
+class ConstantCopier {
+  /** A constant that was not copied, and needs a warning. */
+  shared: object | null = null;
+  /** The state has a function, or an object of a class. */
+  mayHideConstants = false;
+  readonly #constants: ReadonlySet<unknown>;
+  readonly #root: unknown;
+  /** An object that stands at two places does so afterwards too. */
+  readonly #done = new Map<object, object>();
+
+  constructor(constants: ReadonlySet<unknown>, root: unknown) {
+    this.#constants = constants;
+    this.#root = root;
+  }
+
+  unshare(value: unknown): unknown {
+    if (typeof value === "function") this.mayHideConstants = true;
+    if (!isObject(value)) return value;
+    const done = this.#done.get(value);
+    if (done !== undefined) return done;
+    const isConstant = this.#constants.has(value);
+    // The fields of a frozen object can be replaced only in a copy.
+    const isFrozen = Object.isFrozen(value);
+    const blank = blankCopy(value);
+    if (blank === null) this.mayHideConstants = true;
+    // Commands must be able to change the state itself, so a frozen root is copied.
+    const keepsIdentity =
+      isConstant && (blank === null || (isFrozen && value !== this.#root && holdsCode(value)));
+    const own = (!keepsIdentity && (isConstant || isFrozen) && blank) || value;
+    this.#done.set(value, own);
+    if (!keepsIdentity) this.#fill(own, value);
+    else if (![...objectsIn(value)].every(isFrozenInstance)) this.shared ??= value;
+    return own;
+  }
+
+  #fill(own: object, original: object): void {
+    for (const [name, field] of fieldsOf(original)) {
+      const value = this.unshare(field.value);
+      if (own === original && Object.is(value, field.value)) continue;
+      const configurable = !(Array.isArray(own) && name === "length");
+      const copy = "value" in field ? { ...field, value, writable: true, configurable } : field;
+      // A sealed object takes only the value. A frozen object of a class keeps its field.
+      if (!Reflect.defineProperty(own, name, copy) && !Reflect.defineProperty(own, name, { value }))
+        this.shared ??= [...objectsIn(field.value)].find((part) => this.#constants.has(part)) ?? null;
+    }
+    if (original instanceof Map && own instanceof Map) {
+      const pairs = Array.from(original, ([key, value]) => [this.unshare(key), this.unshare(value)]);
+      if (own === original && pairs.every(([key, value]) => own.has(key) && own.get(key) === value)) return;
+      own.clear();
+      for (const [key, value] of pairs) own.set(key, value);
+    } else if (original instanceof Set && own instanceof Set) {
+      const members = Array.from(original, (member) => this.unshare(member));
+      if (own === original && members.every((member) => own.has(member))) return;
+      own.clear();
+      for (const member of members) own.add(member);
+    }
+  }
+}
+
+/** An object of the same kind, without the parts that `#fill` adds. null: it is of the program's own class. */
+function blankCopy(value: object): object | null {
+  // Not `value.slice()`, which for a Buffer shares the memory.
+  if (ArrayBuffer.isView(value) && !(value instanceof DataView))
+    return Uint8Array.prototype.slice.call(value);
+  const prototype = prototypeOf(value);
+  switch (prototype) {
+    case null:
+    case Object.prototype:
+      return Object.create(prototype);
+    case Array.prototype:
+      return [];
+    case Map.prototype:
+      return new Map();
+    case Set.prototype:
+      return new Set();
+    case NativeDate.prototype:
+      return new Date((value as Date).getTime());
+    case RegExp.prototype:
+      return new RegExp(value as RegExp);
+    case ArrayBuffer.prototype:
+      return (value as ArrayBuffer).slice(0);
+    default:
+      return null;
+  }
+}
+
+/** Calls no getter. */
+function fieldsOf(object: object): [string | symbol, PropertyDescriptor][] {
+  if (ArrayBuffer.isView(object) || object instanceof RegExp) return [];
+  return Reflect.ownKeys(object).map((name) => [name, Object.getOwnPropertyDescriptor(object, name)!]);
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
+}

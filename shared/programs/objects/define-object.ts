@@ -1,0 +1,210 @@
+import { RaftLiteError } from "../../errors.ts";
+import type {
+  CommandMakers,
+  DefinedStateMachine,
+  NoReads,
+  ReadHandler,
+  ReadMakers,
+  StateMachineDefinition,
+} from "../define-state-machine.ts";
+import { checkCommandName, commandMakers, defineStateMachine, readMakers } from "../define-state-machine.ts";
+import type { CommandMoment } from "../deterministic-run.ts";
+import type { LegacyProgram } from "./legacy-state.ts";
+import { ObjectMachine } from "./object-machine.ts";
+import type { Migration, ObjectProgram } from "./object-program.ts";
+import type { RemoteMethods } from "./remote.ts";
+import { REMOTE } from "./remote.ts";
+import { RemoteMachine } from "./remote-machine.ts";
+import type { ArgumentSchema, TakingInputs, TakingOutputs } from "./schemas.ts";
+import { withSchemas } from "./schemas.ts";
+
+/**
+ * Executes one command: changes `state` and returns the result. The leader runs it, and the log carries what it changed. So
+ * it may use the clock, random numbers and settings, and a deployment may change it. It may run again after a failover,
+ * so it must do no I/O. If it throws, nothing changes: a RaftLiteError reaches the caller, and any other error is
+ * logged and becomes `command-failed` 500.
+ */
+export type ObjectHandler<State> = (state: State, argument: never, at: CommandMoment) => unknown;
+
+export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = NoReads> {
+  /**
+   * Makes the state of a new object, which its first command stores. A state is made of JSON values, undefined, bigint,
+   * Map, Set, Date and Uint8Array.
+   */
+  readonly initial: () => State;
+  /** By name. A name holds no space. */
+  readonly commands: Handlers;
+  // Without the second type the compiler would take the parameters' types from the default, which has no functions.
+  /** By name, functions that answer from the state. What they change is taken back. */
+  readonly reads?: Reads & Record<string, ReadHandler<State>>;
+  /** When the host's option `alarm` is to run, in milliseconds since the epoch; null: never. */
+  readonly alarmAt?: (state: State) => number | Date | null | undefined;
+  /** Bring the states of existing objects to the shape of `initial`, in this order. Only ever append to the list. */
+  readonly migrations?: readonly Migration[];
+  /**
+   * The unchanged definition or result of `defineStateMachine` that has written this data. An object's next command
+   * converts it, with all migrations. After that it no longer needs this option.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: the state of that program has a type of its own.
+  readonly legacy?: LegacyProgram | StateMachineDefinition<any, any, any>;
+  /** A command that takes the state beyond this size fails with `state-too-large`. Default: 8,000,000. */
+  readonly maxStateBytes?: number;
+  /** Serves the commands and reads at /v1/object/METHOD, for `connect` and `watch` of raft-lite/client. Default: false. */
+  readonly remote?: boolean;
+  /**
+   * By the name of a command or read, a synchronous Standard Schema (zod, valibot, arktype) for its argument. It runs directly
+   * before the handler, which gets its output. A failure is `bad-argument` 400 with `details.issues`.
+   */
+  readonly schemas?: Schemas;
+}
+
+/** Goes wherever the result of `defineStateMachine` goes. */
+export type DefinedObject<State, Handlers, Reads = NoReads> = DefinedStateMachine<State, Handlers, Reads>;
+
+/** Refuses a schema without a method. The second case is the compiler's first pass, which skips reads without annotations. */
+type SchemasOfMethods<Handlers, Reads, Schemas> =
+  | { readonly schemas?: NoInfer<Record<Exclude<keyof Schemas, keyof Handlers | keyof Reads>, never>> }
+  | { readonly reads: [keyof Reads] extends [never] ? unknown : never };
+
+const DEFAULT_MAX_STATE_BYTES = 8_000_000;
+
+/**
+ * A replicated object from plain functions. The leader runs each handler once, and the log carries what it changed. So no
+ * deployment changes a state that was written.
+ *
+ * Throws `bad-command-name` for a name that holds a space or nothing, and `bad-definition`.
+ *
+ * @example
+ * const counter = defineObject({
+ *   initial: () => ({ count: 0 }),
+ *   commands: { add: (state, by: number) => (state.count += by) },
+ *   reads: { count: (state) => state.count },
+ * });
+ * const node = await startNode({ id: "A", dataDir: "data/A", stateMachine: counter.create() });
+ * const { result } = await node.execute(counter.commands.add(5));
+ */
+export function defineObject<
+  State,
+  Handlers extends Record<string, ObjectHandler<State>>,
+  Reads extends Record<string, ReadHandler<State>> = NoReads,
+  Schemas extends Record<string, ArgumentSchema> = NoReads,
+>(
+  definition: ObjectDefinition<State, Handlers, Reads, Schemas> & {
+    readonly commands: NoInfer<TakingOutputs<State, Schemas, [at: CommandMoment]>> & Record<string, unknown>;
+    readonly reads?: NoInfer<TakingOutputs<State, Schemas, []>>;
+  } & SchemasOfMethods<Handlers, Reads, Schemas>,
+): DefinedObject<State, TakingInputs<Handlers, Schemas>, TakingInputs<Reads, Schemas>> {
+  const program = checkDefinition(definition as ObjectDefinition<unknown, object, object>);
+  const methods = {
+    reads: readMakers(withSchemas(definition.reads ?? {}, definition.schemas)) as ReadMakers<
+      State,
+      TakingInputs<Reads, Schemas>
+    >,
+    commands: commandMakers(program.handlers.keys()) as CommandMakers<TakingInputs<Handlers, Schemas>>,
+  };
+  const { remote } = definition;
+  return {
+    ...methods,
+    ...(remote && { [REMOTE]: true }),
+    create: () =>
+      remote
+        ? new RemoteMachine<State>(program, methods as unknown as RemoteMethods)
+        : new ObjectMachine<State>(program),
+  };
+}
+
+function checkDefinition(definition: ObjectDefinition<unknown, object, object>): ObjectProgram {
+  const { initial, commands, reads = {}, alarmAt, migrations = [], legacy } = definition ?? {};
+  const { maxStateBytes = DEFAULT_MAX_STATE_BYTES } = definition ?? {};
+  checkFunction(initial, "initial");
+  if (typeof commands !== "object" || commands === null)
+    throw badDefinition("commands must be an object of functions");
+  for (const name of ["encode", "decode"])
+    if (name in definition) throw badDefinition(`defineObject has no ${name}: its state is plain data`);
+  for (const [name, handler] of Object.entries(commands)) {
+    checkCommandName(name);
+    if (typeof handler === "object" && handler?.since !== undefined)
+      throw badDefinition(
+        `command ${name} has \`since\`, which defineObject does not need: give the function alone`,
+      );
+    checkFunction(handler, `command ${name}`);
+  }
+  for (const [name, read] of Object.entries(reads)) checkFunction(read, `read ${name}`);
+  const names = [...Object.keys(commands), ...Object.keys(reads)];
+  checkRemote(definition.remote, names);
+  checkSchemas(definition.schemas, names);
+  if (alarmAt !== undefined) checkFunction(alarmAt, "alarmAt");
+  if (!(typeof maxStateBytes === "number" && maxStateBytes > 0))
+    throw badDefinition("maxStateBytes must be a number above 0");
+  return {
+    initial,
+    // Looked up by what a client has sent: "constructor" and its like must find nothing.
+    handlers: new Map(Object.entries(withSchemas(commands, definition.schemas))),
+    alarmAt,
+    migrations: checkMigrations(migrations),
+    legacy: legacy === undefined ? undefined : checkLegacy(legacy),
+    maxStateBytes,
+  };
+}
+
+function checkRemote(remote: unknown, names: readonly string[]): void {
+  if (remote === undefined || remote === false) return;
+  if (remote !== true) throw badDefinition("remote must be true or false");
+  for (const [at, name] of names.entries()) {
+    if (name === "then" || name === "toJSON")
+      throw badDefinition(
+        `with remote, no command or read can be called "${name}": ${name === "then" ? "await" : "JSON.stringify"} would call it`,
+      );
+    if (names.indexOf(name) < at)
+      throw badDefinition(
+        `"${name}" is both a command and a read: with remote, a handle has one method of each name`,
+      );
+  }
+}
+
+function checkSchemas(schemas: unknown, names: readonly string[]): void {
+  if (schemas === undefined) return;
+  if (typeof schemas !== "object" || schemas === null)
+    throw badDefinition("schemas must be an object, as { book: schema }");
+  for (const [name, schema] of Object.entries(schemas)) {
+    if (!names.includes(name)) throw badDefinition(`schemas has "${name}", which is no command or read`);
+    if (typeof schema?.["~standard"]?.validate !== "function")
+      throw badDefinition(
+        `the schema of ${name} is no Standard Schema, as those of zod, valibot and arktype are`,
+      );
+  }
+}
+
+function checkMigrations(migrations: readonly Migration[]): Migration[] {
+  if (!Array.isArray(migrations))
+    throw badDefinition('migrations must be an array, as [{ tag: "v2", up(state) { … } }]');
+  return migrations.map((migration: Partial<Migration> | null, at) => {
+    const { tag, up } = migration ?? {};
+    if (typeof tag !== "string" || tag === "")
+      throw badDefinition(`migration ${at + 1} needs a tag, as { tag: "v2", up(state) { … } }`);
+    if (migrations.findIndex((one) => one.tag === tag) < at)
+      throw badDefinition(`two migrations have the tag "${tag}"`);
+    checkFunction(up, `up of migration "${tag}"`);
+    return { tag, up: up! };
+  });
+}
+
+function checkLegacy(legacy: NonNullable<ObjectDefinition<unknown, object>["legacy"]>): LegacyProgram {
+  if (typeof legacy === "object" && legacy !== null) {
+    if ("initial" in legacy) return defineStateMachine(legacy);
+    if (typeof legacy.create === "function" && !(legacy.create() instanceof ObjectMachine)) return legacy;
+  }
+  throw badDefinition("legacy must be what defineStateMachine takes or returns");
+}
+
+function checkFunction(value: unknown, what: string): void {
+  if (typeof value !== "function") throw badDefinition(`${what} must be a function`);
+  if (Object.prototype.toString.call(value) !== "[object Function]")
+    throw badDefinition(
+      `${what} is async or a generator, and must not wait for anything: do I/O before the command, or in \`alarm\``,
+    );
+}
+
+function badDefinition(message: string): RaftLiteError {
+  return new RaftLiteError("bad-definition", message, { status: 400 });
+}

@@ -1,0 +1,108 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { Command } from "../../node/state-machine/command.ts";
+import { refusal } from "../../protocol/refusal.ts";
+import type { LogEntry } from "../../storage/entry.ts";
+import type { MemoryStateMachine } from "../define-state-machine.ts";
+
+/** What `legacy` takes of the result of `defineStateMachine`. */
+export interface LegacyProgram {
+  create(): MemoryStateMachine<unknown>;
+}
+
+/**
+ * The state that logged commands have made, before an object's first change. Only the program that has logged them can
+ * replay them. Without it they are passed over, because a later change may replace the whole state.
+ */
+export class LegacyState {
+  readonly #program: LegacyProgram | undefined;
+  #machine: MemoryStateMachine<unknown> | undefined;
+  /** The last snapshot, and the commands since then. */
+  #base: Uint8Array[] | null = null;
+  #commands: { readonly entry: LogEntry; readonly level: number }[] = [];
+  /** No command was logged, so the object is new. */
+  isEmpty = true;
+  /** Why the state is not known; null: it is. */
+  problem: string | null = null;
+
+  constructor(program: LegacyProgram | undefined) {
+    this.#program = program;
+  }
+
+  get #replica(): MemoryStateMachine<unknown> | undefined {
+    this.#machine ??= this.#program?.create();
+    return this.#machine;
+  }
+
+  /** See `StateMachine.since`. */
+  since({ schema, bytes }: Command): number | null {
+    return this.#replica?.since?.(schema, bytes) ?? null;
+  }
+
+  /** `level`: the cluster's, as of this entry. */
+  apply(entry: LogEntry, level: number): unknown {
+    const result = this.#use(`the command at Raft index ${entry.index}`, (machine) => {
+      machine.followLevel?.(level);
+      // Members of the first level accept commands that they do not know (common-version.ts).
+      if (level > 1 && this.since(entry.data) === null) throw new Error("it has no such command");
+      this.#commands.push({ entry, level });
+      return machine.apply(entry);
+    });
+    if (this.problem === null) return result;
+    return refusal(
+      new RaftLiteError("result-lost", "the command was executed once, and its result is not known here"),
+    );
+  }
+
+  restore(bytes: Uint8Array): void {
+    this.#base = [bytes];
+    this.#use("the stored state", (machine) => machine.restore?.([bytes]));
+  }
+
+  #use(what: string, use: (machine: MemoryStateMachine<unknown>) => unknown): unknown {
+    this.isEmpty = false;
+    if (this.problem !== null) return undefined;
+    try {
+      const machine = this.#replica;
+      if (machine !== undefined) return use(machine);
+      this.problem =
+        "This data was written with defineStateMachine, and is not converted yet: give defineObject that definition as `legacy`";
+    } catch (error) {
+      const reason = error instanceof Error ? error.message : String(error);
+      this.problem = `The definition in \`legacy\` cannot read ${what} (${reason}): it must be the one that wrote this data`;
+    }
+    return undefined;
+  }
+
+  /** In the program's own form, which it can read after a rollback. */
+  *snapshot(): Iterable<Uint8Array> {
+    const parts: Uint8Array[] = [];
+    for (const part of this.#replica!.snapshot!()) {
+      parts.push(part);
+      yield part;
+    }
+    this.#base = parts;
+    this.#commands = [];
+  }
+
+  /** A copy that migrations may change. */
+  copy(): unknown {
+    try {
+      const other = this.#program!.create();
+      other.restore!([...this.#replica!.snapshot!()]);
+      return other.state;
+    } catch {
+      return this.#replay();
+    }
+  }
+
+  /** A state with class instances has no snapshot, and a clone would lack their private fields. */
+  #replay(): unknown {
+    const other = this.#program!.create();
+    if (this.#base !== null) other.restore!(this.#base);
+    for (const { entry, level } of this.#commands) {
+      other.followLevel?.(level);
+      other.apply(entry);
+    }
+    return other.state;
+  }
+}

@@ -1,0 +1,22 @@
+import type { Command } from "../../node/state-machine/command.ts";
+import { runnerOf } from "../../node/state-machine/hooks.ts";
+import type { StateMachine } from "../../node/state-machine/state-machine.ts";
+
+/** Marks a definition with `remote: true`, and its state machines. It is registered, as `RUNNER` is. */
+export const REMOTE: unique symbol = Symbol.for("raft-lite.remote");
+
+/** The methods that other processes may call. */
+export interface RemoteMethods {
+  readonly commands: Readonly<Record<string, (argument: never) => Command>>;
+  readonly reads: Readonly<Record<string, (argument: never) => (stateMachine: never) => unknown>>;
+}
+
+export interface RemoteObject extends RemoteMethods {
+  /** Called within the node's turn whenever the state may change. They must not throw, or read the state. */
+  readonly listeners: Set<() => void>;
+}
+
+/** undefined: the state machine is neither a remote object's nor a wrapper around one. */
+export function remoteOf(machine: StateMachine): RemoteObject | undefined {
+  return (runnerOf(machine) as { readonly [REMOTE]?: RemoteObject } | undefined)?.[REMOTE];
+}

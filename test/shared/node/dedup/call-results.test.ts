@@ -1,0 +1,35 @@
+import fc from "fast-check";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { outcomeToText } from "../../../../shared/node/dedup/call-results.ts";
+import { stateToText } from "../../../../shared/util/state-text.ts";
+import { StateWriter } from "../../../../shared/util/state-writer.ts";
+
+const outcome = (result: unknown) => ({ index: 3, ordinal: 1, term: 2, schema: 2, result });
+
+test("a put's outcome is written without the general writer, within the same limit", () => {
+  const write = vi.spyOn(StateWriter.prototype, "write");
+  onTestFinished(() => write.mockRestore());
+  const put = outcome({ ok: true, results: [{ ok: true, ModifyIndex: 3 }] });
+  expect(outcomeToText(put, 256)).toBe(JSON.stringify(put));
+  expect(outcomeToText(put, 20)).toBeNull();
+  expect(write).not.toHaveBeenCalled();
+});
+
+test("every outcome has the text that the general writer gives it", () => {
+  const twice = {};
+  const odd = [-0, Number.NaN, [undefined], [twice, twice], { $date: 1 }, JSON.parse('{"__proto__":1}')];
+  const results = fc.anything({ withBigInt: true, withDate: true, withMap: true, withNullPrototype: true });
+  const isSame = (result: unknown) =>
+    outcomeToText(outcome(result), 1e9) === [...stateToText(outcome(result), true)].join("");
+  fc.assert(fc.property(results, isSame), { examples: odd.map((one): [unknown] => [one]) });
+});
+
+test.each([
+  ["a getter", Object.defineProperty({}, "a", { enumerable: true, get: () => 1 })],
+  ["a symbol", { [Symbol("a")]: 1 }],
+  ["a named item", Object.assign([1], { a: 1 })],
+  ["a hole", Object.assign(new Array(1), { a: 1 })],
+  ["a class", new Error("a")],
+])("a result with %s is not kept", (_what, result) => {
+  expect(outcomeToText(outcome(result), 256)).toBeNull();
+});

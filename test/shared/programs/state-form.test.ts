@@ -1,0 +1,33 @@
+import { expect, test } from "vitest";
+import { ownForm } from "../../../shared/programs/state-form.ts";
+import { joinBytes } from "../../../shared/util/join-bytes.ts";
+
+type Fields = Record<string, unknown>;
+const formOf = (fields: Fields) => ownForm<Fields>(() => ({ ...fields }));
+const stored = (initial: Fields, state: Fields) => joinBytes([...formOf(initial).encode(state)]);
+
+test.each(["guest", "$guest", "__proto__", "0"])(
+  "the deleted field %s stays deleted, and an added one appears",
+  (name) => {
+    const initial = { [name]: "open", kept: 1 };
+    const later = { ...initial, added: [] };
+    const state = formOf(later).decode(stored(initial, { kept: undefined }));
+    expect(Object.entries(state)).toEqual([
+      ["kept", undefined],
+      ["added", []],
+    ]);
+    expect(Object.keys(formOf(later).decode(stored(later, state)))).toEqual(["kept", "added"]);
+  },
+);
+
+test("a state can lose all its fields, and get one back", () => {
+  const initial = { a: 1, b: 2 };
+  expect(Object.keys(formOf(initial).decode(stored(initial, {})))).toEqual([]);
+  expect(formOf(initial).decode(stored(initial, { b: { a: 3 } }))).toStrictEqual({ b: { a: 3 } });
+});
+
+test("a deletion is written in a form that earlier releases read, and their states open", () => {
+  const initial = { a: 1, b: 2 };
+  expect(new TextDecoder().decode(stored(initial, { b: 5 }))).toBe('{"b":5,"a":{"$undefined":"deleted"}}');
+  expect(formOf(initial).decode(new TextEncoder().encode('{"b":5}'))).toEqual({ a: 1, b: 5 });
+});
