@@ -7,10 +7,15 @@
 
 export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export { KeyValueStore } from "../shared/store/key-value-store.ts";
-export type { RaftObject, RaftObjectClass, RaftObjectOptions } from "../worker/create-raft-object.ts";
-export { createRaftObject } from "../worker/create-raft-object.ts";
-export type { MethodOptions, RaftWorker, RaftWorkerOptions } from "../worker/create-raft-worker.ts";
-export { createRaftWorker } from "../worker/create-raft-worker.ts";
+export type { Settings } from "../worker/config/settings.ts";
+export type {
+  RaftObject,
+  RaftObjectClass,
+  RaftObjectOptions,
+} from "../worker/durable-object/create-raft-object.ts";
+export { createRaftObject } from "../worker/durable-object/create-raft-object.ts";
+export type { MethodOptions, RaftWorker, RaftWorkerOptions } from "../worker/front/create-raft-worker.ts";
+export { createRaftWorker } from "../worker/front/create-raft-worker.ts";
 export type {
   RaftGroupMember,
   RaftGroups,
@@ -21,5 +26,4 @@ export type {
 export { createRaftGroups } from "../worker/groups/create-raft-groups.ts";
 export type { GroupHandle, GroupMachine } from "../worker/groups/handle.ts";
 export type { GroupPlace } from "../worker/groups/places.ts";
-export type { DurableObjectBase } from "../worker/platform.ts";
-export type { Settings } from "../worker/settings.ts";
+export type { DurableObjectBase } from "../worker/platform/platform-types.ts";

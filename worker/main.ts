@@ -1,6 +1,6 @@
 import { DurableObject, env } from "cloudflare:workers";
-import { createRaftObject } from "./create-raft-object.ts";
-import { createRaftWorker } from "./create-raft-worker.ts";
+import { createRaftObject } from "./durable-object/create-raft-object.ts";
+import { createRaftWorker } from "./front/create-raft-worker.ts";
 import { createRaftGroups } from "./groups/create-raft-groups.ts";
 import { isForGroups } from "./groups/is-for-groups.ts";
 

@@ -12,7 +12,7 @@ import type { StartScreen } from "./start-screen.ts";
 const ANSWER_MS = 50;
 
 /** The HTTP server takes long to load, and this process needs it only when all nodes are stopped. */
-const loadStoppedPorts = () => import("../chaos/stopped-ports.ts");
+const loadStoppedPorts = () => import("./stopped-ports.ts");
 
 interface LocalMember {
   readonly node: LocalNode;

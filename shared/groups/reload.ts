@@ -1,6 +1,6 @@
 import { members } from "../util/json.ts";
 
-/** The reason of an object's abort after a hot reload (worker/claim-storage.ts). Its callers get it as the error's message. */
+/** The reason of an object's abort after a hot reload (worker/durable-object/claim-storage.ts). Its callers get it as the error's message. */
 export const RELOAD_REASON = "Durable Object reset because its class was reloaded";
 
 /** Whether a hot reload has ended the call. The object has not failed, but the call may have run. */

@@ -1,4 +1,4 @@
-import { FIRST_CATCH_UP_MS } from "../../worker/defaults.ts";
+import { FIRST_CATCH_UP_MS } from "../../worker/config/defaults.ts";
 import type { SimulatedObject } from "../cluster/simulated-object.ts";
 import { objectsAmong } from "../cluster/simulated-object.ts";
 import { hasMajority } from "../invariants/members.ts";

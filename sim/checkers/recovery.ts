@@ -1,7 +1,7 @@
 import type { NodeStatus } from "../../shared/node/api.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
-import { BACKSTOP_MS } from "../../worker/defaults.ts";
+import { BACKSTOP_MS } from "../../worker/config/defaults.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
 import { isUpToDate } from "../invariants/logs.ts";

@@ -1,5 +1,5 @@
 import type { Clock } from "../../shared/node/ports.ts";
-import { ObjectClock } from "../../worker/clock.ts";
+import { ObjectClock } from "../../worker/platform/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** 1 January 2026. */

@@ -1,6 +1,6 @@
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { AlarmReason } from "../../shared/node/node-options.ts";
-import { ObjectAlarm } from "../../worker/object-alarm.ts";
+import { ObjectAlarm } from "../../worker/durable-object/alarm.ts";
 import type { Random } from "../random.ts";
 import type { MachineClock } from "./machine-clock.ts";
 import type { MachineGlobals } from "./machine-globals.ts";
@@ -17,7 +17,7 @@ interface AlarmOwner {
 }
 
 /**
- * An object's alarm: the real `ObjectAlarm`, called as worker/object-node.ts calls it. The stored
+ * An object's alarm: the real `ObjectAlarm`, called as worker/durable-object/node.ts calls it. The stored
  * time follows the object's time of day, and outlives its instances.
  */
 export class PlatformAlarm {

@@ -1,5 +1,5 @@
 import type { Host, Timer } from "../../shared/node/ports.ts";
-import { ObjectClock } from "../../worker/clock.ts";
+import { ObjectClock } from "../../worker/platform/clock.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import { PaceInvariant } from "../invariants/pace.ts";
 import type { Random } from "../random.ts";

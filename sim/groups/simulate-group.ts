@@ -1,4 +1,4 @@
-import { FIRST_CATCH_UP_MS } from "../../worker/defaults.ts";
+import { FIRST_CATCH_UP_MS } from "../../worker/config/defaults.ts";
 import type { Outcome } from "../checkers/history.ts";
 import type { SimulatedMachine } from "../cluster/machine.ts";
 import { objectsAmong } from "../cluster/simulated-object.ts";

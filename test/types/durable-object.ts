@@ -1,7 +1,11 @@
 import type { DurableObject } from "cloudflare:workers";
-import type { RaftObject } from "../../worker/create-raft-object.ts";
-import type { RaftWorker } from "../../worker/create-raft-worker.ts";
-import type { DurableObjectBase, ObjectNamespace, ObjectState } from "../../worker/platform.ts";
+import type { RaftObject } from "../../worker/durable-object/create-raft-object.ts";
+import type { RaftWorker } from "../../worker/front/create-raft-worker.ts";
+import type {
+  DurableObjectBase,
+  ObjectNamespace,
+  ObjectState,
+} from "../../worker/platform/platform-types.ts";
 
 /**
  * The platform constructs objects and calls Workers with types of its own, which the package only knows by their shape.

@@ -1,9 +1,9 @@
 import { runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
-import { createRaftWorker } from "../../worker/create-raft-worker.ts";
-import { NOT_RUNNING_HEADER } from "../../worker/headers.ts";
+import type { Settings } from "../../worker/config/settings.ts";
+import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
+import { NOT_RUNNING_HEADER } from "../../worker/http/headers.ts";
 import { RaftObject } from "../../worker/main.ts";
-import type { Settings } from "../../worker/settings.ts";
 import { ask, leaderOf, post, statusOf, testEnv, until } from "./support/cluster.ts";
 
 const RAFT_ROUTES = [

@@ -1,6 +1,6 @@
 import { abortAllDurableObjects, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
-import { BACKSTOP_MS } from "../../worker/defaults.ts";
+import { BACKSTOP_MS } from "../../worker/config/defaults.ts";
 import { ask, command, ids, leaderOf, metricOf, ORIGIN, stubOf, testEnv, until } from "./support/cluster.ts";
 import { faultsOf } from "./support/faulty-object.ts";
 

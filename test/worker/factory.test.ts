@@ -1,9 +1,9 @@
 import { runInDurableObject } from "cloudflare:test";
 import { DurableObject } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
-import { createRaftObject } from "../../worker/create-raft-object.ts";
-import type { RaftWorkerOptions } from "../../worker/create-raft-worker.ts";
-import { createRaftWorker } from "../../worker/create-raft-worker.ts";
+import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
+import type { RaftWorkerOptions } from "../../worker/front/create-raft-worker.ts";
+import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
 import { leaderOf, stubOf, testEnv } from "./support/cluster.ts";
 
 const wrongUsage = (message: RegExp) =>

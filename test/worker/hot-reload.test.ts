@@ -1,8 +1,8 @@
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { RELOAD_REASON } from "../../shared/groups/reload.ts";
-import { createRaftObject } from "../../worker/create-raft-object.ts";
-import { createRaftWorker } from "../../worker/create-raft-worker.ts";
+import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
+import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
 import { ids, ORIGIN } from "./support/cluster.ts";
 import { counter, eventually, Stage } from "./support/stage.ts";
 import type { StagedMember } from "./support/staged-member.ts";

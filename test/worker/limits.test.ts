@@ -1,6 +1,6 @@
 import { abortAllDurableObjects, runInDurableObject } from "cloudflare:test";
 import { beforeAll, describe, expect, it } from "vitest";
-import { drain } from "../../worker/drain.ts";
+import { drain } from "../../worker/http/drain.ts";
 import { ask, ids, leaderOf, post, stubOf, until } from "./support/cluster.ts";
 
 const MEBIBYTE = 1_048_576;

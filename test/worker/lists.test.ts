@@ -4,7 +4,7 @@ import { NO_PROBE_HEADER } from "../../shared/protocol/no-probe.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/commands/operations.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import { EDGE_STORE_LIMITS } from "../../worker/defaults.ts";
+import { EDGE_STORE_LIMITS } from "../../worker/config/defaults.ts";
 import { MEMBER_CACHE_BYTES } from "../../worker/groups/defaults.ts";
 import { command } from "../shared/storage/entries.ts";
 import { batchesOf, hashedIds } from "../shared/store/lists/support.ts";

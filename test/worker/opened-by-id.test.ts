@@ -1,7 +1,7 @@
 import { runInDurableObject } from "cloudflare:test";
 import { expect, it } from "vitest";
-import type { RaftObject } from "../../worker/create-raft-object.ts";
-import { createRaftObject } from "../../worker/create-raft-object.ts";
+import type { RaftObject } from "../../worker/durable-object/create-raft-object.ts";
+import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import { ORIGIN, testEnv } from "./support/cluster.ts";
 
 const Node = createRaftObject(class {}) as unknown as new (state: object, env: object) => RaftObject;

@@ -2,9 +2,9 @@ import { runInDurableObject } from "cloudflare:test";
 import { expect, it } from "vitest";
 import { LogStore } from "../../shared/storage/log-store.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import { Addresses } from "../../worker/addresses.ts";
-import { readConfig } from "../../worker/config.ts";
-import { openNode } from "../../worker/running-node.ts";
+import { readConfig } from "../../worker/config/config.ts";
+import { openNode } from "../../worker/durable-object/running-node.ts";
+import { Addresses } from "../../worker/peers/addresses.ts";
 import { command } from "../shared/storage/entries.ts";
 import { testEnv } from "./support/cluster.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
-import { createRaftWorker } from "../../worker/create-raft-worker.ts";
-import type { Settings } from "../../worker/settings.ts";
+import type { Settings } from "../../worker/config/settings.ts";
+import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
 
 /** What the Worker makes of browsers' requests, and what its nodes get to see of them. */
 

@@ -1,5 +1,5 @@
 import { httpError } from "../../shared/http/http-error.ts";
-import type { SocketState } from "../platform.ts";
+import type { SocketState } from "../platform/platform-types.ts";
 import { acceptSocket, useSockets } from "./sockets.ts";
 
 const TAG = "changes";

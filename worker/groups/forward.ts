@@ -10,9 +10,15 @@ import { jsonText, PROBLEM_TYPE } from "../../shared/http/reply.ts";
 import { splitTimeout, TIME_HEADER } from "../../shared/protocol/call-id.ts";
 import type { CallId } from "../../shared/storage/entry.ts";
 import { members, parseJson } from "../../shared/util/json.ts";
-import { drain, drainingHost } from "../drain.ts";
-import { CALL_HEADER, LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER, WATCH_HEADER } from "../headers.ts";
-import type { ObjectSocket } from "../platform.ts";
+import { drain, drainingHost } from "../http/drain.ts";
+import {
+  CALL_HEADER,
+  LEADER_HEADER,
+  NOT_RUNNING_HEADER,
+  PATH_HEADER,
+  WATCH_HEADER,
+} from "../http/headers.ts";
+import type { ObjectSocket } from "../platform/platform-types.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { GroupTarget } from "./handle.ts";
 import { isRead, WATCH_PATH, waitOf } from "./requests.ts";

@@ -1,7 +1,7 @@
 import { MEMBER_IDS, SILENCE_MS } from "../../shared/groups/defaults.ts";
 import { jsonText } from "../../shared/http/reply.ts";
 import { members, parseJson } from "../../shared/util/json.ts";
-import { within } from "../within.ts";
+import { within } from "../platform/with-timeout.ts";
 import { forwardToGroup, forwardToMember } from "./forward.ts";
 import type { GroupTarget } from "./handle.ts";
 

@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import { DEFAULT_BINDING } from "../defaults.ts";
-import { loadEnvironment } from "../load-environment.ts";
+import { DEFAULT_BINDING } from "../config/defaults.ts";
+import { loadEnvironment } from "../config/load-environment.ts";
 import { GROUPS_BINDING, GROUPS_PATH } from "./defaults.ts";
 
 /** Whether a Worker that also serves the single cluster gives this request to its groups. A node called `g` keeps its path. */

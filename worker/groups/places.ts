@@ -10,17 +10,17 @@ import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration } from "../../shared/raft/types.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { members } from "../../shared/util/json.ts";
-import { callWithDepth } from "../calling-object.ts";
-import type { Config } from "../config.ts";
-import { badConfiguration } from "../config.ts";
-import { DEPTH_HEADER, NAME_HEADER } from "../headers.ts";
-import type { Environment } from "../load-environment.ts";
-import type { Location } from "../locations.ts";
-import { fillLocations, LOCATIONS, locationWarning } from "../locations.ts";
-import { NO_RETRY } from "../object-identity.ts";
-import type { GroupNamespace, ObjectStub } from "../platform.ts";
-import { logFailedCall } from "../platform-log.ts";
-import { errorLine } from "../running-node.ts";
+import type { Config } from "../config/config.ts";
+import { badConfiguration } from "../config/config.ts";
+import type { Environment } from "../config/load-environment.ts";
+import { callWithDepth } from "../durable-object/calling-object.ts";
+import { NO_RETRY } from "../durable-object/identity.ts";
+import { errorLine } from "../durable-object/running-node.ts";
+import { DEPTH_HEADER, NAME_HEADER } from "../http/headers.ts";
+import type { Location } from "../platform/locations.ts";
+import { fillLocations, LOCATIONS, locationWarning } from "../platform/locations.ts";
+import { logFailedCall } from "../platform/platform-log.ts";
+import type { GroupNamespace, ObjectStub } from "../platform/platform-types.ts";
 
 /** The methods of a member, each with the object's name as a further argument. */
 interface NamedCalls {
@@ -68,7 +68,7 @@ export class GroupObjects {
     }
   }
 
-  /** A new stub. The platform does not repeat its calls. Each call tells the object its name (object-name.ts). */
+  /** A new stub. The platform does not repeat its calls. Each call tells the object its name (name.ts). */
   stubOf(id: string): ObjectStub & MemberRpc {
     const locationHint = this.#locations[(MEMBER_IDS as readonly string[]).indexOf(id)]!;
     const name = `${id}/${this.#name}`;

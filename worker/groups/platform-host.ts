@@ -1,5 +1,5 @@
 import type { GroupHost } from "../../shared/groups/host.ts";
-import { within } from "../within.ts";
+import { within } from "../platform/with-timeout.ts";
 
 export const platformHost: GroupHost = {
   wallTime: () => Date.now(),

@@ -7,7 +7,7 @@ import { parseTypedArgument } from "../../shared/http/object/typed-argument.ts";
 import { parameter, parametersOf } from "../../shared/http/parameters.ts";
 import { percentDecoded } from "../../shared/http/percent-decoded.ts";
 import { POLL_MS, SOCKET_PROTOCOL, TOKEN_PROTOCOL } from "../../shared/protocol/object-calls.ts";
-import type { ObjectSocket } from "../platform.ts";
+import type { ObjectSocket } from "../platform/platform-types.ts";
 import { openWatch } from "./forward.ts";
 import type { GroupMachine, GroupTarget } from "./handle.ts";
 import { NORMAL_CLOSURE, useSockets } from "./sockets.ts";

@@ -1,4 +1,4 @@
-import type { ObjectSocket, SocketState } from "../platform.ts";
+import type { ObjectSocket, SocketState } from "../platform/platform-types.ts";
 
 /** A member's sockets are the platform's hibernatable WebSockets. They stay open while it is evicted, and cost nothing then. */
 

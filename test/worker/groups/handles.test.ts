@@ -3,8 +3,8 @@ import { DurableObject } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
+import type { Settings } from "../../../worker/config/settings.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
-import type { Settings } from "../../../worker/settings.ts";
 import { ids } from "../support/cluster.ts";
 import { counter, eventually, pause, problemOf, Stage } from "../support/stage.ts";
 

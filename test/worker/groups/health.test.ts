@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { damaged } from "../../../shared/storage/entry-row.ts";
-import { withGroupAdvice } from "../../../worker/group-advice.ts";
+import { withGroupAdvice } from "../../../worker/durable-object/group-advice.ts";
 import { Stage } from "../support/stage.ts";
 
 async function healthOf(stage: Stage): Promise<readonly [status: number, warning: string | undefined]> {

@@ -2,7 +2,7 @@ import { env } from "cloudflare:workers";
 import { describe, expect, it } from "vitest";
 import { createClient } from "../../../shared/client/client.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { CALL_HEADER, PATH_HEADER } from "../../../worker/headers.ts";
+import { CALL_HEADER, PATH_HEADER } from "../../../worker/http/headers.ts";
 import worker from "../../../worker/main.ts";
 import { ask, ids, ORIGIN } from "../support/cluster.ts";
 import { eventually, problemOf, Stage } from "../support/stage.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { defineObject } from "../../../shared/programs/objects/define-object.ts";
-import { WATCH_HEADER } from "../../../worker/headers.ts";
+import { WATCH_HEADER } from "../../../worker/http/headers.ts";
 import { ids } from "../support/cluster.ts";
 import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
 

@@ -1,8 +1,8 @@
 import { env, exports } from "cloudflare:workers";
 import { afterEach, expect } from "vitest";
 import type { NodeStatus } from "../../../shared/node/api.ts";
+import type { Settings } from "../../../worker/config/settings.ts";
 import type { RaftObject } from "../../../worker/main.ts";
-import type { Settings } from "../../../worker/settings.ts";
 import type { FaultyObject, FuzzedObject, PlainObject } from "./main.ts";
 import { refusedCalls } from "./object-calls.ts";
 

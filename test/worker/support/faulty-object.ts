@@ -1,7 +1,7 @@
 import { DurableObject } from "cloudflare:workers";
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
-import { ObjectNode } from "../../../worker/object-node.ts";
+import { ObjectNode } from "../../../worker/durable-object/node.ts";
 
 /** What is wrong with an object's storage. */
 interface Faults {

@@ -1,5 +1,5 @@
-import { createRaftWorker } from "../../../worker/create-raft-worker.ts";
-import type { Settings } from "../../../worker/settings.ts";
+import type { Settings } from "../../../worker/config/settings.ts";
+import { createRaftWorker } from "../../../worker/front/create-raft-worker.ts";
 import type { ClusterPlan } from "../../verification/fuzz/portable/fuzz.ts";
 import type { Reply, SentRequest } from "../../verification/fuzz/portable/request.ts";
 import type { Pending, Target } from "../../verification/fuzz/portable/target.ts";

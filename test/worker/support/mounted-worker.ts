@@ -1,4 +1,4 @@
-import { createRaftWorker } from "../../../worker/create-raft-worker.ts";
+import { createRaftWorker } from "../../../worker/front/create-raft-worker.ts";
 
 export { RaftObject } from "../../../worker/main.ts";
 

@@ -1,6 +1,6 @@
 import { DurableObject } from "cloudflare:workers";
-import { createRaftObject } from "../../../worker/create-raft-object.ts";
-import { createRaftWorker } from "../../../worker/create-raft-worker.ts";
+import { createRaftObject } from "../../../worker/durable-object/create-raft-object.ts";
+import { createRaftWorker } from "../../../worker/front/create-raft-worker.ts";
 
 /** A Worker whose `/write` calls a method, and whose objects can be made unreachable by `/down?id=C` until `/down`. */
 

@@ -1,7 +1,7 @@
 import { DurableObject, env } from "cloudflare:workers";
 import { defineObject } from "../../../shared/programs/objects/define-object.ts";
-import { createRaftObject } from "../../../worker/create-raft-object.ts";
-import { createRaftWorker } from "../../../worker/create-raft-worker.ts";
+import { createRaftObject } from "../../../worker/durable-object/create-raft-object.ts";
+import { createRaftWorker } from "../../../worker/front/create-raft-worker.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
 import { answerCounts, counted } from "./counted-objects.ts";
 import type { ObjectClass } from "./object-events.ts";

@@ -1,6 +1,6 @@
 import { SILENCE_MS } from "../../../shared/groups/defaults.ts";
 import type { HandleRequest } from "../../../shared/groups/member-rpc.ts";
-import { CALL_HEADER } from "../../../worker/headers.ts";
+import { CALL_HEADER } from "../../../worker/http/headers.ts";
 import worker, { RaftGroup as PlainRaftGroup } from "../../../worker/main.ts";
 import { observed } from "./object-events.ts";
 

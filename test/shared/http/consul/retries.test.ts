@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { holdPorts } from "../../../../cli/chaos/stopped-ports.ts";
 import type { StartOptions } from "../../../../cli/start/start-options.ts";
+import { holdPorts } from "../../../../cli/start/stopped-ports.ts";
 import { noLeaderError, unavailableError } from "../../../../shared/node/requests/refusals.ts";
 import { FACES, fakeNode } from "../support.ts";
 import { Caller } from "./support.ts";

@@ -1,0 +1,39 @@
+import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
+import type { HttpServer } from "../../ec2-node/http/server.ts";
+import { listen } from "../../ec2-node/http/server.ts";
+import { withPage } from "../../ec2-node/http/with-page.ts";
+import { behindPageRules } from "../../shared/http/browser/page-gate.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import { errorReply } from "../../shared/http/reply.ts";
+import type { HttpRequest } from "../../shared/http/request.ts";
+import type { ExecuteChaos } from "../chaos/routes.ts";
+import { answerChaos } from "../chaos/routes.ts";
+import type { LocalNode, StartOptions } from "./start-options.ts";
+
+/**
+ * Serves the page and the chaos routes on the ports of stopped nodes. While all nodes are stopped, none of them could
+ * take the request to start one. A port that another program has taken meanwhile is skipped.
+ */
+export async function holdPorts(
+  options: StartOptions,
+  stopped: readonly LocalNode[],
+  execute: ExecuteChaos,
+): Promise<HttpServer[]> {
+  const { host, nodes, pages } = options;
+  const rules = { ...pages, members: () => nodes.map(({ url }) => url) };
+  const refuse = (request: HttpRequest, error: unknown) => errorReply(nodeHttpHost, request, error);
+  const servers = stopped.map(({ id, port }) => {
+    const details = { outcome: "none", nodes: nodes.map((node) => node.id), addresses: rules.members() };
+    const message = `node ${id} is stopped, until POST /${id}/chaos/start`;
+    const refusal = httpError(503, "stopped", message, details);
+    const answer = (request: HttpRequest) =>
+      answerChaos(request, id, execute).then(
+        (reply) => reply ?? refuse(request, refusal),
+        (error) => refuse(request, error),
+      );
+    return listen({ host, port, handler: withPage(behindPageRules(nodeHttpHost, rules, answer, refuse)) });
+  });
+  return (await Promise.allSettled(servers)).flatMap((one) =>
+    one.status === "fulfilled" ? [one.value] : [],
+  );
+}

@@ -1,0 +1,49 @@
+import { runInDurableObject } from "cloudflare:test";
+import { expect, it } from "vitest";
+import { packExchange } from "../../../shared/node/wire/wire-packed.ts";
+import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
+import type { LeaderSource } from "../../../worker/durable-object/create-raft-object.ts";
+import { ask, command, ids, leaderOf, metricOf, statusOf, stubOf, until } from "../support/cluster.ts";
+import { addDepth, refusedCalls } from "../support/object-calls.ts";
+
+/** Calls the leader at the platform's limit of depth. The alarm that it then sets rings `lateMs` late. */
+async function leaderAtLimit(lateMs: number) {
+  await leaderOf();
+  // The session keeps the heartbeats going, and has the alarm set again after it has rung.
+  expect((await ask("/v1/session/create", { method: "PUT", body: '{"TTL":"1h"}' })).status).toBe(200);
+  const leader = await leaderOf();
+  const id = ids.find((one) => one !== leader)!;
+  const { clusterId, storeId } = (await statusOf(id)).raft;
+  const to = (await statusOf(leader)).raft.address;
+  let alarmsSet = 0;
+  await runInDurableObject(stubOf(leader), (_, { storage }) => {
+    const setAlarm = storage.setAlarm.bind(storage);
+    const value = (at: number) => setAlarm(alarmsSet++ === 0 ? at + lateMs : at);
+    Object.defineProperty(storage, "setAlarm", { value, configurable: true });
+  });
+  const head = { version: AUTOMATIC_LEVEL, level: AUTOMATIC_LEVEL, clusterId, id, storeId, to, depth: 16 };
+  const args = addDepth("exchange", [packExchange(head, []), id], head.depth);
+  await stubOf(leader).exchange(...(args as [Uint8Array, string]));
+  return { leader, follower: id, hasRung: () => alarmsSet > 1 };
+}
+
+it("a leader at the limit of depth makes no refused call while its alarm is late", async () => {
+  const { hasRung } = await leaderAtLimit(1000);
+  await until("the alarm has rung", async () => hasRung() || undefined);
+  expect(refusedCalls).toEqual([]);
+  await leaderOf();
+  expect((await command("SET x=1")).status).toBe(200);
+});
+
+it("the Worker's question for the leader restarts the count", async () => {
+  const { leader, follower } = await leaderAtLimit(60_000);
+  await (stubOf(leader) as unknown as LeaderSource).raftLeader();
+  // Only the follower is asked, because a request to the leader would restart the count too.
+  const { term } = await statusOf(follower);
+  const messages = await metricOf(follower, "messages_total");
+  await until(
+    "heartbeats have come",
+    async () => (await metricOf(follower, "messages_total")) >= messages + 20 || undefined,
+  );
+  expect(await statusOf(follower)).toMatchObject({ leader, term });
+});

@@ -1,0 +1,242 @@
+import { abortAllDurableObjects, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
+import { describe, expect, it, vi } from "vitest";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import {
+  FIRST_BACKOFF_MS,
+  FORGET_FAILURES_MS,
+  MAX_BACKOFF_MS,
+  SHORT_BACKOFF_MS,
+  STABLE_AFTER_MS,
+} from "../../../worker/config/defaults.ts";
+import { Failures } from "../../../worker/durable-object/failures.ts";
+import { ORIGIN, testEnv, until } from "../support/cluster.ts";
+import { faultsOf } from "../support/faulty-object.ts";
+
+const why = new RaftLiteError("failed", "it failed", { status: 503 });
+
+describe("a node that has failed", () => {
+  it("backs off twice as long each time, up to a limit", () => {
+    const failures = new Failures();
+    let now = 1_000_000;
+    for (let backoff = FIRST_BACKOFF_MS; backoff < MAX_BACKOFF_MS; backoff *= 2) {
+      expect(failures.record("A", why, now)).toBe(backoff);
+      expect(failures.refusal("A", now + backoff - 1)).toBe(why);
+      expect(failures.refusal("A", now + backoff)).toBeNull();
+      now += backoff;
+    }
+    for (let time = 0; time < 3; time++) expect(failures.record("A", why, now)).toBe(MAX_BACKOFF_MS);
+    expect(failures.refusal("B", now)).toBeNull();
+  });
+
+  it("resets the backoff after a long time without failure, or an explicit start", () => {
+    const failures = new Failures();
+    failures.record("A", why, 0);
+    expect(failures.record("A", why, FORGET_FAILURES_MS - 1)).toBe(2 * FIRST_BACKOFF_MS);
+    expect(failures.record("A", why, 2 * FORGET_FAILURES_MS)).toBe(FIRST_BACKOFF_MS);
+    failures.forget("A");
+    expect(failures.refusal("A", 2 * FORGET_FAILURES_MS)).toBeNull();
+    expect(failures.record("A", why, 2 * FORGET_FAILURES_MS)).toBe(FIRST_BACKOFF_MS);
+  });
+
+  it("does not back off for an hour because the clock was set back by one", () => {
+    const failures = new Failures();
+    failures.record("A", why, 3_600_000);
+    expect(failures.refusal("A", 0)).toBeNull();
+  });
+
+  it.each(["opening", "running"] as const)("and died without a word while %s is forgiven once", (state) => {
+    const failures = new Failures();
+    let now = 1_000_000;
+    expect(failures.recordRestart("A", why, now)).toBeNull();
+    failures[state]("A", now);
+    expect(failures.recordRestart("A", why, now)).toBeNull();
+    expect(failures.refusal("A", now)).toBeNull();
+    for (const backoff of [2 * FIRST_BACKOFF_MS, 4 * FIRST_BACKOFF_MS]) {
+      failures[state]("A", now);
+      expect(failures.recordRestart("A", why, ++now)).toBe(backoff);
+      // Made again once more during its backoff: that is no other failure.
+      expect(failures.recordRestart("A", why, now)).toBeNull();
+      expect(failures.refusal("A", now + backoff - 1)).toBe(why);
+      now += backoff;
+      expect(failures.refusal("A", now)).toBeNull();
+    }
+  });
+
+  it("and died silently backs off no longer than the given limit", () => {
+    const failures = new Failures();
+    const backoffs = Array.from({ length: 5 }, (_, now) => {
+      failures.running("A", now);
+      return failures.recordRestart("A", why, now, SHORT_BACKOFF_MS);
+    });
+    expect(backoffs).toEqual([null, ...Array(4).fill(SHORT_BACKOFF_MS)]);
+    expect(failures.refusal("A", 4 + SHORT_BACKOFF_MS - 1)).toBe(why);
+    expect(failures.refusal("A", 4 + SHORT_BACKOFF_MS)).toBeNull();
+  });
+
+  it("may lose its memory when it has run for a while", () => {
+    const failures = new Failures();
+    for (let now = 0, time = 0; time < 5; time++) {
+      failures.running("A", now);
+      now += STABLE_AFTER_MS;
+      expect(failures.recordRestart("A", why, now)).toBeNull();
+      expect(failures.refusal("A", now)).toBeNull();
+    }
+  });
+});
+
+interface Answer {
+  readonly status: number;
+  readonly code: unknown;
+  readonly outcome: unknown;
+}
+
+async function ask(name: string, path: string, init?: RequestInit): Promise<Answer> {
+  const reply = await testEnv.FAULTY.getByName(name).fetch(`${ORIGIN}${path}`, init);
+  const text = await reply.text();
+  const { code, outcome } = reply.status < 400 ? ({} as Record<string, unknown>) : JSON.parse(text);
+  return { status: reply.status, code, outcome };
+}
+
+const put = (name: string) => ask(name, "/v1/kv/x", { method: "PUT", body: "1" });
+const chaos = (name: string, what: string) => ask(name, `/chaos/${what}`, { method: "POST" });
+const answers = (name: string) =>
+  until(`${name} takes writes`, async () => ((await put(name)).status === 200 ? true : undefined));
+
+/** A write may meet the end of a backoff, and die with the object. The next one meets the next backoff. */
+const refusal = (name: string) =>
+  until(`${name} backs off`, async () => {
+    const answer = await put(name);
+    return answer.outcome === "none" ? answer : undefined;
+  });
+
+/** As peers and clients do that know nothing of it. */
+async function hammer(name: string, ms: number): Promise<number> {
+  let calls = 0;
+  for (const end = Date.now() + ms; Date.now() < end; calls++) await put(name).catch(() => undefined);
+  return calls;
+}
+
+describe("an object", () => {
+  it("that could not be opened is opened again by its alarm", async () => {
+    const faults = faultsOf("alone");
+    faults.failing = /CREATE TABLE/;
+    expect((await put("alone")).code).toBe("failed");
+    faults.failing = null;
+    const stub = testEnv.FAULTY.getByName("alone");
+    await until("the alarm has opened it", async () => {
+      expect(await runDurableObjectAlarm(stub)).toBe(true);
+      return faults.openings === 2 ? true : undefined;
+    });
+    expect((await ask("alone", "/status")).status).toBe(200);
+  });
+
+  it.concurrent("that could not be opened is opened again after a while, by the next call", async () => {
+    const faults = faultsOf("unreadable");
+    faults.failing = /SELECT.*FROM hard_state|CREATE TABLE/s;
+    expect(await put("unreadable")).toEqual({ status: 503, code: "failed", outcome: "none" });
+    const calls = await hammer("unreadable", 2.5 * FIRST_BACKOFF_MS);
+    expect(calls).toBeGreaterThan(10);
+    // At once, after one backoff, and after another of twice the length if that is over.
+    expect(faults.openings).toBeGreaterThanOrEqual(2);
+    expect(faults.openings).toBeLessThanOrEqual(3);
+    faults.failing = null;
+    await answers("unreadable");
+  });
+
+  it.concurrent("that cannot write dies, and is not opened and killed again and again", async () => {
+    const faults = faultsOf("full");
+    await answers("full");
+    expect(faults.openings).toBe(1);
+    faults.failing = /INTO entries/;
+    const calls = await hammer("full", 2.5 * FIRST_BACKOFF_MS);
+    expect(calls).toBeGreaterThan(10);
+    expect(faults.openings).toBeLessThanOrEqual(3);
+    expect(await refusal("full")).toMatchObject({
+      code: "failed",
+      outcome: "none",
+    });
+    faults.failing = null;
+    await answers("full");
+  });
+
+  it.concurrent("that is killed silently while it opens is not opened again and again", async () => {
+    const faults = faultsOf("killed");
+    faults.isKilledBySync = true;
+    const calls = await hammer("killed", 2.5 * FIRST_BACKOFF_MS);
+    expect(calls).toBeGreaterThan(10);
+    // The first time, once more because the first failure is forgiven, and after a backoff of twice the shortest.
+    expect(faults.openings).toBeGreaterThanOrEqual(2);
+    expect(faults.openings).toBeLessThanOrEqual(3);
+    expect(await refusal("killed")).toMatchObject({ code: "failed", outcome: "none" });
+    faults.isKilledBySync = false;
+    await answers("killed");
+  });
+
+  it.concurrent("that is killed silently and has a small storage backs off only for a short time", async () => {
+    const faults = faultsOf("small");
+    const logged = vi.spyOn(console, "error");
+    const backoffs = () =>
+      logged.mock.calls.flatMap(([line]) => /^\[Node small\].*next attempt in (\d+) s/.exec(line)?.[1] ?? []);
+    faults.isKilledBySync = true;
+    await until("it has backed off twice", async () => {
+      await put("small");
+      return backoffs().length >= 2 ? true : undefined;
+    });
+    faults.isKilledBySync = false;
+    expect(backoffs().map((seconds) => 1000 * Number(seconds))).toEqual([SHORT_BACKOFF_MS, SHORT_BACKOFF_MS]);
+    logged.mockRestore();
+  });
+
+  it.concurrent("that takes long to open says so, and may be stopped meanwhile", async () => {
+    const faults = faultsOf("slow");
+    const syncing = Promise.withResolvers<void>();
+    faults.syncing = syncing.promise;
+    expect(await put("slow")).toEqual({ status: 503, code: "opening", outcome: "none" });
+    const stub = testEnv.FAULTY.getByName("slow");
+    expect(await runInDurableObject(stub, (object) => object.exchange("{}"))).toBeNull();
+    // Its answer waits for a sync of its own.
+    const stopping = chaos("slow", "stop");
+    await until("it is stopped", async () => ((await put("slow")).code === "stopped" ? true : undefined));
+    syncing.resolve();
+    expect((await stopping).status).toBe(200);
+    for (let turn = 0; turn < 20; turn++) {
+      expect((await put("slow")).code).toBe("stopped");
+      await new Promise((resolve) => setTimeout(resolve, 10));
+    }
+    expect((await chaos("slow", "start")).status).toBe(200);
+    await answers("slow");
+  });
+
+  it("that backs off is started at once by chaos/start", async () => {
+    const faults = faultsOf("urgent");
+    faults.failing = /CREATE TABLE/;
+    expect((await put("urgent")).code).toBe("failed");
+    expect((await put("urgent")).code).toBe("failed");
+    expect(faults.openings).toBe(1);
+    faults.failing = null;
+    expect((await chaos("urgent", "start")).status).toBe(200);
+    expect((await ask("urgent", "/status")).status).toBe(200);
+  });
+
+  it("that was awake is so again, also where its alarm has rung while it took long to open", async () => {
+    const stub = () => testEnv.FAULTY.getByName("rung");
+    // What binds it to its cluster is stored with the second.
+    await answers("rung");
+    await answers("rung");
+    await runInDurableObject(stub(), (_, { storage }) => storage.setAlarm(Date.now() + 300));
+    const faults = faultsOf("rung");
+    const syncing = Promise.withResolvers<void>();
+    const { openings } = faults;
+    await abortAllDurableObjects();
+    faults.syncing = syncing.promise;
+    await until("its alarm opens it", async () => (faults.openings > openings ? true : undefined));
+    // Events are held back no longer: the alarm has come in, and found it not open yet.
+    await until("it says so", async () => ((await put("rung")).code === "opening" ? true : undefined));
+    faults.syncing = null;
+    syncing.resolve();
+    await until("it leads", async () => {
+      const reply = await stub().fetch(`${ORIGIN}/status`);
+      return (JSON.parse(await reply.text()) as { state?: string }).state === "Leader" ? true : undefined;
+    });
+  });
+});

@@ -1,0 +1,444 @@
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { readConfig } from "../../../worker/config/config.ts";
+import { LEADER_RECHECK_MS } from "../../../worker/config/defaults.ts";
+import type { FrontOptions } from "../../../worker/front/front.ts";
+import { Front } from "../../../worker/front/front.ts";
+import { LEADER_HEADER, NOT_RUNNING_HEADER } from "../../../worker/http/headers.ts";
+
+/** What a node does with a request: answers as leader or follower, is stopped, dies, or finds no leader. */
+type Behaviour = { leader: string | null } | "stopped" | "dead" | "cut off";
+
+/** A front over nodes of which the test decides what they do, and what each of them was asked. */
+function frontOver(behaviours: Record<string, Behaviour>, settings = {}, options?: FrontOptions) {
+  const asked: string[] = [];
+  const askedForLeader: string[] = [];
+  const front = new Front(
+    readConfig(settings),
+    async ({ id }, request) => {
+      const body = await request.text();
+      const { pathname, search } = new URL(request.url);
+      asked.push(`${id} ${request.method} ${pathname}${search}${body && ` ${body}`}`);
+      const behaviour = behaviours[id]!;
+      if (behaviour === "dead") throw new Error("the object died");
+      if (behaviour === "cut off") return new Response("no leader", { status: 503 });
+      if (behaviour === "stopped") {
+        return new Response("stopped", { status: 503, headers: { [NOT_RUNNING_HEADER]: "1" } });
+      }
+      const headers: Record<string, string> =
+        behaviour.leader === null ? {} : { [LEADER_HEADER]: behaviour.leader };
+      return new Response(`from ${id}`, { headers });
+    },
+    options,
+    ({ id }) => {
+      askedForLeader.push(id);
+      const behaviour = behaviours[id]!;
+      if (behaviour === "dead") throw new Error("the object died");
+      return Promise.resolve(typeof behaviour === "string" ? null : behaviour.leader);
+    },
+  );
+  const method = async ({ id }: { readonly id: string }) => {
+    const behaviour = behaviours[id]!;
+    if (behaviour === "dead") throw new Error("the object died");
+    if (typeof behaviour === "string")
+      throw { code: "timeout", status: 503, details: { outcome: "unknown" } };
+    return id;
+  };
+  /** Each writes once, and resolves with the node that served it, or with "!". */
+  const write = {
+    call: () => front.callMethod(method, false).catch(() => "!"),
+    async fetch() {
+      const reply = await post("/command", "hi", LENGTH_2);
+      return reply.ok ? (await reply.text()).slice(-1) : "!";
+    },
+  };
+  const get = async (path: string) => await front.handle(new Request(`http://h${path}`));
+  const post = async (path: string, body: BodyInit = "{}", headers = {}) =>
+    await front.handle(new Request(`http://h${path}`, { method: "POST", body, headers }));
+  return { asked, askedForLeader, write, get, post, ask: (request: Request) => front.handle(request) };
+}
+
+const FOLLOWS_B = { leader: "B" } as const;
+const ALL_FOLLOW_B = { A: FOLLOWS_B, B: FOLLOWS_B, C: FOLLOWS_B };
+const LENGTH_2 = { "content-length": "2" };
+
+describe("the Worker in front", () => {
+  it("serves the simulator", async () => {
+    const { get } = frontOver({ A: "dead", B: "dead", C: "dead" });
+    for (const path of ["/sim", "/sim/", "/B/sim"])
+      expect(await (await get(path)).text(), path).toContain("<title>Raft Lite simulator");
+  });
+
+  it("leaves a node named sim its path", async () => {
+    const { get } = frontOver({ sim: FOLLOWS_B, B: FOLLOWS_B }, { RAFT_NODES: "sim=do,B=do" });
+    expect(await (await get("/sim")).text()).toBe("from sim");
+  });
+
+  it.each([
+    ["/A/status?log=3", "A GET /status?log=3"],
+    ["/B/v1/kv/a%2Fb/../c", "B GET /v1/kv/c"],
+    ["/C/v1/kv/A/status", "C GET /v1/kv/A/status"],
+    ["/A", "A GET /"],
+    ["/A/", "A GET /"],
+    ["/A?log=3", "A GET /?log=3"],
+    ["/A//status", "A GET //status"],
+  ])("takes the name off %s", async (path, expected) => {
+    const { asked, get } = frontOver(ALL_FOLLOW_B);
+    expect(await (await get(path)).text()).toBe(`from ${expected[0]}`);
+    expect(asked).toEqual([expected]);
+  });
+
+  it.each([
+    ["/raft/B/status?log=3", "B GET /status?log=3"],
+    ["/raft/B/v1/kv/a%2Fb%3f", "B GET /v1/kv/a%2Fb%3f"],
+    ["/raft/B", "B GET /"],
+    ["/raft/B?log=3", "B GET /?log=3"],
+    ["/raft/status", "A GET /status"],
+    ["/raft?x", "A GET /?x"],
+    ["/raft/", "A GET /"],
+    ["/raft/raft", "A GET /raft"],
+    ["/raft/tally/all", "A GET /tally/all"],
+  ])("takes the path that it is served under off %s", async (path, expected) => {
+    const { asked, get } = frontOver(ALL_FOLLOW_B, {}, { path: "/raft", routes: ["tally"] });
+    expect((await get(path)).status).toBe(200);
+    expect(asked).toEqual([expected]);
+  });
+
+  it.each(["/", "/status", "/A/status", "/rafting/A/status", "/tally", "/A/raft/status"])(
+    "refuses %s, which is not under its path",
+    async (path) => {
+      const { asked, get } = frontOver(ALL_FOLLOW_B, {}, { path: "/raft", routes: ["tally"] });
+      const reply = await get(path);
+      expect(reply.status).toBe(404);
+      const problem = await reply.json<{ code: string; detail: string }>();
+      expect(problem).toMatchObject({
+        code: "unknown-route",
+        detail: expect.stringContaining("/raft/status"),
+      });
+      expect(asked).toEqual([]);
+    },
+  );
+
+  it("does not pass on the nodes' internal headers", async () => {
+    const { get } = frontOver({ ...ALL_FOLLOW_B, C: "stopped" });
+    for (const path of ["/A/status", "/C/status"]) {
+      const { headers } = await get(path);
+      expect([...headers.keys()].filter((name) => name.startsWith("raft-lite"))).toEqual([]);
+    }
+  });
+
+  it.each(["/X/status", "/a/status", "/%41/status", "/nope", "/AA"])(
+    "refuses %s with the names",
+    async (path) => {
+      const { asked, get } = frontOver(ALL_FOLLOW_B);
+      const reply = await get(path);
+      expect(reply.status).toBe(404);
+      expect(reply.headers.get("content-type")).toBe("application/problem+json");
+      expect(await reply.json()).toMatchObject({ code: "unknown-node", nodes: ["A", "B", "C"] });
+      expect(asked).toEqual([]);
+    },
+  );
+
+  it("causes a fault only at a named node", async () => {
+    const { asked, post } = frontOver(ALL_FOLLOW_B, { RAFT_CHAOS: "1" });
+    const reply = await post("/chaos/stop");
+    expect(reply.status).toBe(404);
+    expect(await reply.json()).toMatchObject({ code: "unknown-node", nodes: ["A", "B", "C"] });
+    expect(asked).toEqual([]);
+  });
+
+  it("mentions no chaos routes if they are off", async () => {
+    const { asked, post } = frontOver(ALL_FOLLOW_B);
+    await post("/chaos/stop");
+    expect(asked).toEqual(["A POST /chaos/stop {}"]);
+  });
+
+  it("asks the leader, once it has heard of one", async () => {
+    const { asked, get, post } = frontOver(ALL_FOLLOW_B);
+    await get("/A/health");
+    await get("/status");
+    await post("/command");
+    await get("/v1/kv/x");
+    expect(asked.slice(1).map((line) => line[0])).toEqual(["B", "B", "B"]);
+  });
+
+  it("asks one after the other while it knows no leader", async () => {
+    const none = { leader: null };
+    const { asked, get } = frontOver({ A: none, B: none, C: none });
+    for (let n = 0; n < 6; n++) await get("/status");
+    expect(asked.map((line) => line[0])).toEqual(["A", "B", "C", "A", "B", "C"]);
+  });
+
+  it("asks another one when the leader is stopped, also for a write: it certainly did nothing", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B };
+    const { asked, get, post } = frontOver(behaviours);
+    await get("/A/health");
+    behaviours.B = "stopped";
+    behaviours.A = behaviours.C = { leader: "C" };
+    const reply = await post("/command", "hi", LENGTH_2);
+    expect(reply.status).toBe(200);
+    expect(asked.slice(1)).toHaveLength(2);
+    expect(asked[1]).toBe("B POST /command hi");
+    expect(asked[2]).toMatch(/^[AC] POST \/command hi$/);
+    await post("/command");
+    expect(asked[3]?.[0]).toBe("C");
+  });
+
+  it("asks a node that did not run only where no other one serves, until it runs again", async () => {
+    const behaviours: Record<string, Behaviour> = { A: "stopped", B: { leader: null }, C: { leader: null } };
+    const { asked, get } = frontOver(behaviours);
+    for (let n = 0; n < 6; n++) expect((await get("/status")).status).toBe(200);
+    expect(asked.filter((line) => line[0] === "A")).toHaveLength(1);
+    behaviours.A = { leader: null };
+    behaviours.B = behaviours.C = "stopped";
+    expect(await (await get("/status")).text()).toBe("from A");
+    behaviours.B = { leader: "C" };
+    behaviours.C = { leader: "C" };
+    await get("/B/status");
+    // C is probed beside this request.
+    expect(await (await get("/status")).text()).not.toBe("from C");
+    expect(await (await get("/status")).text()).toBe("from C");
+  });
+
+  it("says that all are stopped when they are", async () => {
+    const { asked, post } = frontOver({ A: "stopped", B: "stopped", C: "stopped" });
+    expect((await post("/command", "hi", LENGTH_2)).status).toBe(503);
+    expect(asked.map((line) => line[0]).sort()).toEqual(["A", "B", "C"]);
+  });
+
+  it("asks another one when a node dies under a read, never under a write", async () => {
+    const { asked, get, post } = frontOver({ A: "dead", B: "dead", C: { leader: "C" } });
+    expect(await (await get("/v1/kv/x")).text()).toBe("from C");
+    const before = asked.length;
+    const { get: _, ...fresh } = frontOver({ A: "dead", B: "dead", C: "dead" });
+    const reply = await fresh.post("/command", "hi", LENGTH_2);
+    expect(reply.status).toBe(503);
+    expect(await reply.json()).toMatchObject({ ok: false, code: "node-unreachable", outcome: "unknown" });
+    expect(fresh.asked).toEqual(["A POST /command hi"]);
+    // A request that names a node goes to no other node.
+    expect((await post("/A/command")).status).toBe(503);
+    expect(asked.slice(before)).toEqual(["A POST /command {}"]);
+  });
+
+  it("gives a Go client 500 when no node answers, with the outcome", async () => {
+    const { post } = frontOver({ A: "dead", B: "dead", C: "dead" });
+    const reply = await post("/command", "hi", { ...LENGTH_2, "user-agent": "Go-http-client/2.0" });
+    expect(reply.status).toBe(500);
+    expect(await reply.json()).toMatchObject({ code: "node-unreachable", outcome: "unknown" });
+  });
+
+  it("drops what comes with a read", async () => {
+    const { asked, ask } = frontOver({ A: "stopped", B: FOLLOWS_B, C: FOLLOWS_B });
+    const sent = new Request("http://h/v1/kv/x", { method: "POST", body: "{}", headers: LENGTH_2 });
+    // As it comes from a socket; fetch makes no such request.
+    const request = new Proxy(sent, {
+      get: (target, name) => (name === "method" ? "GET" : Reflect.get(target, name, target)),
+    });
+    expect((await ask(request)).status).toBe(200);
+    expect(asked).toEqual(["A GET /v1/kv/x", "B GET /v1/kv/x"]);
+  });
+
+  it("passes on a body of unknown length once", async () => {
+    const { asked, post } = frontOver({ A: "stopped", B: FOLLOWS_B, C: FOLLOWS_B });
+    const body = new ReadableStream({
+      start(controller) {
+        controller.enqueue(new TextEncoder().encode("hi"));
+        controller.close();
+      },
+    });
+    expect((await post("/command", body)).status).toBe(503);
+    expect(asked).toEqual(["A POST /command hi"]);
+  });
+
+  it("asks nodes elsewhere last", async () => {
+    const settings = { RAFT_NODES: "C=http://c.example:1,A=do,B=do", RAFT_SECRET: "s3cret" };
+    const none = { leader: null };
+    const { asked, get } = frontOver({ A: none, B: none, C: none }, settings);
+    for (let n = 0; n < 3; n++) await get("/status");
+    expect(asked.map((line) => line[0])).not.toContain("C");
+    expect((await get("/C/status")).status).toBe(200);
+  });
+});
+
+afterEach(() => void vi.restoreAllMocks());
+
+/** What `count` writes resolve with, `apartMs` after each other. */
+async function series(write: () => Promise<string>, count: number, apartMs = 0): Promise<string> {
+  let served = "";
+  for (let n = 0; n < count; n++) {
+    const now = Date.now() + apartMs;
+    vi.spyOn(Date, "now").mockReturnValue(now);
+    served += await write();
+  }
+  return served;
+}
+
+describe.each(["call", "fetch"] as const)("the choice of a node by %s", (way) => {
+  const MINUTES = 300_000;
+
+  it("is the leader, also after the leader has changed", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B };
+    const { write } = frontOver(behaviours);
+    expect(await series(write[way], 4)).toBe("ABBB");
+    behaviours.A = behaviours.B = behaviours.C = { leader: "C" };
+    expect(await series(write[way], 4, LEADER_RECHECK_MS)).toBe("BCCC");
+  });
+
+  it.each(["dead", "cut off"] as const)("avoids a node that was %s, however long ago", async (fault) => {
+    const { write } = frontOver({ A: { leader: null }, B: { leader: null }, C: fault });
+    expect(await series(write[way], 30, MINUTES)).toMatch(/^AB![AB]+$/);
+  });
+
+  it.each(["dead", "cut off"] as const)(
+    "avoids a leader that is %s until it answers a probe",
+    async (fault) => {
+      const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: fault };
+      const { write } = frontOver(behaviours);
+      expect(await series(write[way], 30, MINUTES)).toMatch(/^A![AC]+$/);
+      behaviours.B = FOLLOWS_B;
+      expect(await series(write[way], 4, MINUTES)).toMatch(/^[AC]BBB$/);
+    },
+  );
+
+  it("probes a failed leader only now and then", async () => {
+    const { write, askedForLeader } = frontOver({ ...ALL_FOLLOW_B, B: "dead" });
+    await series(write[way], 20, LEADER_RECHECK_MS / 10);
+    expect(askedForLeader.filter((id) => id === "B")).toHaveLength(2);
+  });
+
+  it("is the oldest failure where all nodes have failed", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: "dead" };
+    const { write } = frontOver(behaviours);
+    expect(await series(write[way], 2)).toBe("A!");
+    behaviours.A = behaviours.C = "dead";
+    expect(await series(write[way], 2)).toBe("!!");
+    behaviours.B = FOLLOWS_B;
+    expect(await series(write[way], 2)).toBe("BB");
+  });
+
+  it("uses what requests and method calls have learned from each other", async () => {
+    const { write } = frontOver({ A: "dead", B: { leader: "C" }, C: { leader: "C" } });
+    expect(await series(write[way === "call" ? "fetch" : "call"], 2)).toBe("!B");
+    expect(await series(write[way], 3)).toBe("CCC");
+  });
+});
+
+describe("the leader", () => {
+  it("is asked for beside a method only while it is unknown, or was named long ago", async () => {
+    const { write, askedForLeader } = frontOver(ALL_FOLLOW_B);
+    await series(write.call, 10);
+    expect(askedForLeader).toEqual(["A"]);
+    await series(write.call, 1, LEADER_RECHECK_MS);
+    expect(askedForLeader).toEqual(["A", "B"]);
+  });
+
+  it("stays first for methods when it wakes up without knowing that it leads", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, C: "dead" };
+    const { write } = frontOver(behaviours);
+    await write.call();
+    behaviours.A = behaviours.B = { leader: null };
+    expect(await series(write.call, 4, 300_000)).toBe("BBBB");
+  });
+
+  it("stays first when a client goes away", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B };
+    const { write, ask } = frontOver(behaviours);
+    await write.fetch();
+    behaviours.B = "dead";
+    await ask(new Request("http://h/B/v1/kv/x?index=9", { signal: AbortSignal.abort() }));
+    behaviours.B = FOLLOWS_B;
+    expect(await series(write.fetch, 2)).toBe("BB");
+  });
+
+  it("is probed by /health where it is elsewhere", async () => {
+    const settings = { RAFT_NODES: "A=do,B=http://b.example:1,C=do", RAFT_SECRET: "s3cret" };
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: "dead" };
+    const { write, asked } = frontOver(behaviours, settings);
+    expect(await series(write.fetch, 6, LEADER_RECHECK_MS)).toMatch(/^A![AC]+$/);
+    behaviours.B = FOLLOWS_B;
+    expect(await series(write.fetch, 4, LEADER_RECHECK_MS)).toMatch(/BB$/);
+    expect(asked).toContain("B GET /health");
+  });
+
+  it("is not waited for", async () => {
+    const never = () => new Promise<never>(() => undefined);
+    const front = new Front(readConfig({}), never, undefined, never);
+    expect(await front.callMethod(({ id }) => Promise.resolve(id), false)).toBe("A");
+  });
+});
+
+it("shows and logs the platform's reason, and asks each overloaded object once", async () => {
+  const reason = "Durable Object is overloaded. Too many requests queued.";
+  const logged = vi.spyOn(console, "error");
+  const call = vi.fn(() => Promise.reject(Object.assign(new Error(reason), { overloaded: true })));
+  const reply = await new Front(readConfig({}), call).handle(new Request("http://h/v1/kv/key"));
+  expect(await reply.json()).toMatchObject({
+    platform: "overloaded",
+    detail: expect.stringContaining(reason),
+  });
+  expect(call).toHaveBeenCalledTimes(3);
+  expect(logged.mock.calls.join()).toContain(reason);
+});
+
+describe("a method of the program's own", () => {
+  const front = () => new Front(readConfig({}), () => Promise.reject(new Error("no request is made")));
+  const ours = (code: string, status: number, details = {}) => ({ code, status, details, remote: true });
+
+  /** Which nodes are called where each of them throws that. */
+  async function askedFor(error: unknown, isRepeatable = false): Promise<string> {
+    const asked: string[] = [];
+    const call = ({ id }: { readonly id: string }) => {
+      asked.push(id);
+      return Promise.reject(error);
+    };
+    await expect(front().callMethod(call, isRepeatable)).rejects.toBe(error);
+    return asked.join("");
+  }
+
+  it.each([
+    ["a node that is stopped", ours("stopped", 503, { outcome: "none" })],
+    ["a node that finds no leader", ours("no-leader", 503, { outcome: "none" })],
+  ])("is called at the others after %s", async (_what, error) => {
+    expect(await askedFor(error)).toBe("ABC");
+  });
+
+  it.each([
+    ["an outcome that is unknown", ours("timeout", 503, { outcome: "unknown" })],
+    ["an object that died", Object.assign(new Error("reset"), { durableObjectReset: true })],
+    ["an object that is overloaded", Object.assign(new Error("overloaded"), { overloaded: true })],
+  ])("is called again after %s only where it may be executed twice", async (_what, error) => {
+    expect(await askedFor(error)).toBe("A");
+    expect(await askedFor(error, true)).toBe("ABC");
+  });
+
+  it.each([
+    ["a refusal", ours("bad-argument", 400)],
+    ["a fault of the state machine", ours("command-failed", 500, { outcome: "unknown", applied: true })],
+    ["a fault of the method", Object.assign(new TypeError("x is undefined"), { remote: true })],
+  ])("is never called again after %s", async (_what, error) => {
+    expect(await askedFor(error, true)).toBe("A");
+  });
+
+  it.each([
+    ["is overloaded", { overloaded: true }, "BCBB"],
+    ["was reset under the method", { remote: true, durableObjectReset: true }, "BCBB"],
+    ["has thrown the method's own error", { remote: true }, "BCAB"],
+    ["has refused the arguments", ours("bad-argument", 400), "BCAB"],
+  ])("is called last only at an object that is at fault: one that %s", async (_what, error, expected) => {
+    const one = front();
+    await expect(one.callMethod(() => Promise.reject(error), false)).rejects.toBe(error);
+    const served = await series(() => one.callMethod(({ id }) => Promise.resolve(id), false), 4);
+    expect(served).toBe(expected);
+  });
+
+  it("is called last at a node that did not run the last time", async () => {
+    const one = front();
+    const asked: string[] = [];
+    const call = async ({ id }: { readonly id: string }) => {
+      asked.push(id);
+      if (id === "A") throw ours("stopped", 503, { outcome: "none" });
+      return id;
+    };
+    for (const expected of ["B", "B", "C", "B"]) expect(await one.callMethod(call, false)).toBe(expected);
+    expect(asked.join("")).toBe("ABBCB");
+  });
+});

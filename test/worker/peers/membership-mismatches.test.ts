@@ -1,0 +1,48 @@
+import { describe, expect, it } from "vitest";
+import { readConfig } from "../../../worker/config/config.ts";
+import { Addresses } from "../../../worker/peers/addresses.ts";
+import { disagreements } from "../../../worker/peers/membership-mismatches.ts";
+
+const C_URL = "https://c.example";
+const peer = (id: string | null, address: string) => ({
+  ...{ id, address },
+  ...{ matchIndex: null, lag: null, contactMs: null },
+});
+const MEMBERS = {
+  ...{ clusterId: "0".repeat(32), address: "http://object/A" },
+  peers: [peer("B", "http://object/B"), peer("C", C_URL)],
+};
+
+function messages(RAFT_NODES: string, raft = MEMBERS): string[] {
+  const config = readConfig({ RAFT_NODES, RAFT_SECRET: "s".repeat(32) });
+  return disagreements(config.nodes, new Addresses(config), "A", raft).map(({ message }) => message);
+}
+
+describe("RAFT_NODES and the log", () => {
+  it("agree where they name the same nodes, wherever these are", () => {
+    expect(messages(`A=do,B=do,C=${C_URL}`)).toEqual([]);
+    expect(messages("A=do,B=do,C=https://elsewhere.example")).toEqual([]);
+  });
+
+  it("disagree about each node that only one of them names", () => {
+    expect(messages("A=do,B=do,D=https://d.example,E=do")).toEqual([
+      "RAFT_NODES does not name node C, which is a member, at https://c.example: it stays one, name it again with C=https://c.example",
+      "RAFT_NODES names node D, which is no member: it takes no part until it is started with --join; the members are A, B, C",
+      "RAFT_NODES names node E, which is no member: it joins by itself, unless it was removed; the members are A, B, C",
+    ]);
+  });
+
+  it("disagree about an object that is left out, this one too", () => {
+    expect(messages(`C=${C_URL},D=do`)).toEqual([
+      expect.stringMatching(/not name node A, .* name it again with A=do$/),
+      expect.stringMatching(/not name node B, .* name it again with B=do$/),
+      expect.stringContaining("names node D, which is no member"),
+    ]);
+  });
+
+  it("have nothing to disagree about before there is a cluster, or while a place in it is open", () => {
+    expect(messages("A=do,B=do,D=do", { ...MEMBERS, clusterId: null as never })).toEqual([]);
+    const peers = [peer("B", "http://object/B"), peer(null as never, C_URL)];
+    expect(messages(`A=do,B=do,C=${C_URL}`, { ...MEMBERS, peers })).toEqual([]);
+  });
+});

@@ -1,0 +1,112 @@
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import type { Transport } from "../../../shared/node/ports.ts";
+import { LEADER_RECHECK_MS } from "../../../worker/config/defaults.ts";
+import { objectHost } from "../../../worker/durable-object/host.ts";
+import { NodeChoice } from "../../../worker/front/node-choice.ts";
+
+const HOUR = 3_600_000;
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+/** Pending timeouts keep their delays. */
+const step = (byMs: number) => vi.setSystemTime(Date.now() + byMs);
+
+function host() {
+  const space = () => ({ used: 0, quota: 1, free: 1 });
+  return objectHost({} as Transport, () => {}, space, { next: 1, record() {} });
+}
+
+it("without a deadline the clock follows the wall clock forward, and goes on after a step back", () => {
+  const { clock } = host();
+  const start = clock.now();
+  const times = [10, -600, 5, -100, HOUR].map((byMs) => {
+    step(byMs);
+    return clock.now() - start;
+  });
+  expect(times).toEqual([10, 10, 15, 15, HOUR + 15]);
+  expect(clock.wallTime()).toBe(Date.now());
+});
+
+it.each([60, 400, 30_000, HOUR, -60, -30_000, -HOUR])("steps of %i ms do not move a deadline", (byMs) => {
+  const { clock, timer } = host();
+  const start = clock.now();
+  const wake = vi.fn();
+  let last = start;
+  for (let passedMs = 0; passedMs < 10_000; passedMs += 10) {
+    // A node sets its timer in every turn.
+    timer.set(start + 10_200, wake);
+    if (passedMs % 330 === 0) step(byMs);
+    expect(clock.now()).toBeGreaterThanOrEqual(last);
+    last = clock.now();
+    expect(Math.abs(last - start - passedMs)).toBeLessThanOrEqual(clock.maxErrorMs! / 2);
+    vi.advanceTimersByTime(10);
+  }
+  expect(wake).not.toHaveBeenCalled();
+  vi.advanceTimersByTime(200);
+  expect(wake).toHaveBeenCalledOnce();
+});
+
+it("a step between a deadline and the next turn does not count", () => {
+  const { clock, timer } = host();
+  const start = clock.now();
+  timer.set(start + 200, () => {});
+  vi.advanceTimersByTime(200);
+  step(HOUR);
+  expect(clock.now() - start).toBeLessThanOrEqual(200 + clock.maxErrorMs!);
+});
+
+it("timeouts that are a little late do not slow the clock", () => {
+  const { clock, timer } = host();
+  const start = clock.now();
+  timer.set(start + HOUR, () => {});
+  for (let tick = 0; tick < 50; tick++) {
+    step(20);
+    vi.advanceTimersToNextTimer();
+  }
+  expect(clock.now()).toBe(Date.now());
+});
+
+it("no timeout stays behind without a deadline", () => {
+  const { clock, timer } = host();
+  for (const end of [() => timer.clear(), () => timer.set(Number.POSITIVE_INFINITY, () => {})]) {
+    timer.set(clock.now() + 1000, () => {});
+    vi.advanceTimersByTime(250);
+    step(HOUR);
+    const before = clock.now();
+    end();
+    expect([vi.getTimerCount(), clock.now()]).toEqual([0, before]);
+  }
+});
+
+it("after a step back the Worker still asks for the leader, and probes one that has failed", () => {
+  const choice = new NodeChoice();
+  choice.recordFailure("A");
+  choice.recordLeader("B", "A", HOUR);
+  expect([choice.takeProbe(HOUR), choice.takeProbe(HOUR), choice.needsLeader(HOUR)]).toEqual([
+    "A",
+    null,
+    false,
+  ]);
+  expect([choice.takeProbe(LEADER_RECHECK_MS), choice.needsLeader(LEADER_RECHECK_MS)]).toEqual(["A", true]);
+});
+
+it("defers a task to a microtask without the platform's queueMicrotask, and a nested one to a timeout", async () => {
+  const { defer } = host();
+  const queue = vi.spyOn(globalThis, "queueMicrotask");
+  const ran: string[] = [];
+  defer(() => {
+    ran.push("first");
+    defer(() => ran.push("nested"));
+  });
+  const queued = queue.mock.calls.length;
+  queue.mockRestore();
+  expect(ran).toEqual([]);
+  await Promise.resolve();
+  expect(ran).toEqual(["first"]);
+  await Promise.resolve();
+  expect(ran).toEqual(["first"]);
+  vi.advanceTimersByTime(0);
+  expect(ran).toEqual(["first", "nested"]);
+  expect(queued).toBe(0);
+});

@@ -1,0 +1,108 @@
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { credentialWarnings } from "../../shared/http/access/credential-warnings.ts";
+import { locationWarning } from "../platform/locations.ts";
+import type { ObjectNamespace, ObjectState } from "../platform/platform-types.ts";
+import type { Config } from "./config.ts";
+import { badConfiguration, readConfig } from "./config.ts";
+import type { Settings } from "./settings.ts";
+
+/** The checked `env` of a Worker and its objects. */
+export interface Environment {
+  readonly config: Config;
+  /** The cluster's objects. An object's name is its node's id. */
+  readonly objects: ObjectNamespace;
+  /** Logs a warning about the settings, unless it was logged for this `env`. */
+  warn(message: string): void;
+}
+
+/** By `env`, and then by the binding's name. */
+const loaded = new WeakMap<object, Map<string, Environment | RaftLiteError>>();
+const logged = new Set<string>();
+
+/** Throws `wrong-usage` for a value that cannot be the name of a binding. */
+export function checkBinding(binding: unknown): void {
+  if (typeof binding === "string" && binding !== "") return;
+  throw usageError('binding must be the name that the objects have in wrangler.toml, e.g. "RAFT"');
+}
+
+/**
+ * Reads the settings and the objects' binding, once for each `env`. Returns `bad-configuration` for a mistake in them,
+ * and logs it once.
+ */
+export function loadEnvironment(env: object, binding: string): Environment | RaftLiteError {
+  const byBinding = loaded.get(env) ?? new Map<string, Environment | RaftLiteError>();
+  const environment = byBinding.get(binding) ?? checked(env, binding);
+  loaded.set(env, byBinding.set(binding, environment));
+  return environment;
+}
+
+function checked(env: object, binding: string): Environment | RaftLiteError {
+  try {
+    checkRuntime();
+    const objects = (env as Readonly<Record<string, unknown>>)[binding];
+    if (!isNamespace(objects)) {
+      throw badConfiguration(
+        `${binding} is bound to no class of Durable Objects: wrangler.toml must hold [[durable_objects.bindings]] with ` +
+          `name = "${binding}" and your class's class_name, or the option "binding" must say the name that it has there`,
+      );
+    }
+    const config = readConfig(env as Settings);
+    const warn = warningOnce();
+    const warning = locationWarning(config.nodes);
+    if (warning !== null) warn(`RAFT_LOCATIONS: ${warning}`);
+    credentialWarnings("RAFT_SECRET", config.secret ?? "").forEach(warn);
+    credentialWarnings("RAFT_TOKEN", config.token ?? "").forEach(warn);
+    return { config, objects, warn };
+  } catch (error) {
+    if (!(error instanceof RaftLiteError)) throw error;
+    if (!logged.has(error.message)) console.error(`raft-lite: ${error.message}`);
+    logged.add(error.message);
+    return error;
+  }
+}
+
+function warningOnce(): Environment["warn"] {
+  const warned = new Set<string>();
+  return (message) => {
+    if (!warned.has(message)) console.warn(`raft-lite: Warning: ${message}`);
+    warned.add(message);
+  };
+}
+
+function isNamespace(value: unknown): value is ObjectNamespace {
+  return typeof value === "object" && value !== null && "getByName" in value;
+}
+
+/** With this flag the platform keeps an object in memory that has only timers and calls of its own, as a leader has. */
+const STAYS_AWAKE = "durable_object_io_tasks_prevent_eviction";
+
+/** The compatibility date can be seen only by the flags it sets, and only in workerd. */
+function checkRuntime(): void {
+  const { Cloudflare } = globalThis as {
+    readonly Cloudflare?: { readonly compatibilityFlags?: Readonly<Record<string, boolean>> };
+  };
+  const flags = Cloudflare?.compatibilityFlags;
+  if (flags === undefined || flags[STAYS_AWAKE] === true) return;
+  throw badConfiguration(
+    "this Worker's compatibility_date is before 2026-10-01: the platform would evict a leader about every two minutes. " +
+      `Set compatibility_date = "2026-10-01" or later in wrangler.toml, or add "${STAYS_AWAKE}" to compatibility_flags`,
+  );
+}
+
+/** The error for a class without SQL. Its objects have a storage too, but its methods throw. */
+export function missingSql({ storage }: ObjectState): RaftLiteError | null {
+  try {
+    storage.sql.exec("SELECT 1").toArray();
+    return null;
+  } catch (error) {
+    // Any other error will occur again when the log is opened, and is reported then.
+    if (!/SQL is not enabled/.test(String(error))) return null;
+    const problem = badConfiguration(
+      "the class of the objects has no SQL: name it in new_sqlite_classes under [[migrations]] in wrangler.toml, not in " +
+        'new_classes, or set storage = "sqlite" under [exports]; one that was deployed without must be deployed under another name',
+    );
+    console.error(`raft-lite: ${problem.message}`);
+    return problem;
+  }
+}

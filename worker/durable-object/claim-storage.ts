@@ -1,0 +1,20 @@
+import { RELOAD_REASON } from "../../shared/groups/reload.ts";
+import type { ObjectState } from "../platform/platform-types.ts";
+
+/** A registered symbol, because a hot reload may evaluate this module again. */
+const ON_RELOAD = Symbol.for("raft-lite.on-reload");
+
+/**
+ * Ensures that one storage has one node. After a hot reload, Cloudflare's Vite plugin constructs the class again on the
+ * same state while the old node runs. Two nodes would damage the log.
+ *
+ * So a second claim calls the first one's `onReload`, aborts the object, and does not return. The next event gets a new
+ * state, and runs the new code.
+ */
+export function claimStorage(state: ObjectState & { [ON_RELOAD]?: () => void }, onReload: () => void): void {
+  if (state[ON_RELOAD] !== undefined) {
+    state[ON_RELOAD]();
+    state.abort(RELOAD_REASON);
+  }
+  state[ON_RELOAD] = onReload;
+}

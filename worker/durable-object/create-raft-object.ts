@@ -1,0 +1,122 @@
+import { refuseStrayCredentials } from "../../shared/config/stray-credentials.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
+import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import { CREDENTIALS_ADVICE } from "../config/config.ts";
+import { DEFAULT_BINDING, EDGE_STORE_LIMITS } from "../config/defaults.ts";
+import { checkBinding } from "../config/load-environment.ts";
+import type { DurableObjectBase, ObjectState, PeerObject } from "../platform/platform-types.ts";
+import { ObjectNode } from "./node.ts";
+import type { ProgramRoutes } from "./running-node.ts";
+
+export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore> {
+  /** Name of the binding of this class in wrangler.toml. Default: `RAFT`. */
+  readonly binding?: string | undefined;
+  /**
+   * Makes the state machine that the log is applied to. Called once for each object, because several share an isolate.
+   * Without it each object has the key-value store and serves its routes. All nodes of a cluster must run the same one.
+   */
+  readonly stateMachine?: (() => Machine) | undefined;
+  /**
+   * The program's own routes at every node. Called for requests that no route of the node takes, without the node's
+   * name and the Worker's path in the URL. Return undefined for an unknown route: the answer is 404. A token guards
+   * these routes too. RaftLiteErrors are answered as problem details. The size of bodies is not limited.
+   */
+  readonly fetch?: ProgramRoutes<Machine> | undefined;
+  /**
+   * Runs at the leader while the `alarmAt` of an object (`defineObject`) is due, at least once. It may do I/O, and must send
+   * a command that moves the time. Otherwise, and if it throws, it runs again after 1 s, rising to an hour.
+   */
+  readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
+}
+
+/** The members that a node's object adds to those of its base. */
+export interface RaftObject<Machine extends StateMachine = KeyValueStore> extends PeerObject {
+  /**
+   * The node, for methods of your own. Throws RaftLiteErrors where it does not run: `bad-configuration` (500),
+   * `unknown-node` (404), `failed` and `stopped` (503).
+   */
+  readonly node: EmbeddedNode<Machine>;
+  /** Answers the Worker in front. Never rejects. */
+  fetch(request: Request): Promise<Response>;
+  /** The node's alarm. An object has only one, so a method that overrides this must call it first, and set no alarm. */
+  alarm(): Promise<void>;
+  /** For the other nodes, by RPC. It cannot be called from outside. */
+  exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null>;
+}
+
+/** What the Worker in front asks an object by RPC. Programs do not call it, so it is no member of `RaftObject`. */
+export interface LeaderSource {
+  /** The leader that the node knows; null also where the node does not run. Wakes no quiet cluster. */
+  raftLeader(): Promise<string | null>;
+}
+
+/** A class of Durable Objects, to be exported, or extended and exported. */
+export type RaftObjectClass<Base extends DurableObjectBase, Machine extends StateMachine> = new (
+  ...args: ConstructorParameters<Base>
+) => RaftObject<Machine> & InstanceType<Base>;
+
+/**
+ * Makes a class of Durable Objects, each of which is one node of a cluster. An object's name is the node's id, and
+ * `env` (`Settings`) names the other nodes. `base` is `DurableObject` of "cloudflare:workers", which only the platform
+ * has, or your own class that extends it. With `DurableObject<Env>` the object's `env` has your type.
+ *
+ * Throws `wrong-usage` for wrong options. For a mistake in `env` or wrangler.toml every route of the object answers 500
+ * `bad-configuration`, and the log says what is wrong.
+ *
+ * @example
+ * export class Tally extends createRaftObject(DurableObject, { binding: "TALLY", stateMachine: () => tally.create() }) {}
+ */
+export function createRaftObject<
+  Base extends DurableObjectBase,
+  Machine extends StateMachine = KeyValueStore,
+>(base: Base, options: RaftObjectOptions<Machine> = {}): RaftObjectClass<Base, Machine> {
+  const { binding = DEFAULT_BINDING, stateMachine, fetch, alarm } = options;
+  if (typeof base !== "function") {
+    throw usageError('createRaftObject takes DurableObject, imported from "cloudflare:workers"');
+  }
+  refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
+  checkBinding(binding);
+  if (stateMachine !== undefined && typeof stateMachine !== "function") {
+    throw usageError("stateMachine must be a function that makes one, e.g. () => counter.create()");
+  }
+  if (fetch !== undefined && typeof fetch !== "function") throw usageError("fetch must be a function");
+  if (alarm !== undefined && typeof alarm !== "function") throw usageError("alarm must be a function");
+  // Without a given state machine, `Machine` is its default type.
+  const createMachine =
+    stateMachine ?? (() => new KeyValueStore(EDGE_STORE_LIMITS) as StateMachine as Machine);
+
+  const Plain = base as unknown as new (state: ObjectState, env: object) => object;
+  class NodeObject extends Plain implements RaftObject<Machine>, LeaderSource {
+    readonly #object: ObjectNode<Machine>;
+
+    constructor(state: ObjectState, env: object) {
+      super(state, env);
+      this.#object = new ObjectNode(state, env, { binding, createMachine, fetch, alarm });
+    }
+
+    get node(): EmbeddedNode<Machine> {
+      return this.#object.embedded;
+    }
+
+    fetch(request: Request): Promise<Response> {
+      return this.#object.fetch(request);
+    }
+
+    alarm(): Promise<void> {
+      return this.#object.alarm();
+    }
+
+    exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null> {
+      return this.#object.exchange(body, from);
+    }
+
+    raftLeader(): Promise<string | null> {
+      this.#object.callDepth.recordRequest();
+      return Promise.resolve(this.#object.leader);
+    }
+  }
+  return NodeObject as unknown as RaftObjectClass<Base, Machine>;
+}

@@ -1,0 +1,116 @@
+import type { RaftLiteError } from "../../shared/errors.ts";
+import { FIRST_BACKOFF_MS, FORGET_FAILURES_MS, MAX_BACKOFF_MS, STABLE_AFTER_MS } from "../config/defaults.ts";
+
+/**
+ * The history of one object's node, over several incarnations of the object. Times are milliseconds since the epoch.
+ */
+interface NodeHistory {
+  /** Failures in a row. */
+  count: number;
+  failedAt: number;
+  backoffMs: number;
+  /** The error that callers get during the backoff. */
+  refusal: RaftLiteError | null;
+  /** The last known state of the node, and when that state began. */
+  state: "opening" | "running" | "ended";
+  since: number;
+  /** The node has run, so its storage has tables. */
+  hasRun: boolean;
+}
+
+/**
+ * Records which nodes have failed lately, and how long each backs off before it is opened again. An object ends when
+ * its node fails, and the next call starts it again; its peers call several times a second. Without a backoff an object
+ * with a full storage would read its whole log, fail at the first write, end, and read its log again without end.
+ *
+ * Often the object cannot report its failure, because the platform ends it when a write does not reach the disk (seen:
+ * SQLITE_FULL, an opening four times a second). So the beginning of each opening and run is recorded too.
+ */
+export class Failures {
+  readonly #histories = new Map<string, NodeHistory>();
+
+  /**
+   * Records that the object has restarted. If it ended during or soon after the opening of its node, that counts as a
+   * failure. The first failure causes no backoff, because any update of the platform can cause one. Returns the backoff
+   * in milliseconds, or null if the node may be opened now.
+   */
+  recordRestart(object: string, refusal: RaftLiteError, now: number, maxMs = MAX_BACKOFF_MS): number | null {
+    const history = this.#histories.get(object);
+    if (history === undefined || history.state === "ended") return null;
+    const { state, since, count } = history;
+    history.state = "ended";
+    if (state === "running" && !isWithin(STABLE_AFTER_MS, since, now)) return null;
+    const backoffMs = this.record(object, refusal, now, maxMs);
+    if (count > 0) return backoffMs;
+    history.backoffMs = 0;
+    return null;
+  }
+
+  /**
+   * Forgets the history of an object that has lost its tables, because it is a new object. `reset()` in a user's tests
+   * ends all objects and deletes their storage, but keeps the isolate.
+   */
+  foundEmpty(object: string): void {
+    if (this.#histories.get(object)?.hasRun) this.forget(object);
+  }
+
+  opening(object: string, now: number): void {
+    this.#change(object, { state: "opening", since: now });
+  }
+
+  running(object: string, now: number): void {
+    this.#change(object, { state: "running", since: now, hasRun: true });
+  }
+
+  /** The node is quiet, so the platform may evict the object without a failure. */
+  idle(object: string): void {
+    if (this.#histories.get(object)?.count) this.#change(object, { state: "ended" });
+    else this.forget(object);
+  }
+
+  /** The node has failed. Returns its backoff in milliseconds; until then its callers get `refusal`. */
+  record(object: string, refusal: RaftLiteError, now: number, maxMs = MAX_BACKOFF_MS): number {
+    const last = this.#histories.get(object);
+    const count = last !== undefined && isWithin(FORGET_FAILURES_MS, last.failedAt, now) ? last.count + 1 : 1;
+    const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** (count - 1), maxMs);
+    this.#change(object, { count, failedAt: now, backoffMs, refusal, state: "ended" });
+    return backoffMs;
+  }
+
+  /** Why the node must not be opened yet; null when it may be. */
+  refusal(object: string, now: number): RaftLiteError | null {
+    const history = this.#histories.get(object);
+    return history !== undefined && isWithin(history.backoffMs, history.failedAt, now)
+      ? history.refusal
+      : null;
+  }
+
+  /** Whether the node has failed recently enough that a further failure would lengthen its backoff. */
+  hasFailed(object: string, now: number): boolean {
+    const history = this.#histories.get(object);
+    return history !== undefined && history.count > 0 && isWithin(FORGET_FAILURES_MS, history.failedAt, now);
+  }
+
+  /** Earlier failures no longer count, for example because the user has stopped or crashed the node on purpose. */
+  forget(object: string): void {
+    this.#histories.delete(object);
+  }
+
+  #change(object: string, change: Partial<NodeHistory>): void {
+    const fresh: NodeHistory = {
+      count: 0,
+      failedAt: 0,
+      backoffMs: 0,
+      refusal: null,
+      state: "ended",
+      since: 0,
+      hasRun: false,
+    };
+    this.#histories.set(object, Object.assign(this.#histories.get(object) ?? fresh, change));
+  }
+}
+
+/** Also false after the clock was set back, so that a backoff cannot last an hour. */
+function isWithin(limitMs: number, since: number, now: number): boolean {
+  return now >= since && now - since < limitMs;
+}

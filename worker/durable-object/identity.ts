@@ -1,0 +1,35 @@
+import type { NodeOptions } from "../../shared/node/node-options.ts";
+import type { Config } from "../config/config.ts";
+import type { Environment } from "../config/load-environment.ts";
+import { PeerBackoff } from "../peers/peer-backoff.ts";
+import type { ObjectStub } from "../platform/platform-types.ts";
+
+/** Which node of which cluster an object is. */
+export interface ObjectIdentity {
+  readonly id: string;
+  /** The object's name, which is what log lines call the node. */
+  readonly label: string;
+  readonly config: Config;
+  /** Returns a new stub of a peer. The platform does not repeat its calls. */
+  stubOf(id: string): ObjectStub;
+  /** For all calls to peers. */
+  readonly backoff: PeerBackoff;
+  /** The options in which a group's member differs from a node of the single cluster. */
+  readonly group?: Partial<NodeOptions> & Required<Pick<NodeOptions, "founding">>;
+}
+
+export const NO_RETRY = { maxRetries: 0 } as const;
+
+/** In the single cluster an object's name is its node's id. */
+export function identifyNode({ config, objects }: Environment, name: string): ObjectIdentity {
+  return {
+    id: name,
+    label: name,
+    config,
+    backoff: new PeerBackoff(),
+    stubOf(id) {
+      const locationHint = config.nodes.find((node) => node.id === id)?.location;
+      return objects.getByName(id, { retry: NO_RETRY, ...(locationHint && { locationHint }) });
+    },
+  };
+}

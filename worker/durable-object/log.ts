@@ -1,0 +1,45 @@
+import type { NodeEvent } from "../../shared/node/observe/events.ts";
+import { LogLines } from "../../shared/node/observe/log-lines.ts";
+import type { Config } from "../config/config.ts";
+
+export type ObjectLog = Pick<LogLines, "report" | "count" | "poll">;
+
+/**
+ * The log of an object's node, which its lines call `name`. The platform stores logs, and shows them to people who have
+ * no token. So commands and keys are logged only with RAFT_LOG=verbose, or with RAFT_CHAOS, which marks a cluster for
+ * development.
+ */
+export function objectLog(name: string, { log, chaos }: Pick<Config, "log" | "chaos">): ObjectLog {
+  const lines = new LogLines({
+    id: name,
+    format: log === "json" ? "json" : "text",
+    verbose: log === "verbose",
+    wallTime: () => Date.now(),
+    write: (line) => console.log(line),
+  });
+  if (log === "verbose" || chaos) return lines;
+  return {
+    report: (event) => lines.report(withoutKey(event)),
+    // Reports every command as counted. The node then creates no event for it, so its text is never built.
+    count: () => true,
+    poll: (now) => lines.poll(now),
+  };
+}
+
+/** These events occur at every wake. With thousands of groups they would flood the log. */
+const ROUTINE: ReadonlySet<string> = new Set(["started", "quiet", "awake"]);
+
+/** The same for a member of a group, which logs only elections and problems unless RAFT_LOG=verbose. */
+export function memberLog(name: string, { log }: Pick<Config, "log">): ObjectLog {
+  const lines = objectLog(name, { log, chaos: false });
+  if (log === "verbose") return lines;
+  return { ...lines, report: (event) => (ROUTINE.has(event.trace.type) ? undefined : lines.report(event)) };
+}
+
+/** Removes the key from the event of a refused token, whose message names it. The event's `address` names the token. */
+function withoutKey(event: NodeEvent): NodeEvent {
+  const { now, trace } = event;
+  if (trace.type !== "refused" || trace.code !== "forbidden" || trace.peer !== null) return event;
+  const message = `Permission denied: ${trace.address} may not do what it asked (RAFT_LOG = "verbose" under [vars] shows what)`;
+  return { now, trace: { ...trace, message } };
+}

@@ -1,0 +1,365 @@
+import type { ErrorCode } from "../../shared/error-codes.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { limitError } from "../../shared/groups/platform-error.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import type { AlarmReason } from "../../shared/node/node-options.ts";
+import { NOT_A_MEMBER, REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
+import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
+import { runnerOf } from "../../shared/node/state-machine/hooks.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { existingTables } from "../../shared/storage/schema.ts";
+import { printable } from "../../shared/text/printable.ts";
+import {
+  BACKSTOP_MS,
+  DISCOVERY_WAIT_MS,
+  HOLD_BACK_MS,
+  SHORT_BACKOFF_MS,
+  SMALL_STORAGE_BYTES,
+} from "../config/defaults.ts";
+import { Addresses } from "../peers/addresses.ts";
+import { ObjectTransport } from "../peers/peer-transport.ts";
+import type { ObjectState } from "../platform/platform-types.ts";
+import { within } from "../platform/with-timeout.ts";
+import type { ObjectAlarm } from "./alarm.ts";
+import { alarmFailuresIn } from "./alarm-failures.ts";
+import { runAsCaller } from "./calling-object.ts";
+import { ObjectChaos } from "./chaos.ts";
+import { Failures } from "./failures.ts";
+import { withGroupAdvice } from "./group-advice.ts";
+import type { ObjectIdentity } from "./identity.ts";
+import { keepLearnedName } from "./name.ts";
+import type { ProgramRoutes, RunningNodeParts, RunningObjectNode } from "./running-node.ts";
+import { errorLine, openNode } from "./running-node.ts";
+
+/** Shared by all objects in this isolate, which outlives them. Starting a new isolate takes longer than a backoff. */
+const failures = new Failures();
+
+/**
+ * A key in the object's key-value storage: when the alarm first fired while the node could not report the program's
+ * alarm time.
+ */
+const UNANSWERED_SINCE = "alarm-unanswered-since";
+
+/** Only a node that was evicted resumes its role. A node that was stopped, or has failed, starts like a new process. */
+type NodeStart = Pick<RunningNodeParts<StateMachine>, "quiet" | "resumesTerm">;
+
+export interface SupervisorOptions<Machine extends StateMachine> {
+  readonly createMachine: () => Machine;
+  readonly fetch: ProgramRoutes<Machine> | undefined;
+  /** Runs at the leader while the alarm of an object is due. */
+  readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
+  /** The chaos routes have stopped the node, or it has failed. */
+  readonly onEnded?: (how: "is stopped" | "has failed") => void;
+}
+
+/** Opens the node of one Durable Object, and opens it again after a stop or a failure. */
+export class NodeSupervisor<Machine extends StateMachine> {
+  readonly identity: ObjectIdentity;
+  /** null without RAFT_CHAOS. A stored fault is ignored then, because no route could end it. */
+  readonly chaos: ObjectChaos | null = null;
+  readonly #state: ObjectState;
+  readonly #alarm: ObjectAlarm;
+  readonly #options: SupervisorOptions<Machine>;
+  #running: RunningObjectNode<Machine> | null = null;
+  /** Why the node does not run. */
+  #refusal: RaftLiteError | null = null;
+  /** The refusal of a node that was removed from its cluster. It is not opened again. */
+  #removal: RaftLiteError | null = null;
+  /** Settles when the node has been opened. */
+  #opening: Promise<void> | null = null;
+  #discovery: Promise<void> | null = null;
+  /** The latest run of the program's alarm. */
+  #run: Promise<void> | undefined;
+  #hasStarted = false;
+  #isBlank = false;
+
+  constructor(
+    state: ObjectState,
+    identity: ObjectIdentity,
+    alarm: ObjectAlarm,
+    options: SupervisorOptions<Machine>,
+  ) {
+    this.identity = identity;
+    this.#state = state;
+    this.#alarm = alarm;
+    this.#options = options;
+    if (!identity.config.chaos) return;
+    this.chaos = new ObjectChaos(state, identity.config, alarm, {
+      node: () => this.#running?.node ?? null,
+      stop: () => this.#stop(),
+      start: () => state.blockConcurrencyWhile(() => this.#openSoon()),
+      forgetFailures: () => this.forgetFailures(),
+    });
+  }
+
+  /** Whether `start` has been called. */
+  get hasStarted(): boolean {
+    return this.#hasStarted;
+  }
+
+  /** Whether the node has failed lately, also in an earlier instance of the object. */
+  get hasFailed(): boolean {
+    return failures.hasFailed(this.#key, Date.now());
+  }
+
+  /** A member of a group that has no tables. Its node is not opened before `found`. */
+  get isBlank(): boolean {
+    return this.#isBlank;
+  }
+
+  /** null: the node does not run. */
+  get running(): RunningObjectNode<Machine> | null {
+    return this.#running;
+  }
+
+  /** Why the node does not run. */
+  get refusal(): RaftLiteError {
+    return this.stopped ?? this.#refusal ?? this.#failed();
+  }
+
+  /** Settles when the node knows whether it has a slot in the cluster. null: it knows. */
+  get discovery(): Promise<void> | null {
+    return this.#discovery;
+  }
+
+  /** The refusal of a node that the chaos routes have stopped. null: they have not. */
+  get stopped(): RaftLiteError | null {
+    if (!this.chaos?.isStopped) return null;
+    const { id, config, group } = this.identity;
+    // A page that finds all nodes stopped learns from this which ones it can start.
+    const nodes = config.nodes.map((node) => node.id);
+    const base = group === undefined ? "" : "…";
+    return this.#unavailable("stopped", `is stopped, until POST ${base}/${id}/chaos/start`, { nodes });
+  }
+
+  /** The first opening in this instance of the object. Must be called while events are held back. */
+  async start(): Promise<void> {
+    if (this.#hasStarted) return;
+    this.#hasStarted = true;
+    const isEmpty = !this.#hasTables;
+    this.#isBlank = isEmpty && this.identity.group !== undefined;
+    if (isEmpty) failures.foundEmpty(this.#key);
+    const maxMs = this.#state.storage.sql.databaseSize < SMALL_STORAGE_BYTES ? SHORT_BACKOFF_MS : undefined;
+    const backoffMs = failures.recordRestart(this.#key, this.#failed(), Date.now(), maxMs);
+    if (backoffMs !== null) {
+      const why = "the object died without a word, over opening its node or soon after: is its storage full?";
+      this.#log("error", `${why} ${nextAttempt(backoffMs)}`);
+    }
+    // Without a pending alarm the node was quiet. If the alarm itself has just fired, `ring` wakes the node.
+    await this.#openSoon({ quiet: !this.#alarm.isPending, resumesTerm: true });
+  }
+
+  /** Has a blank member write its tables and the group's first entry. */
+  async found(): Promise<void> {
+    if (!this.#isBlank) return;
+    this.#isBlank = false;
+    await this.#state.blockConcurrencyWhile(() => this.#openSoon({ quiet: true, resumesTerm: true }));
+  }
+
+  /** Opens a node again that has failed, once its backoff is over. */
+  async reopen(): Promise<void> {
+    if (this.#opening !== null || this.#obstacle() !== null) return;
+    await this.#state.blockConcurrencyWhile(() => this.#openSoon());
+  }
+
+  /**
+   * Handles the object's alarm. The node has been started, so this only wakes it. The program's alarm runs only from
+   * here.
+   */
+  async ring(): Promise<void> {
+    if (!this.#alarm.ring(this.#dueSince())) return await this.#alarm.awaitRun(this.#run);
+    await this.reopen();
+    this.#running?.node.wake();
+    const opened = this.#opening?.then(() => this.#running?.node.wake());
+    const backoff = failures.refusal(this.#key, Date.now());
+    const isBackingOff = backoff !== null && this.#obstacle() === backoff;
+    const takesPart = this.#running !== null && !this.#running.node.isOutside;
+    if (!takesPart && this.#opening === null && !isBackingOff) this.#alarm.clear();
+    if (this.#options.alarm !== undefined) await opened;
+    this.#run = this.#running?.node.ringAlarm();
+    await this.#alarm.awaitRun(this.#run);
+  }
+
+  /** The storage failed, or a rule of Raft did not hold. The object ends, and after a backoff starts from its storage. */
+  fail(error: unknown): void {
+    this.#running = null;
+    this.#refusal = this.#recordFailure(error);
+    if (this.#removal === null) this.#state.abort("the node has failed");
+  }
+
+  /** Clears the backoff. If the object ends now, that does not count as a failure either. */
+  forgetFailures(): void {
+    failures.forget(this.#key);
+  }
+
+  get #hasTables(): boolean {
+    return existingTables(this.#state.storage.sql).size > 0;
+  }
+
+  /** Identifies the node in `failures`. Not its name, which is unique only within a namespace. */
+  get #key(): string {
+    return this.#state.id.toString();
+  }
+
+  #log(level: "log" | "error", line: string): void {
+    console[level](`[Node ${printable(this.identity.label)}] ${line}`);
+  }
+
+  /** Why the node must not run now; null when it may. */
+  #obstacle(): RaftLiteError | null {
+    const { id, config } = this.identity;
+    const listed = config.nodes.find((node) => node.id === id);
+    // A member remains one when RAFT_NODES no longer names it. An object that has never been a node has no tables.
+    const isNode = listed === undefined ? this.#hasTables : listed.url === null;
+    if (!isNode) return httpError(404, "unknown-node", `RAFT_NODES has no object of the name "${id}"`);
+    return this.stopped ?? this.#removal ?? failures.refusal(this.#key, Date.now());
+  }
+
+  /**
+   * Opens the node unless there is an obstacle. Must be called while events are held back. Resolves when the node runs
+   * or cannot run, or after `HOLD_BACK_MS`, so that callers get an answer.
+   */
+  async #openSoon(start: NodeStart = { quiet: false, resumesTerm: false }): Promise<void> {
+    if (this.#running !== null || this.#opening !== null || this.#isBlank) return;
+    this.#refusal = this.#obstacle();
+    if (this.#refusal !== null) return;
+    this.#refusal = this.#unavailable("opening", "is reading its log; ask again in some seconds");
+    failures.opening(this.#key, Date.now());
+    this.#opening = this.#open(start).finally(() => {
+      this.#opening = null;
+    });
+    await within(HOLD_BACK_MS, this.#opening);
+  }
+
+  /** Never rejects. */
+  async #open(start: NodeStart): Promise<void> {
+    const { createMachine, fetch, alarm } = this.#options;
+    const { identity } = this;
+    const { id, config, stubOf, backoff } = identity;
+    const addresses = new Addresses(config);
+    try {
+      if (identity.group !== undefined) keepLearnedName(this.#state, identity.label);
+      const stateMachine = createMachine();
+      const running = await openNode({
+        identity,
+        addresses,
+        storage: this.#state.storage,
+        transport: new ObjectTransport({
+          addresses,
+          secret: config.secret,
+          stubOf,
+          from: id,
+          backoff,
+          callDepth: this.#alarm.callDepth,
+        }),
+        stateMachine,
+        fetch,
+        alarm: alarm && ((node) => runAsCaller(this.#alarm.callDepth, () => alarm(node))),
+        callDepth: this.#alarm.callDepth,
+        ...start,
+        onQuiet: () => this.#recordQuietOrRunning(),
+        onAlarmReason: (reason) => this.#followAlarmReason(reason),
+        onAlarmTime: (time) => this.#followAlarmTime(time),
+        alarmFailures: alarmFailuresIn(this.#state.storage),
+        onFatal: (error) => this.fail(error),
+      });
+      // The user may have stopped the node in the meantime.
+      this.#refusal = this.#obstacle();
+      if (this.#refusal !== null) return;
+      this.#running = running;
+      this.#recordQuietOrRunning();
+      running.node.cutOff(this.chaos?.isCutOff === true);
+      running.start();
+      if (runnerOf(stateMachine) === undefined) this.#followAlarmTime(null);
+      this.#discover(running);
+    } catch (error) {
+      this.#refusal = this.#recordFailure(error);
+      if (this.#removal === null) this.#alarm.wakeWithin(BACKSTOP_MS);
+    }
+  }
+
+  /** A new object asks the others whether they have a slot for it, before it answers clients. */
+  #discover({ node }: RunningObjectNode<Machine>): void {
+    this.#discovery = within(DISCOVERY_WAIT_MS, node.discoveryDone).then(() => {
+      this.#discovery = null;
+      this.#recordQuietOrRunning();
+    });
+  }
+
+  #recordRemoval(): RaftLiteError {
+    const why = "was removed from its cluster: take it out of RAFT_NODES. A new node needs a new name";
+    this.#removal = this.#unavailable(NOT_A_MEMBER, why);
+    this.forgetFailures();
+    this.#alarm.setProgramTime(null);
+    this.#log("log", `${this.#removal.message}`);
+    return this.#removal;
+  }
+
+  #recordFailure(thrown: unknown): RaftLiteError {
+    this.#options.onEnded?.("has failed");
+    // A read that the platform refuses looks like damage to the node.
+    const error =
+      limitError(thrown) ?? (this.identity.group === undefined ? thrown : withGroupAdvice(thrown));
+    if (error instanceof RaftLiteError && error.code === REMOVED) return this.#recordRemoval();
+    const refusal = error instanceof RaftLiteError ? error : this.#failed();
+    const backoffMs = failures.record(this.#key, refusal, Date.now());
+    this.#log("error", `${errorLine(error)} ${nextAttempt(backoffMs)}`);
+    return refusal;
+  }
+
+  /** Records whether the node is quiet or running. A quiet node may be evicted at any time, which is no failure. */
+  #recordQuietOrRunning(): void {
+    if (this.#running === null) return;
+    if (this.#running.node.isQuiet) failures.idle(this.#key);
+    else failures.running(this.#key, Date.now());
+  }
+
+  #followAlarmReason(reason: AlarmReason): void {
+    if (this.#running !== null) this.#alarm.follow(reason, this.#running.node.lastEntryTime);
+  }
+
+  #followAlarmTime(time: number | null): void {
+    if (this.#running === null) return;
+    const { node } = this.#running;
+    const { kv } = this.#state.storage;
+    if (!this.#alarm.knowsProgramTime && kv.get(UNANSWERED_SINCE) !== undefined) kv.delete(UNANSWERED_SINCE);
+    // The node has started quiet, although its peers expect it to run. A hibernating node waits for its alarm instead.
+    if (this.#alarm.setProgramTime(time) && !node.hibernates) node.wake();
+  }
+
+  /** See `ObjectAlarm.ring`. */
+  #dueSince(): number {
+    return this.#alarm.knowsProgramTime
+      ? (this.#running?.node.lastEntryTime ?? 0)
+      : unansweredSince(this.#state);
+  }
+
+  #stop(): void {
+    if (this.#running !== null) this.#log("log", "Stopped");
+    this.#running?.node.halt();
+    this.#running = null;
+    this.#refusal = this.stopped;
+    this.#options.onEnded?.("is stopped");
+  }
+
+  #failed(): RaftLiteError {
+    return this.#unavailable("failed", "has failed, and tries again by itself; the log says why");
+  }
+
+  #unavailable(code: ErrorCode, why: string, more: object = {}): RaftLiteError {
+    return httpError(503, code, `node ${this.identity.id} ${why}`, { outcome: "none", ...more });
+  }
+}
+
+/**
+ * The time since which a program's alarm has fired at a node that cannot run. The alarm is repeated, because only a
+ * start after the repair can read the program's alarm time.
+ */
+export function unansweredSince({ storage: { kv } }: ObjectState): number {
+  if (kv.get(UNANSWERED_SINCE) === undefined) kv.put(UNANSWERED_SINCE, Date.now());
+  return kv.get(UNANSWERED_SINCE) as number;
+}
+
+function nextAttempt(backoffMs: number): string {
+  return `(next attempt in ${backoffMs / 1000} s)`;
+}

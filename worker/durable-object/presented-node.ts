@@ -1,0 +1,82 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { NodeApi, NodeStatus } from "../../shared/node/api.ts";
+import type { RaftNode } from "../../shared/node/node.ts";
+
+/**
+ * A node as one client sees it: every text with addresses goes through `show`. `problemsOf` adds the host's own
+ * problems to the node's status, each in one line.
+ */
+export function presented(
+  node: RaftNode,
+  show: (text: string) => string,
+  problemsOf: (raft: NodeStatus["raft"]) => readonly string[],
+): NodeApi {
+  const showOrNull = (address: string | null) => (address === null ? null : show(address));
+  const withShownAddress = <Node extends { readonly address: string }>(one: Node) => ({
+    ...one,
+    address: show(one.address),
+  });
+  return {
+    id: node.id,
+    acceptsCalls: node.acceptsCalls,
+    get firstIndex() {
+      return node.firstIndex;
+    },
+    execute: (schema, bytes, options) => node.execute(schema, bytes, options).catch(explain),
+    read: (options) => node.read(options).catch(explain),
+    renew: (timer, options) => node.renew(timer, options).catch(explain),
+    timeLeftMs: (timer) => node.timeLeftMs(timer),
+    leaderContactMs: () => node.leaderContactMs(),
+    wait: (subscribe, options) => node.wait(subscribe, options),
+    undecided() {
+      try {
+        return node.undecided();
+      } catch (error) {
+        return explain(error);
+      }
+    },
+    backup: (options) => node.backup(options).catch(explain),
+    exchange: (body) => node.exchange(body),
+    single: (type, body) => node.single(type, body),
+    status: (logLimit) => shown(node.status(logLimit)),
+    lazyStatus: (logLimit) => shown(node.lazyStatus(logLimit)),
+    members: async (remove, timeoutMs) => {
+      const members = await node.members(remove, timeoutMs).catch(explain);
+      return members.map(withShownAddress);
+    },
+    observe: (seen) => node.observe(seen),
+    health() {
+      const health = node.health();
+      if (!health.healthy) return { ...health, reason: show(health.reason) };
+      return health.warning === undefined ? health : { ...health, warning: show(health.warning) };
+    },
+    metrics: () => node.metrics(),
+    metricFamilies: () => node.metricFamilies(),
+    countRefusal: (code) => node.countRefusal(code),
+    addresses() {
+      const { leader, peers } = node.addresses();
+      return { leader: showOrNull(leader), peers: peers.map(show) };
+    },
+  };
+
+  function shown<Status extends Pick<NodeStatus, "raft">>(status: Status): Status {
+    const { leaderAddress, peers, problem, writeProblem = null } = status.raft;
+    const problems = [...(problem === null ? [] : [problem]), ...problemsOf(status.raft)];
+    const raft = {
+      ...withShownAddress(status.raft),
+      leaderAddress: showOrNull(leaderAddress),
+      peers: peers.map(withShownAddress),
+      writeProblem: showOrNull(writeProblem),
+      problem: problems.length === 0 ? null : show(problems.join("; ")),
+    };
+    return { ...status, raft };
+  }
+
+  function explain(error: unknown): never {
+    if (!(error instanceof RaftLiteError)) throw error;
+    const { code, message, status, details, cause } = error;
+    const { leaderUrl } = details;
+    const shownDetails = typeof leaderUrl === "string" ? { ...details, leaderUrl: show(leaderUrl) } : details;
+    throw new RaftLiteError(code, show(message), { status, details: shownDetails, cause });
+  }
+}

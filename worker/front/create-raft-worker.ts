@@ -1,0 +1,158 @@
+import { refuseStrayCredentials } from "../../shared/config/stray-credentials.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { isFromBrowser } from "../../shared/http/browser/browser-request.ts";
+import { isRouteSegment } from "../../shared/protocol/ids.ts";
+import type { ConfiguredNode } from "../config/config.ts";
+import { badConfiguration, CREDENTIALS_ADVICE } from "../config/config.ts";
+import { DEFAULT_BINDING } from "../config/defaults.ts";
+import { checkBinding, loadEnvironment } from "../config/load-environment.ts";
+import type { LeaderSource } from "../durable-object/create-raft-object.ts";
+import { refuse } from "../http/drain.ts";
+import { PATH_HEADER } from "../http/headers.ts";
+import { withoutPage } from "../http/page-rules.ts";
+import { checkPath } from "../http/path-prefix.ts";
+import type { ObjectStub, StubOptions } from "../platform/platform-types.ts";
+import { Front } from "./front.ts";
+
+export interface RaftWorkerOptions<Binding extends string = string> {
+  /** Name of the binding of the cluster's objects in wrangler.toml. Default: `RAFT`. */
+  readonly binding?: Binding | undefined;
+  /**
+   * The path under which your Worker serves the cluster. With `/raft`, `/raft/A/status` is `/status` of node A. It must
+   * begin with a slash and not end with one. Without it the cluster has all paths.
+   */
+  readonly path?: string | undefined;
+  /**
+   * First segments of the paths that the option `fetch` of `createRaftObject` answers. With `["tally"]` the Worker
+   * picks a node for `/tally`, as it does for `/status`. A path that is not named here needs a node's name: `/A/tally`.
+   */
+  readonly routes?: readonly string[] | undefined;
+}
+
+export interface MethodOptions {
+  /**
+   * Call another node also when the first one may have executed the call. Only for methods that may run twice, for
+   * example because the state machine recognises repeated requests by their numbers.
+   */
+  readonly retryUnknown?: boolean | undefined;
+}
+
+/** The Worker in front of a cluster's objects. `Binding` is the name of their binding. */
+export interface RaftWorker<Binding extends string = typeof DEFAULT_BINDING> {
+  /**
+   * Answers a client. Never rejects: every error is answered with problem details, a mistake in `env` with 500
+   * `bad-configuration`. `env` must be the object that the platform passes to the Worker.
+   */
+  fetch(request: Request, env: object): Promise<Response>;
+  /**
+   * Calls a method of your own class: `cluster.call(env, (node) => node.add(5))`. The node is chosen as by `fetch`: the
+   * leader where it is known, and last a node at which a call has failed. Where that node does not answer or finds no
+   * leader, and the call has certainly changed nothing, the next node is called. So a method should execute one
+   * command. Rejects with the method's error, with `code`, `status` and `details` of a RaftLiteError.
+   */
+  call<Stub, Result>(
+    env: { readonly [Name in Binding]: { getByName(name: string): Stub } },
+    method: (node: Stub) => PromiseLike<Result>,
+    options?: MethodOptions,
+  ): Promise<Result>;
+}
+
+/** The platform repeats a call only when it certainly did not arrive. */
+const retry = { maxRetries: 1, timeoutMs: 2000 };
+
+/**
+ * Makes the default export of a Worker, or a part that your own handler calls. `/A/status` is `/status` of node A.
+ * Without a node's name the Worker picks a node: the leader, where it knows the leader.
+ *
+ * Throws `wrong-usage` for wrong options.
+ *
+ * @example
+ * export default createRaftWorker({ binding: "TALLY" });
+ */
+export function createRaftWorker<const Binding extends string = typeof DEFAULT_BINDING>(
+  options: RaftWorkerOptions<Binding> = {},
+): RaftWorker<Binding> {
+  const { binding = DEFAULT_BINDING, path = "", routes = [] } = options;
+  refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
+  checkBinding(binding);
+  checkPath(path);
+  checkRoutes(routes);
+  const fronts = new WeakMap<object, Front | RaftLiteError>();
+
+  /** All requests share one front, because it remembers the leader. */
+  function frontOf(env: object): Front | RaftLiteError {
+    const front = fronts.get(env) ?? createFront(env);
+    fronts.set(env, front);
+    return front;
+  }
+
+  function createFront(env: object): Front | RaftLiteError {
+    const environment = loadEnvironment(env, binding);
+    if (environment instanceof RaftLiteError) return environment;
+    const { config, objects } = environment;
+    const ambiguous = config.nodes.find(({ id }) => routes.includes(id));
+    if (ambiguous !== undefined) return namedLikeRoute(ambiguous);
+    const call = (node: ConfiguredNode, request: Request) =>
+      node.url === null
+        ? stubOf(objects, node).fetch(withPath(request, path))
+        : askElsewhere(node.url, request);
+    const askLeader = (node: ConfiguredNode) =>
+      (stubOf(objects, node) as ObjectStub & LeaderSource).raftLeader();
+    return new Front(config, call, { path, routes }, askLeader);
+  }
+
+  return {
+    async fetch(request, env) {
+      const front = frontOf(env);
+      return await (front instanceof Front ? front.handle(request) : refuse(request, front));
+    },
+    async call(env, method, { retryUnknown = false } = {}) {
+      const front = frontOf(env);
+      if (!(front instanceof Front)) throw front;
+      const { [binding as Binding]: objects } = env;
+      return await front.callMethod((node) => method(stubOf(objects, node)), retryUnknown);
+    },
+  };
+}
+
+function askElsewhere(url: string, request: Request): Promise<Response> {
+  const headers = isFromBrowser(request.headers) ? withoutPage(request) : request.headers;
+  const target = request.url.replace(/^[a-z]+:\/\/[^/]+/i, url);
+  // Redirects are not followed: a node sends none, and the client's token must not go to another server.
+  return fetch(target, new Request(request, { redirect: "manual", headers }));
+}
+
+/** Passes the Worker's path to the object in a header. A header of that name from the client is replaced. */
+function withPath(request: Request, path: string): Request {
+  if (path === "" && !request.headers.has(PATH_HEADER)) return request;
+  const forwarded = new Request(request);
+  forwarded.headers.set(PATH_HEADER, path);
+  return forwarded;
+}
+
+function stubOf<Stub>(
+  objects: { getByName(name: string, options?: StubOptions): Stub },
+  { id, location }: ConfiguredNode,
+): Stub {
+  return objects.getByName(id, location === null ? { retry } : { retry, locationHint: location });
+}
+
+function checkRoutes(routes: unknown): void {
+  if (!Array.isArray(routes)) throw usageError('routes must be a list of words, e.g. ["tally"]');
+  for (const route of routes as unknown[]) {
+    const shown = JSON.stringify(route);
+    if (typeof route !== "string" || !/^[\w.~-]+$/.test(route)) {
+      throw usageError(`routes: ${shown} is not the first segment of a path: write e.g. "tally" for /tally`);
+    }
+    if (isRouteSegment(route)) throw usageError(`routes: ${shown} is a route of every node already`);
+  }
+}
+
+function namedLikeRoute(node: ConfiguredNode): RaftLiteError {
+  const error = badConfiguration(
+    `RAFT_NODES: "${node.id}" is a route of this Worker (createRaftWorker, routes), so no node can have that name`,
+  );
+  console.error(`raft-lite: ${error.message}`);
+  return error;
+}

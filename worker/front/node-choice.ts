@@ -1,0 +1,68 @@
+import { LEADER_RECHECK_MS } from "../config/defaults.ts";
+
+/**
+ * Decides which node of one cluster is called first: the leader, and last the nodes at which a call has failed. It does
+ * no I/O. Times are in milliseconds.
+ */
+export class NodeChoice {
+  #leader: string | null = null;
+  #leaderHeardAt = 0;
+  /**
+   * The failed nodes, oldest failure first. A failure does not expire, because another try at that node could cost a
+   * client its write.
+   */
+  readonly #failed = new Set<string>();
+  #probedAt = Number.NEGATIVE_INFINITY;
+
+  /** The nodes in the order in which to call them. Nodes that neither lead nor have failed keep the given order. */
+  order<Node extends { readonly id: string }>(preferred: readonly Node[]): Node[] {
+    const failed = [...this.#failed];
+    const rank = ({ id }: Node) => {
+      if (this.#failed.has(id)) return 2 + failed.indexOf(id);
+      return id === this.#leader ? 0 : 1;
+    };
+    return [...preferred].sort((a, b) => rank(a) - rank(b));
+  }
+
+  /** The node itself has served a call or a probe. */
+  recordSuccess(id: string): void {
+    this.#failed.delete(id);
+  }
+
+  recordFailure(id: string): void {
+    this.#failed.delete(id);
+    this.#failed.add(id);
+    if (this.#leader === id) this.#leader = null;
+  }
+
+  /**
+   * Node `from` names `leader`, or knows none. A leader that has failed stays last, because a quiet follower does not
+   * notice that its leader is down.
+   */
+  recordLeader(from: string, leader: string | null, now: number): void {
+    if (leader === null && from !== this.#leader) return;
+    this.#leader = leader;
+    this.#leaderHeardAt = now;
+  }
+
+  /** Whether the leader is unknown, or was last named too long ago. */
+  needsLeader(now: number): boolean {
+    return this.#leader === null || !isRecent(this.#leaderHeardAt, now);
+  }
+
+  /**
+   * The node to probe now: one that has failed, and is named as leader. Probes are limited by time and not by their
+   * end, because the platform drops a probe without a result when the client's request ends first.
+   */
+  takeProbe(now: number): string | null {
+    if (this.#leader === null || !this.#failed.has(this.#leader)) return null;
+    if (isRecent(this.#probedAt, now)) return null;
+    this.#probedAt = now;
+    return this.#leader;
+  }
+}
+
+/** A time far in the future is not recent: the clock was set back since. */
+function isRecent(time: number, now: number): boolean {
+  return Math.abs(now - time) < LEADER_RECHECK_MS;
+}

@@ -1,0 +1,48 @@
+import { isMarked } from "../../shared/http/browser/browser-request.ts";
+import type { PageRules } from "../../shared/http/browser/page-rules.ts";
+import type { HttpRequest } from "../../shared/http/request.ts";
+import { RefusalFilter } from "../../shared/node/observe/refusal-filter.ts";
+import type { Config } from "../config/config.ts";
+
+const VARIABLES = { "allow-origin": "RAFT_ALLOW_ORIGIN", "host-name": "RAFT_HOST_NAME" } as const;
+
+/** This Worker's rules for web pages. */
+export function pageRulesOf({ allowOrigins, hostNames, url, nodes }: Config): PageRules {
+  const known = [url, ...nodes.map((node) => node.url)].filter((address) => address !== null);
+  const refusals = new RefusalFilter();
+  return {
+    allowOrigins,
+    hostNames,
+    isFromBrowser: (headers) => isMarked(headers) || hasBrowsersName(headers),
+    members(request) {
+      const { protocol, origin } = new URL(request.url);
+      // Over HTTPS the certificate has proven the name, so it is this Worker's own.
+      return protocol === "https:" ? [...known, origin] : known;
+    },
+    settingText: (setting, value) => `${VARIABLES[setting]} = "${value}"`,
+    onRefused({ site, message }) {
+      const refusal = { type: "refused", peer: null, address: site, code: "cross-site", message } as const;
+      if (refusals.admit(refusal, Date.now())) console.warn(`raft-lite: ${message}`);
+    },
+  };
+}
+
+/**
+ * workerd drops an empty `Accept-Language` and replaces `Accept-Encoding`, so here a page can hide the headers that
+ * browser-request.ts checks. The `User-Agent` of every browser contains "Gecko", and most do not let a page change it
+ * (Firefox does).
+ */
+function hasBrowsersName(headers: HttpRequest["headers"]): boolean {
+  return headers.get("sec-fetch-mode") === null && /\bGecko\b/.test(headers.get("user-agent") ?? "");
+}
+
+/**
+ * The headers of a browser's request for a node elsewhere, without those about the page. The page has been checked
+ * here, and the node may have other rules. The node then treats the request as a program's.
+ */
+export function withoutPage(request: Request): Headers {
+  const headers = new Headers(request.headers);
+  for (const name of ["origin", "sec-fetch-site", "sec-fetch-dest", "sec-fetch-user"]) headers.delete(name);
+  headers.set("sec-fetch-mode", "cors");
+  return headers;
+}

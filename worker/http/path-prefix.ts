@@ -1,0 +1,26 @@
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+
+/** Serving under a path of the Worker. */
+
+/** Throws `wrong-usage`. */
+export function checkPath(path: unknown): void {
+  const isPath = path === "" || (typeof path === "string" && /^(\/[\w.~-]+)+$/.test(path));
+  // A Worker never sees `.` or `..` in a path, because the URL is resolved before.
+  if (isPath && !/\/\.{1,2}(\/|$)/.test(path)) return;
+  throw usageError(
+    `path: ${JSON.stringify(path)} is no path to serve a cluster under: write e.g. "/raft", of the characters A-Z a-z ` +
+      "0-9 - . _ ~ and slashes, without one at the end",
+  );
+}
+
+/** The request without `path` at the beginning of its own. Throws `unknown-route` for a request of another path. */
+export function below(path: string, request: Request): Request {
+  const { origin, pathname } = new URL(request.url);
+  if (pathname !== path && !pathname.startsWith(`${path}/`)) {
+    const message = `the cluster is served under ${path}, e.g. ${path}/status`;
+    throw new RaftLiteError("unknown-route", message, { status: 404 });
+  }
+  const rest = request.url.slice(origin.length + path.length);
+  return new Request(`${origin}${rest.startsWith("/") ? "" : "/"}${rest}`, request);
+}

@@ -1,0 +1,46 @@
+import type { NodeStatus } from "../../shared/node/api.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { ConfiguredNode } from "../config/config.ts";
+import type { Addresses } from "./addresses.ts";
+
+/** A node that is in RAFT_NODES and not in the log, or the other way round; `message` is one line. */
+export interface Disagreement {
+  readonly id: NodeId;
+  readonly address: string | null;
+  readonly message: string;
+}
+
+/**
+ * The differences between RAFT_NODES and the log. The members are those in the log, so RAFT_NODES has no effect there.
+ * Empty before the cluster is founded, and while there is an open slot that a listed node may claim. `raft` is the
+ * status of the member `self`.
+ */
+export function disagreements(
+  nodes: readonly ConfiguredNode[],
+  addresses: Addresses,
+  self: NodeId,
+  raft: Pick<NodeStatus["raft"], "clusterId" | "address" | "peers">,
+): Disagreement[] {
+  const members = [{ id: self, address: raft.address }, ...raft.peers];
+  const ids = members.map(({ id }) => id);
+  if (raft.clusterId === null || ids.includes(null)) return [];
+  const missing = members.flatMap(({ id, address }): Disagreement[] => {
+    if (id === null || nodes.some((node) => node.id === id)) return [];
+    const entry = `${id}=${addresses.objectAt(address) === null ? address : "do"}`;
+    const message =
+      `RAFT_NODES does not name node ${id}, which is a member, at ${address}: it stays one, name it again ` +
+      `with ${entry}`;
+    return [{ id, address, message }];
+  });
+  const names = ids.sort().join(", ");
+  const surplus = nodes.flatMap(({ id, url }): Disagreement[] => {
+    if (ids.includes(id)) return [];
+    const how =
+      url === null
+        ? "it joins by itself, unless it was removed"
+        : "it takes no part until it is started with --join";
+    const message = `RAFT_NODES names node ${id}, which is no member: ${how}; the members are ${names}`;
+    return [{ id, address: url, message }];
+  });
+  return [...missing, ...surplus];
+}

@@ -1,0 +1,138 @@
+import { authorization } from "../../shared/http/access/auth.ts";
+import { parseSecrets } from "../../shared/http/access/credentials.ts";
+import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
+import { TransportError } from "../../shared/node/ports.ts";
+import { MAX_CONNECTIONS } from "../config/defaults.ts";
+import type { PeerObject } from "../platform/platform-types.ts";
+import type { Addresses } from "./addresses.ts";
+import { PeerBackoff } from "./peer-backoff.ts";
+
+export interface PeerTransportOptions {
+  readonly addresses: Addresses;
+  /** Returns a new stub. After an error the old one may be permanently broken. */
+  readonly stubOf: (id: string) => PeerObject;
+  /** The cluster's secret, sent to nodes elsewhere. */
+  readonly secret: string | undefined;
+  /** This node's id. */
+  readonly from?: string;
+  readonly backoff?: PeerBackoff;
+  /** See `ObjectCallDepth`. */
+  readonly callDepth?: { withinDepthLimit<Result>(call: () => Promise<Result>): Promise<Result> };
+}
+
+/**
+ * Calls objects by RPC and nodes elsewhere by fetch. RPC sends a packed exchange as it is, where fetch would make a
+ * request, a response and two streams of it. And no request from outside can be taken for an RPC.
+ *
+ * Neither this class nor the platform (`retry` of the stub) repeats a call. The node itself sends again what is still
+ * needed.
+ */
+export class ObjectTransport implements Transport {
+  readonly #options: PeerTransportOptions;
+  readonly #stubs = new Map<string, PeerObject>();
+  readonly #backoff: PeerBackoff;
+  readonly #connections = new Permits(MAX_CONNECTIONS);
+
+  constructor(options: PeerTransportOptions) {
+    this.#options = options;
+    this.#backoff = options.backoff ?? new PeerBackoff();
+  }
+
+  carriesBytes(address: string): boolean {
+    return this.#options.addresses.objectAt(address) !== null;
+  }
+
+  async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+    const id = this.#options.addresses.objectAt(address);
+    return id === null
+      ? await this.#fetch(address, body, timeoutMs)
+      : await this.#call(id, address, body, timeoutMs);
+  }
+
+  async #call(id: string, address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+    const stub = this.#stubs.get(id) ?? this.#options.stubOf(id);
+    this.#stubs.set(id, stub);
+    let reply: TransportReply | null;
+    let hasFailed = false;
+    const { from, callDepth } = this.#options;
+    // A call that has timed out while it was held back is dropped.
+    const send = () =>
+      hasFailed
+        ? Promise.resolve(null)
+        : this.#backoff.call(id, () => stub.exchange(wholeBuffer(body), from));
+    try {
+      reply = await withDeadline(address, timeoutMs, callDepth?.withinDepthLimit(send) ?? send());
+    } catch (error) {
+      hasFailed = true;
+      if (this.#stubs.get(id) === stub) this.#stubs.delete(id);
+      throw broken(address, error);
+    }
+    if (reply === null) throw new TransportError("refused", `${address}: the node does not run`);
+    return reply;
+  }
+
+  async #fetch(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+    if (typeof body !== "string") throw new TransportError("broken", "only text travels by plain HTTP");
+    const { secret } = this.#options;
+    const headers: Record<string, string> = { "content-type": "application/json" };
+    if (secret !== undefined) headers.authorization = authorization(parseSecrets("secret", secret)[0]);
+    const abort = new AbortController();
+    const call = async (): Promise<TransportReply> => {
+      // The call may have been aborted while it waited for a connection.
+      abort.signal.throwIfAborted();
+      // Redirects are not followed: a node sends none, and the secret must not go to another server.
+      const init = { method: "POST", headers, body, redirect: "manual", signal: abort.signal } as const;
+      const reply = await fetch(`${address}/raft`, init);
+      return { status: reply.status, body: await reply.text() };
+    };
+    try {
+      return await withDeadline(address, timeoutMs, this.#connections.run(call));
+    } catch (error) {
+      abort.abort();
+      // The platform's errors do not show whether a connection was refused.
+      throw broken(address, error);
+    }
+  }
+}
+
+function withDeadline<Reply>(address: string, timeoutMs: number, call: Promise<Reply>): Promise<Reply> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      reject(new TransportError("timeout", `no reply from ${address} within ${timeoutMs} ms`));
+    }, timeoutMs);
+    call.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
+function broken(address: string, error: unknown): TransportError {
+  if (error instanceof TransportError) return error;
+  const message = error instanceof Error ? error.message : String(error);
+  return new TransportError("broken", `${address}: ${message}`, { cause: error });
+}
+
+/** Copies a view of a larger buffer, because an RPC would send the whole buffer. */
+export function wholeBuffer(body: ExchangeBody): ExchangeBody {
+  return typeof body === "string" || body.byteLength === body.buffer.byteLength ? body : body.slice();
+}
+
+/** Runs at most `count` calls at a time. Further ones wait in their order. */
+class Permits {
+  #free: number;
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(count: number) {
+    this.#free = count;
+  }
+
+  async run<Result>(work: () => Promise<Result>): Promise<Result> {
+    if (this.#free > 0) this.#free--;
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    try {
+      return await work();
+    } finally {
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#free++;
+      else next();
+    }
+  }
+}

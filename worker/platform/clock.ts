@@ -1,0 +1,86 @@
+import type { Clock, Timer } from "../../shared/node/ports.ts";
+
+/** What the platform offers for time. */
+export interface PlatformTime {
+  /** `Date.now()`. It may step forward or back. In production it stands still while code runs. */
+  now(): number;
+  /** `setTimeout`. Returns a function that cancels the task. */
+  after(delayMs: number, task: () => void): () => void;
+}
+
+const TICK_MS = 100;
+/** If a tick seems to end more than this late, the wall clock has stepped, and the tick counts as on time. */
+const MAX_LATENESS_MS = 50;
+
+/**
+ * An object's monotonic clock. The platform has none: `performance.now()` steps with `Date.now()`.
+ *
+ * While the node has a deadline, the clock counts timeouts of a fixed length, called ticks. The wall clock only tells
+ * how much of the current tick has passed. Without a deadline the clock follows the wall clock forward, because a
+ * pending timeout would keep the object in memory. No session or lock-delay runs then.
+ */
+export class ObjectClock implements Clock {
+  /** A step can distort the tick in which a span begins, and the tick in which it ends. */
+  readonly maxErrorMs: number = 2 * TICK_MS + MAX_LATENESS_MS;
+  readonly #platform: PlatformTime;
+  #lastWallTime: number;
+  /** When the current tick began, or the last one was cancelled. */
+  #base: number;
+  /** How far the wall clock has moved forward since `#base`. */
+  #progressMs = 0;
+  #cancelTick: (() => void) | null = null;
+
+  constructor(platform: PlatformTime) {
+    this.#platform = platform;
+    this.#lastWallTime = platform.now();
+    this.#base = this.#lastWallTime;
+  }
+
+  now(): number {
+    const progressMs = this.#readProgress();
+    return this.#base + (this.#cancelTick === null ? progressMs : Math.min(progressMs, TICK_MS));
+  }
+
+  wallTime(): number {
+    return this.#platform.now();
+  }
+
+  /** Wraps the node's timer, so that the clock ticks from a finite deadline on until the timer is cleared. */
+  tickingWith(timer: Timer): Timer {
+    return {
+      set: (at, wake) => {
+        if (at === Number.POSITIVE_INFINITY) this.#stopTicking();
+        else if (this.#cancelTick === null) this.#beginTick(this.now());
+        timer.set(at, wake);
+      },
+      clear: () => {
+        this.#stopTicking();
+        timer.clear();
+      },
+    };
+  }
+
+  #readProgress(): number {
+    const time = this.#platform.now();
+    this.#progressMs += Math.max(0, time - this.#lastWallTime);
+    this.#lastWallTime = time;
+    return this.#progressMs;
+  }
+
+  #beginTick(base: number): void {
+    this.#base = base;
+    this.#progressMs = 0;
+    this.#cancelTick = this.#platform.after(TICK_MS, () => {
+      const lateMs = Math.max(0, this.#readProgress() - TICK_MS);
+      this.#beginTick(base + TICK_MS + (lateMs <= MAX_LATENESS_MS ? lateMs : 0));
+    });
+  }
+
+  #stopTicking(): void {
+    if (this.#cancelTick === null) return;
+    this.#base = this.now();
+    this.#progressMs = 0;
+    this.#cancelTick();
+    this.#cancelTick = null;
+  }
+}
