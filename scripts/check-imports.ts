@@ -2,7 +2,7 @@ import { globSync, readFileSync } from "node:fs";
 import { sep } from "node:path";
 import { refusedImports } from "./import-rules.ts";
 
-const LEFT_OUT = /^(?:node_modules|dist|coverage|\..*)$/;
+const LEFT_OUT = /^(?:node_modules|dist|api-reference|coverage|\..*)$/;
 const files = globSync("**/*.{ts,tsx,js}", { exclude: (path) => LEFT_OUT.test(path) })
   .map((file) => file.split(sep).join("/"))
   .sort();

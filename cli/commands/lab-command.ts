@@ -5,8 +5,8 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { EXAMPLE_TEMPLATE } from "../lab/harness/template.ts";
 import type { LabOptions } from "../lab/run-lab.ts";
 import { dropVariables } from "../node/node-variables.ts";
-import { onSupervisorGone } from "../node/supervision.ts";
 import { print } from "../support/output.ts";
+import { onSupervisorGone } from "../support/supervision.ts";
 import { nodeCommand } from "./node-command.ts";
 
 interface LabFlags extends Omit<LabOptions, "patienceMs"> {

@@ -3,16 +3,14 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { callingCommand, clusterUrls, givenToken } from "../support/cluster-flags.ts";
-import type { JsonRequest } from "../support/http-json.ts";
-import { chooseNode, firstReached, requestJson } from "../support/http-json.ts";
+import { chooseNode, firstReached } from "../support/http-json.ts";
+import { membersAt, requestMembers } from "../support/member-requests.ts";
 import { print } from "../support/output.ts";
-import { failure } from "../support/reply-text.ts";
 import { commandLine } from "../support/shell-text.ts";
 import { textTable } from "../support/text-table.ts";
 
 /** A leader that is to be removed hands over first. */
 const REMOVE_TIMEOUT_MS = 30_000;
-const LIST_TIMEOUT_MS = 5000;
 
 /** `raft-lite members`: lists the members of a cluster, or removes one. */
 export function membersCommand(): Command {
@@ -49,7 +47,8 @@ function removeCommand(): Command {
       const token = givenToken(command);
       const url = await chooseNode(clusterUrls(command));
       const path = `/v1/members/${encodeURIComponent(id)}?timeout=${REMOVE_TIMEOUT_MS}`;
-      const remove = () => ask(url, path, { method: "DELETE", token, timeoutMs: 2 * REMOVE_TIMEOUT_MS });
+      const remove = () =>
+        requestMembers(url, path, { method: "DELETE", token, timeoutMs: 2 * REMOVE_TIMEOUT_MS });
       const members = await remove().catch((error: unknown) => {
         // A Worker may have routed the request to the object that is removed. It is safe to repeat a removal.
         if (error instanceof RaftLiteError && error.code === "node-unreachable") return remove();
@@ -58,18 +57,6 @@ function removeCommand(): Command {
       if (!flags.json) print([`${id} is removed`]);
       printMembers(members, flags.json);
     });
-}
-
-/** The members as the node at `url` reports them. Throws RaftLiteErrors. */
-export function membersAt(url: string, token: string | null): Promise<readonly MemberStatus[]> {
-  return ask(url, "/v1/members", { token, timeoutMs: 2 * LIST_TIMEOUT_MS });
-}
-
-async function ask(url: string, path: string, request: JsonRequest): Promise<readonly MemberStatus[]> {
-  const reply = await requestJson(url + path, request);
-  if (reply.status === 200 && Array.isArray(reply.body))
-    return (reply.body as MemberStatus[]).map((member) => ({ ...member, version: member.version ?? null }));
-  throw failure(url, reply);
 }
 
 function printMembers(members: readonly MemberStatus[], asJson = false): void {

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import type { Issuer } from "../certs/issue.ts";
 import { createCa, issueCertificate } from "../certs/issue.ts";
-import { membersAt } from "../commands/members-command.ts";
+import { membersAt } from "../support/member-requests.ts";
 import type { NodeReport } from "../support/node-report.ts";
 import { reportOf } from "../support/node-report.ts";
 import { sendCommand } from "../support/send-command.ts";
