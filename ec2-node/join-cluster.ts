@@ -21,8 +21,29 @@ export async function followJoining(
   pause: Pause,
 ): Promise<void> {
   // A member may be restarted with `--join`. It then reports nothing about joining.
-  let isJoining = !isAdmitted(node);
-  if (!(await untilAdmitted(node, pause))) return;
+  const isJoining = !isAdmitted(node);
+  if (await untilAdmitted(node, pause)) await followRole(node, { stays, isJoining }, report, pause);
+}
+
+/** Like `followJoining`, for a node under auto-join. It waits without a limit, and reports nothing unless it has asked to join. */
+export async function followAutoJoining(
+  node: JoiningNode,
+  hasAsked: () => boolean,
+  report: (trace: NodeTrace) => void,
+  pause: Pause,
+): Promise<void> {
+  while (!isAdmitted(node)) if (!(await pause(POLL_EVERY_MS))) return;
+  if (hasAsked()) await followRole(node, { stays: false, isJoining: true }, report, pause);
+}
+
+/** Reports an admitted node's progress until it has its final role. */
+async function followRole(
+  node: JoiningNode,
+  start: { readonly stays: boolean; readonly isJoining: boolean },
+  report: (trace: NodeTrace) => void,
+  pause: Pause,
+): Promise<void> {
+  let { stays, isJoining } = start;
   let reported: { readonly at: number; readonly lag: number | null } | null = null;
   let caughtUpAt = Number.POSITIVE_INFINITY;
   do {

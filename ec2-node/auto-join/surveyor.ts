@@ -1,4 +1,5 @@
 import type { AutoJoinPlan, SurveyingNode, Surveyor } from "../../shared/node/auto-join.ts";
+import { httpsAddress } from "../../shared/protocol/https-address.ts";
 import type { Decision, SurveyResult } from "./decision.ts";
 import { decide } from "./decision.ts";
 import { survey } from "./survey.ts";
@@ -13,12 +14,16 @@ const ASKING = "waits for the answers of the listed nodes";
 export interface SurveyorOptions {
   /** The node's settings show that the list names it. Otherwise a survey may find that out. */
   readonly isListed: boolean;
+  /** What a client needs to call the cluster. */
+  readonly needsTls?: boolean;
+  readonly needsToken?: boolean;
   /** Formats a command of `raft-lite` for the operator's shell. */
   readonly commandLine?: ((words: readonly string[]) => string) | undefined;
 }
 
 /** Repeats the survey while a node has no cluster, and turns each decision into the node's plan. */
 export class ListSurveyor implements Surveyor {
+  hasAskedToJoin = false;
   readonly #node: SurveyingNode;
   readonly #options: SurveyorOptions;
   readonly #id: string;
@@ -60,6 +65,7 @@ export class ListSurveyor implements Surveyor {
     const now = this.#node.host.clock.now();
     const isListed = this.#options.isListed || findings.some(({ type }) => type === "self");
     const decision = decide(findings, isListed);
+    this.hasAskedToJoin ||= decision.type === "join";
     this.#plan = {
       action: decision.type === "wait-for-removal" ? "wait" : decision.type,
       ...(decision.type === "join" && { joins: { cluster: decision.clusterId } }),
@@ -82,9 +88,12 @@ export class ListSurveyor implements Surveyor {
       case "wait":
         return `waits: ${decision.reason}`;
       case "wait-for-removal": {
-        const words = ["members", "remove", this.#id, "--url", decision.address];
+        const { needsTls, needsToken } = this.#options;
+        const url = needsTls ? httpsAddress(decision.address) : decision.address;
+        const flags = [needsTls && "--ca", needsToken && "--token-file"].filter(Boolean).join(" and ");
+        const words = ["members", "remove", this.#id, "--url", url];
         const line = this.#options.commandLine?.(words) ?? `raft-lite ${words.join(" ")}`;
-        return `waits: a member has its id, with another data directory. If that directory is lost, run: ${line}`;
+        return `waits: a member has its id, with another data directory. If that directory is lost, run${flags && ` with your ${flags}`}: ${line}`;
       }
     }
   }

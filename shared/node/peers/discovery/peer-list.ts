@@ -129,6 +129,7 @@ export class PeerList {
       const listed = this.at(address)!;
       if (listed.found?.storeId !== storeId) listed.found = null;
       listed.clusterId ??= clusterId;
+      listed.isSelf = false;
     }
   }
 
