@@ -9,6 +9,6 @@ export interface WorkloadScenario {
   endFaults(): void;
   /** The cluster has recovered, and the clients have stopped. Throws a Violation. */
   settle(): Promise<void>;
-  /** See `setObjectsBack`. */
+  /** See `setDurableObjectsBack`. */
   readonly write: (value: string) => Command;
 }

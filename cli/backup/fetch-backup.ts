@@ -1,7 +1,7 @@
 import { readAll } from "../../ec2-node/http/read-all.ts";
 import { sendRequest } from "../../ec2-node/tls/send-request.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { members, parseJson } from "../../shared/util/json.ts";
+import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { unreachable } from "../support/http-json.ts";
 import { trustedCa } from "../support/trusted-ca.ts";
 
@@ -22,7 +22,7 @@ export async function* fetchBackup(url: string, token: string | null): AsyncGene
 }
 
 function refused(url: string, status: number, body: Uint8Array): RaftLiteError {
-  const { code, detail } = members(parseJson(body));
+  const { code, detail } = fieldsOf(parseJson(body));
   if (typeof code !== "string" || typeof detail !== "string")
     return new RaftLiteError("no-backup", `${url} gives no backup: it answered HTTP ${status}`);
   const hasNoMajority = code === "no-leader" || code === "timeout";

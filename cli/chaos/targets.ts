@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { ChaosState } from "../../shared/protocol/chaos.ts";
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { JsonReply, JsonRequest } from "../support/http-json.ts";
 import { firstReached } from "../support/http-json.ts";
 import { readStatus } from "../support/node-report.ts";
@@ -28,7 +28,7 @@ interface ChaosCluster {
 export async function findCluster(ask: Ask, url: string, named: string | undefined): Promise<ChaosCluster> {
   // A group's Worker tries its members until the timeout before it says that all are stopped.
   const reply = await ask(`${url}/status?log=0&timeout=3s`, { method: "GET" });
-  const { code, nodes, raft } = members(reply.body);
+  const { code, nodes, raft } = fieldsOf(reply.body);
   if (code === "stopped" || code === "no-group") {
     // The search for a leader would create the group.
     if (code === "no-group" && named === "leader") throw failure(url, reply);
@@ -39,7 +39,7 @@ export async function findCluster(ask: Ask, url: string, named: string | undefin
   }
   const status = readStatus(reply.body);
   if (status === null) throw failure(url, reply);
-  const all = [{ id: status.node, address: String(members(raft).address) }, ...status.peers];
+  const all = [{ id: status.node, address: String(fieldsOf(raft).address) }, ...status.peers];
   const targets = all.flatMap(({ id, address }) =>
     id === null ? [] : { id, urls: [address, `${url}/${id}`] },
   );
@@ -66,7 +66,7 @@ export async function atGivenUrls(
 
 /** A group may have the name of a member. Its own URL has no chaos routes. */
 async function isGroupUrl(ask: Ask, url: string): Promise<boolean> {
-  return members((await ask(`${url}/chaos`, { method: "GET" })).body).code === "unknown-node";
+  return fieldsOf((await ask(`${url}/chaos`, { method: "GET" })).body).code === "unknown-node";
 }
 
 /** Throws `no-leader` and `unknown-node`. */
@@ -83,7 +83,7 @@ export async function findTarget(ask: Ask, cluster: ChaosCluster, name: string):
 function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string | null> {
   const reads = nodes.map(async ({ urls }) => {
     const reply = await ask(`${urls[0]}/command?timeout=10s`, { body: { cmd: "GET x" }, timeoutMs: 11_000 });
-    const named = members(reply.body).leader;
+    const named = fieldsOf(reply.body).leader;
     if (reply.status !== 200 || typeof named !== "string") throw failure(urls[0]!, reply);
     return named;
   });
@@ -102,7 +102,7 @@ export async function stateOf(
       return null;
     },
   );
-  return reply?.status === 200 ? members(reply.body) : {};
+  return reply?.status === 200 ? fieldsOf(reply.body) : {};
 }
 
 export async function answers(ask: Ask, { urls }: ChaosTarget): Promise<boolean> {

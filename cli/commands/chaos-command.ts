@@ -6,7 +6,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { ChaosAction } from "../../shared/protocol/chaos.ts";
 import { CHAOS_ACTIONS } from "../../shared/protocol/chaos.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { Ask, ChaosTarget } from "../chaos/targets.ts";
 import { answers, atGivenUrls, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
 import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
@@ -131,7 +131,7 @@ async function endFault(
 
 async function cause(ask: Ask, url: string, action: ChaosAction): Promise<void> {
   const reply = await ask(`${url}/chaos/${action}`);
-  if (members(reply.body).code === "unknown-route") throw noChaos(url);
+  if (fieldsOf(reply.body).code === "unknown-route") throw noChaos(url);
   if (reply.status !== 200) throw failure(url, reply);
 }
 

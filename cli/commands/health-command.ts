@@ -4,7 +4,7 @@ import { readHost } from "../../ec2-node/options/checks.ts";
 import { localAddress } from "../../ec2-node/options/self.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
 import type { JsonRequest } from "../support/http-json.ts";
 import { HEALTH_TIMEOUT_MS, requestJson } from "../support/http-json.ts";
@@ -29,7 +29,7 @@ export function healthCommand(): Command {
       const { url, ...request } = targetOf(command, typed === undefined ? [] : [typed]);
       const reply = await requestJson(`${url}/health`, { ...request, timeoutMs: HEALTH_TIMEOUT_MS });
       if (reply.status !== 200) throw failure(url, reply);
-      const { node = url, warning } = members(reply.body);
+      const { node = url, warning } = fieldsOf(reply.body);
       print([`${node} is healthy${warning === undefined ? "" : `, with a warning: ${warning}`}`]);
     });
 }

@@ -9,7 +9,7 @@ import { print } from "../support/output.ts";
 import { onSupervisorGone } from "../support/supervision.ts";
 import { nodeCommand } from "./node-command.ts";
 
-interface LabFlags extends Omit<LabOptions, "patienceMs"> {
+interface LabFlags extends Omit<LabOptions, "waitTimeoutMs"> {
   readonly patience: string;
   readonly json?: boolean;
   readonly each?: string;
@@ -65,9 +65,9 @@ export function labCommand(): Command {
 async function runFlags({ patience, json, each, jobs, ...flags }: LabFlags): Promise<void> {
   if (flags.out === "") throw usageError("--out is empty");
   if (jobs !== undefined && each === undefined) throw usageError("--jobs needs --each");
-  const patienceMs = 1000 * wholeNumber("--patience", patience, 1, 600);
+  const waitTimeoutMs = 1000 * wholeNumber("--patience", patience, 1, 600);
   const commandRoute = flags.commandRoute === undefined ? undefined : readRoute(flags.commandRoute);
-  const options = { ...flags, commandRoute, patienceMs };
+  const options = { ...flags, commandRoute, waitTimeoutMs };
   // The report is written also when the output is no longer read, as by `head`.
   process.stdout.on("error", () => undefined);
   if (each === undefined) {

@@ -140,7 +140,7 @@ function withRetries<Client extends { send: (command: never) => unknown }>(
 ): Client {
   const send = async (command: object): Promise<unknown> => {
     try {
-      return await repeat(pace, async () => client.send(command as never), patienceMs);
+      return await repeat(pace, async () => client.send(command as never), retryTimeoutMs);
     } catch (error) {
       const operation = command.constructor.name.replace(/Command$/, "");
       const action = (service === "s3" && S3_ACTIONS[operation]) || operation;
@@ -150,7 +150,7 @@ function withRetries<Client extends { send: (command: never) => unknown }>(
   return Object.create(client, { send: { value: send } });
 }
 
-function patienceMs(error: unknown): number {
+function retryTimeoutMs(error: unknown): number {
   if (isThrottled(error)) return THROTTLED_MS;
   // The SDK may have spent all its other attempts on throttling.
   return isFailing(error) || systemCode(error) === "ECONNRESET" ? FAILING_MS : 0;

@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { count, flag, listOf, object, only, optional, orNull, text } from "../../shared/recording/shape.ts";
-import { members, parseJson } from "../../shared/util/json.ts";
+import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import type { ClusterRecord } from "./model.ts";
 import type { Ec2Line } from "./names.ts";
 import { isNodeId } from "./names.ts";
@@ -36,7 +36,7 @@ const isRecord = object({
 export function readRecord(json: string, where: string, line: Ec2Line): ClusterRecord {
   const value = parseJson(json);
   if (isRecord(value)) return value as ClusterRecord;
-  const { format } = members(value);
+  const { format } = fieldsOf(value);
   throw new RaftLiteError(
     "record-unreadable",
     typeof format === "number" && format !== 1

@@ -17,7 +17,7 @@ import { rolesText, seconds } from "./words.ts";
 
 const RETRY_MS = 200;
 /** Split votes, and candidates with old logs, can cost a correct program several timeouts in a row. */
-const PATIENCE_IN_ELECTIONS = 6;
+const TIMEOUT_IN_ELECTIONS = 6;
 
 export interface AnsweredCommand extends SentCommand {
   readonly command: string;
@@ -96,21 +96,21 @@ export class LabCluster {
   /** Fits the lab's waits to the program's timeouts. */
   electionTook(ms: number): void {
     this.findings.electionMs = Math.max(0, ms);
-    this.observer.patienceMs = Math.max(this.observer.patienceMs, PATIENCE_IN_ELECTIONS * ms);
+    this.observer.waitTimeoutMs = Math.max(this.observer.waitTimeoutMs, TIMEOUT_IN_ELECTIONS * ms);
   }
 
   /**
    * Once a wait has timed out, later waits for the same rule are shorter. The same fault would otherwise use up the
    * full time in every scenario.
    */
-  #patienceFor(rule: RuleName): number {
-    const { patienceMs } = this.observer;
+  #timeoutFor(rule: RuleName): number {
+    const { waitTimeoutMs } = this.observer;
     const { timedOut, electionMs } = this.findings;
     const shortMs = Math.max(
-      patienceMs / 3,
-      rule === "elects-leader" ? PATIENCE_IN_ELECTIONS * electionMs : 0,
+      waitTimeoutMs / 3,
+      rule === "elects-leader" ? TIMEOUT_IN_ELECTIONS * electionMs : 0,
     );
-    return timedOut.has(rule) ? Math.min(patienceMs, shortMs) : patienceMs;
+    return timedOut.has(rule) ? Math.min(waitTimeoutMs, shortMs) : waitTimeoutMs;
   }
 
   /** Starts all nodes for the first time. Resolves with the first leader. `meanwhile` gets the nodes' first answers. */
@@ -118,7 +118,7 @@ export class LabCluster {
     const first = await this.start(IDS);
     this.dummyEntries = Math.min(1, ...first.map(({ logLength }) => logLength ?? 0));
     await meanwhile?.(first);
-    const leader = await this.leader(2 * this.#patienceFor("elects-leader"));
+    const leader = await this.leader(2 * this.#timeoutFor("elects-leader"));
     const hasEntries = first.some(({ log }) => log?.some(({ cmd }) => /\bSET\b/i.test(cmd)));
     if (hasEntries || (leader.isLogInferred && this.observer.inference.hasOldLogs)) {
       this.#keySuffix = String(randomInt(1000, 10_000));
@@ -176,7 +176,7 @@ export class LabCluster {
   }
 
   /** Waits until the connected nodes have one leader, and the others are followers in its term. */
-  async leader(limitMs = this.#patienceFor("elects-leader")): Promise<Sample> {
+  async leader(limitMs = this.#timeoutFor("elects-leader")): Promise<Sample> {
     let seen: readonly Sample[] = [];
     const leader = await this.observer.until((samples) => {
       seen = this.#connected(samples);
@@ -235,7 +235,7 @@ export class LabCluster {
     observer.inference.expect(command);
     findings.hasSentWrite = true;
     const [atMs, record] = [this.now, observer.transcript.sending(harness.urlOf(id))];
-    const answer = await findings.sender.send(harness.urlOf(id), command, observer.patienceMs / 2, query);
+    const answer = await findings.sender.send(harness.urlOf(id), command, observer.waitTimeoutMs / 2, query);
     if (answer.outcome === "no-route") observer.journal.retract(action);
     else if (answer.outcome !== "failed") observer.inference.took(id, command);
     record(answer);
@@ -254,8 +254,8 @@ export class LabCluster {
   async write(key: string, value: number): Promise<LabWrite | null> {
     if (!this.takesWrites) return null;
     const command = this.command(key, value);
-    const patienceMs = this.#patienceFor("serves");
-    for (const endMs = this.now + patienceMs; ; await this.observer.watchFor(RETRY_MS)) {
+    const waitTimeoutMs = this.#timeoutFor("serves");
+    for (const endMs = this.now + waitTimeoutMs; ; await this.observer.watchFor(RETRY_MS)) {
       const leader = await this.leader();
       const sentMs = this.now;
       const sent = await this.send(leader.id, command);
@@ -276,7 +276,7 @@ export class LabCluster {
       const roles = await this.observer.until((samples) => rolesText(this.#connected(samples)));
       throw new LabViolation(
         "serves",
-        `${command} was not committed within ${seconds(patienceMs)}, although a majority is connected (${roles}); ${leader.id} gave ${answerText(sent)}`,
+        `${command} was not committed within ${seconds(waitTimeoutMs)}, although a majority is connected (${roles}); ${leader.id} gave ${answerText(sent)}`,
         { node: leader.id },
       );
     }
@@ -308,8 +308,8 @@ export class LabCluster {
       const own = samples.find((sample) => sample.id === id)!;
       const copies = samples.filter((sample) => sample.log === null || indexOf(sample, command) !== null);
       if (own.term !== term) return "deposed";
-      return copies.length > 1 && this.callsCommitted(own, command) !== false && "committed";
-    }, this.#patienceFor("serves"));
+      return copies.length > 1 && this.reportsCommitted(own, command) !== false && "committed";
+    }, this.#timeoutFor("serves"));
     return end === "committed";
   }
 
@@ -318,7 +318,7 @@ export class LabCluster {
   }
 
   /** null: its status does not report it. */
-  callsCommitted(sample: Sample, command: string): boolean | null {
+  reportsCommitted(sample: Sample, command: string): boolean | null {
     const end = this.observer.safety.committedEnd(sample);
     return end === null ? null : (indexOf(sample, command) ?? end) < end;
   }
@@ -327,15 +327,15 @@ export class LabCluster {
   async converge(): Promise<Sample> {
     for (let attempt = 1; ; attempt++) {
       await this.leader();
-      const patienceMs = this.#patienceFor("catches-up");
+      const waitTimeoutMs = this.#timeoutFor("catches-up");
       let violation: LabViolation | null = null;
       const leader = await this.observer.until((samples) => {
         const nodes = this.#connected(samples);
         const found = this.#leaderOf(nodes);
         if (found === undefined) return false;
-        violation = differenceOf(this, found, nodes, patienceMs);
+        violation = differenceOf(this, found, nodes, waitTimeoutMs);
         return (violation === null || (attempt < 5 && this.#needsOwnEntry(found))) && found;
-      }, patienceMs);
+      }, waitTimeoutMs);
       if (leader === null) {
         this.findings.timedOut.add("catches-up");
         throw this.#noted(
@@ -374,6 +374,6 @@ export class LabCluster {
     if (last === undefined || last.leader.term === leader.term) return false;
     if (leader.isRoleInferred) return false;
     const leadingMs = this.now - this.observer.journal.phaseOf(leader.id).atMs;
-    return this.callsCommitted(leader, last.command) !== true && leadingMs > RETRY_MS;
+    return this.reportsCommitted(leader, last.command) !== true && leadingMs > RETRY_MS;
   }
 }

@@ -30,16 +30,16 @@ export class Clusters {
   readonly #source: NodeSource;
   readonly #findings: LabFindings;
   readonly #scratch: string;
-  readonly #patienceMs: number;
+  readonly #waitTimeoutMs: number;
   readonly #interruption = new AbortController();
   #form: PeerForm | undefined;
   #running: LabCluster | null = null;
 
-  constructor(source: NodeSource, findings: LabFindings, scratch: string, patienceMs: number) {
+  constructor(source: NodeSource, findings: LabFindings, scratch: string, waitTimeoutMs: number) {
     this.#source = source;
     this.#findings = findings;
     this.#scratch = scratch;
-    this.#patienceMs = patienceMs;
+    this.#waitTimeoutMs = waitTimeoutMs;
     findings.mayTryPeerForms = source.type === "template" && formOf(source.template) !== null;
   }
 
@@ -47,8 +47,8 @@ export class Clusters {
   async fresh(): Promise<LabCluster> {
     await this.close();
     this.#interruption.signal.throwIfAborted();
-    const patienceMs = this.all.at(-1)?.observer.patienceMs ?? this.#patienceMs;
-    const observer = new Observer(patienceMs, this.journal, this.#source.type === "template");
+    const waitTimeoutMs = this.all.at(-1)?.observer.waitTimeoutMs ?? this.#waitTimeoutMs;
+    const observer = new Observer(waitTimeoutMs, this.journal, this.#source.type === "template");
     this.#running = new LabCluster(await this.#openHarness(observer), observer, this.#findings);
     this.all.push(this.#running);
     this.#interruption.signal.throwIfAborted();
@@ -81,7 +81,7 @@ export class Clusters {
     await this.close();
     this.journal.write(null, "tries other forms of the peer list");
     const forms = [...(hasEnded ? [] : [given]), ...PEER_FORMS.filter((form) => form !== given)];
-    const limitMs = 2 * this.#patienceMs;
+    const limitMs = 2 * this.#waitTimeoutMs;
     const [best] = await tryPeerForms(
       source.template,
       forms,
@@ -91,7 +91,7 @@ export class Clusters {
     );
     const shown = (form: PeerForm) => `"${peerList(form, EXAMPLE_PEERS)}"`;
     const { notes } = this.#findings;
-    if (best === undefined || best.peersCalled === 0) {
+    if (best === undefined || best.peersDialled === 0) {
       notes.add(
         `The lab found no form of the peer list with which a node calls a peer. It tried ${PEER_FORMS.map(shown).join(", ")}.`,
       );

@@ -1,4 +1,4 @@
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { JsonReply } from "../support/http-json.ts";
 import { messageText } from "./exchange.ts";
 
@@ -36,7 +36,7 @@ const DENIAL =
 
 /** Reads a node's answer to a command. One that says "committed" is a commit, whatever else it says. */
 export function readAnswer({ status, body, text: raw = "" }: JsonReply): CommandAnswer {
-  const fields = members(body);
+  const fields = fieldsOf(body);
   const text = messageText(`HTTP ${status}`, JSON.stringify(body) ?? raw, 160);
   const read = (outcome: CommandAnswer["outcome"], reason: string) => ({
     outcome,
@@ -75,7 +75,7 @@ function claimIn(body: unknown): string | null {
     return null;
   }
   if (Array.isArray(body)) return null;
-  const claims = Object.entries(members(body)).map(([name, value]) => claimIn(isYes(value) ? name : value));
+  const claims = Object.entries(fieldsOf(body)).map(([name, value]) => claimIn(isYes(value) ? name : value));
   return claims.find((claim) => claim !== null) ?? null;
 }
 

@@ -1,4 +1,4 @@
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { JsonReply } from "../support/http-json.ts";
 import { replyOrReason } from "../support/http-json.ts";
 import type { CommandAnswer } from "./command-answer.ts";
@@ -127,7 +127,7 @@ export class CommandSender {
     if (typeof reply !== "string") {
       if (/leader/i.test(answer.text)) return false;
       if (NO_ROUTE.includes(reply.status)) return true;
-      if (answer.outcome !== "failed" && Object.keys(members(reply.body)).length > 0) return false;
+      if (answer.outcome !== "failed" && Object.keys(fieldsOf(reply.body)).length > 0) return false;
     }
     const reaction = (given: ReplyOrReason, to: string) =>
       JSON.stringify(typeof given === "string" ? given : [given.status, given.body]).replaceAll(to, "");

@@ -21,7 +21,7 @@ interface WrittenCluster {
   readonly writes: readonly LabWrite[];
   readonly findings: { readonly hasCommitLag: boolean };
   wasReplicated(command: string): boolean;
-  callsCommitted(sample: Sample, command: string): boolean | null;
+  reportsCommitted(sample: Sample, command: string): boolean | null;
 }
 
 /** The leader, if all others are followers in its term. */
@@ -80,7 +80,7 @@ export function differenceOf(
     }
   }
   const last = cluster.writes.at(-1)?.command;
-  if (last !== undefined && cluster.callsCommitted(leader, last) === false) {
+  if (last !== undefined && cluster.reportsCommitted(leader, last) === false) {
     return new LabViolation(
       "serves",
       `${last} is not committed: ${late} ${leaders} and commitIndex ${leader.commitIndex}`,

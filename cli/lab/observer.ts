@@ -1,15 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { JsonReply } from "../support/http-json.ts";
 import { replyOrReason } from "../support/http-json.ts";
-import type { HttpMessage } from "./calls/http-reader.ts";
-import { Inference } from "./calls/inference.ts";
-import type { EndedCall } from "./calls/traffic.ts";
-import { Traffic } from "./calls/traffic.ts";
 import type { Exchange } from "./exchange.ts";
 import { messageText } from "./exchange.ts";
 import type { HarnessEvents } from "./harness/harness.ts";
 import { Journal } from "./journal.ts";
+import type { HttpMessage } from "./rpcs/http-reader.ts";
+import { Inference } from "./rpcs/inference.ts";
+import type { EndedRpc } from "./rpcs/traffic.ts";
+import { Traffic } from "./rpcs/traffic.ts";
 import { LabViolation } from "./rules.ts";
 import { SafetyChecker } from "./safety.ts";
 import type { Sample, Status } from "./status.ts";
@@ -35,7 +35,7 @@ interface NodeWatch {
 
 /** A request for a vote that was answered, with both nodes as they were last seen before it. */
 interface SeenVote {
-  readonly call: EndedCall;
+  readonly rpc: EndedRpc;
   readonly voter: Sample;
   readonly candidate: Sample;
 }
@@ -60,7 +60,7 @@ export class Observer implements HarnessEvents {
   /** Each node's last answer, also of one that is down. */
   readonly last = new Map<string, Sample>();
   /** How long a program gets for anything that it must do. */
-  patienceMs: number;
+  waitTimeoutMs: number;
   /** A node has ended by itself. */
   hasExit = false;
   readonly #mayInfer: boolean;
@@ -70,21 +70,21 @@ export class Observer implements HarnessEvents {
   #failure: unknown = null;
 
   /** `mayInfer`: the program need not have a /status. */
-  constructor(patienceMs: number, journal = new Journal(), mayInfer = false) {
-    this.patienceMs = patienceMs;
+  constructor(waitTimeoutMs: number, journal = new Journal(), mayInfer = false) {
+    this.waitTimeoutMs = waitTimeoutMs;
     this.journal = journal;
     this.#mayInfer = mayInfer;
     this.traffic = new Traffic(() => journal.now, {
-      began: (call) => {
-        this.inference.began(call);
-        this.#inferNow(call.from);
+      began: (rpc) => {
+        this.inference.began(rpc);
+        this.#inferNow(rpc.from);
       },
-      ended: (call) => {
-        const [voter, candidate] = [this.last.get(call.to), this.last.get(call.from)];
-        if (call.request.type === "vote" && call.reply !== null && voter && candidate)
-          this.votes.push({ call, voter, candidate });
-        this.inference.ended(call);
-        this.#inferNow(call.to);
+      ended: (rpc) => {
+        const [voter, candidate] = [this.last.get(rpc.to), this.last.get(rpc.from)];
+        if (rpc.request.type === "vote" && rpc.reply !== null && voter && candidate)
+          this.votes.push({ rpc, voter, candidate });
+        this.inference.ended(rpc);
+        this.#inferNow(rpc.to);
       },
     });
   }
@@ -101,7 +101,7 @@ export class Observer implements HarnessEvents {
     this.transcript.startLines.set(id, line);
   }
 
-  called(from: string, to: string, request: HttpMessage): (reply: HttpMessage | null) => void {
+  recordRpc(from: string, to: string, request: HttpMessage): (reply: HttpMessage | null) => void {
     return this.traffic.record(from, to, request);
   }
 
@@ -220,7 +220,7 @@ export class Observer implements HarnessEvents {
    */
   async until<Found>(
     find: (samples: readonly Sample[]) => Found | false | undefined,
-    limitMs = this.patienceMs,
+    limitMs = this.waitTimeoutMs,
   ): Promise<Found | null> {
     const fromMs = this.journal.now;
     for (; ; await sleep(CHECK_EVERY_MS)) {
@@ -244,7 +244,7 @@ export class Observer implements HarnessEvents {
   #checkAnswers(id: string, { sample, sinceMs, askedMs, url, problem }: NodeWatch): void {
     const silentMs = this.journal.now - Math.max(askedMs, sinceMs);
     // A program may have to be compiled when it starts.
-    if (silentMs < (sample === null ? 2 : 1) * this.patienceMs) return;
+    if (silentMs < (sample === null ? 2 : 1) * this.waitTimeoutMs) return;
     const last = this.last.get(id);
     if (last === undefined)
       throw new LabViolation(
@@ -272,22 +272,22 @@ function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, befo
     traffic.ofType("vote").some(({ from, request }) => from === id && request.term === term);
   // With pre-vote, a node may be a candidate again in the same term.
   if (!hasStood || traffic.ofType("pre-vote").length > 0) return;
-  const call = traffic
+  const rpc = traffic
     .appendsTo(id)
     .find(
       ({ request, reply, endMs }) =>
         endMs < askedMs && request.term === term && (reply?.term ?? reply?.isYes ?? null) !== null,
     );
-  if (call === undefined) return;
+  if (rpc === undefined) return;
   throw new LabViolation(
     "elects-leader",
     `${id} does not follow the leader of its own term: at ${seconds(atMs)} it is still Candidate${inTerm(term)}`,
     {
       node: id,
       cause: {
-        calls: [call],
-        text: `At ${seconds(call.endMs)} ${id} had answered AppendEntries of leader ${call.from}${inTerm(term)}, and stayed a candidate.`,
-        hint: `In the handler of ${call.request.route}, a candidate must become a follower when the leader's term equals its own, not only when it is higher.`,
+        rpcs: [rpc],
+        text: `At ${seconds(rpc.endMs)} ${id} had answered AppendEntries of leader ${rpc.from}${inTerm(term)}, and stayed a candidate.`,
+        hint: `In the handler of ${rpc.request.route}, a candidate must become a follower when the leader's term equals its own, not only when it is higher.`,
       },
     },
   );
@@ -297,7 +297,7 @@ function statusExchange(to: string, atMs: number, reply: JsonReply | string): Ex
   const asked = { atMs, from: "lab", to, request: "GET /status" };
   if (typeof reply === "string") return { ...asked, reply };
   // Raft Lite's own details are several times as long as the fields of the course.
-  const { raft, ...fields } = members(reply.body);
+  const { raft, ...fields } = fieldsOf(reply.body);
   const body = raft === undefined ? (reply.text ?? "") : JSON.stringify(fields).replace(/}$/, ',"raft":{…}}');
   return {
     ...asked,

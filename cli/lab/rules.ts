@@ -1,5 +1,5 @@
-import type { EndedCall } from "./calls/traffic.ts";
 import type { Exchange } from "./exchange.ts";
+import type { EndedRpc } from "./rpcs/traffic.ts";
 
 /** What a program is held to. Sections are those of the extended Raft paper (Ongaro and Ousterhout, 2014). */
 export const RULES = {
@@ -68,7 +68,7 @@ export interface Cause {
   readonly rule?: RuleName;
   readonly hint?: string | undefined;
   /** The calls that show it. */
-  readonly calls?: readonly EndedCall[];
+  readonly rpcs?: readonly EndedRpc[];
 }
 
 interface ViolationDetails {
@@ -96,4 +96,4 @@ export class LabViolation extends Error {
 export class LeftOut extends Error {}
 
 /** The nodes do not call each other, or not in a way that the lab can read. No scenario can be checked. */
-export class NoCalls extends LeftOut {}
+export class NoRpcs extends LeftOut {}

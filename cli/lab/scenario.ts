@@ -57,7 +57,7 @@ export function timeoutMs(cluster: LabCluster): number {
 
 /** How long a scenario waits for the call that decides it. As long as for a first election. */
 export function decisionMs({ observer }: LabCluster): number {
-  return 2 * observer.patienceMs;
+  return 2 * observer.waitTimeoutMs;
 }
 
 /** Whether a node that stands for election sends a request that the lab can read, and raises its term for it. */

@@ -1,4 +1,4 @@
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import { replyOrReason, requestJson } from "./http-json.ts";
 import type { NodeReport, ReportedStatus } from "./node-report.ts";
 import { readHealth, readStatus, reportOf } from "./node-report.ts";
@@ -66,7 +66,7 @@ async function reportByRelay(
     const advice = `no answer through ${source.status.node}: give this address too`;
     return { url, ...relayed, reason: typeof health === "string" ? health : advice };
   }
-  const isOwn = typeof health !== "string" && members(health.body).node === id;
+  const isOwn = typeof health !== "string" && fieldsOf(health.body).node === id;
   return { url, status: relayed.status, ...(isOwn ? readHealth(health) : { healthy: false }) };
 }
 
@@ -80,7 +80,7 @@ async function askThrough(
   const reply = relay && (await requestJson(relayedUrl(relay, id, "/v1/observe"), request).catch(() => null));
   const status = reply?.status === 200 ? readStatus(reply.body) : null;
   if (isMember(source, id, status)) return { status };
-  return { status: null, ...(members(reply?.body).code !== "node-unreachable" && { isUnconfirmed: true }) };
+  return { status: null, ...(fieldsOf(reply?.body).code !== "node-unreachable" && { isUnconfirmed: true }) };
 }
 
 function isMember(

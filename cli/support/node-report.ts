@@ -2,7 +2,7 @@ import { TLS_REQUIRED } from "../../ec2-node/tls/tls-problem.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { DiskStatus } from "../../shared/text/disk-notice.ts";
 import { printable } from "../../shared/text/printable.ts";
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { JsonReply } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
 
@@ -70,17 +70,17 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
       requestJson(`${url}/status?log=1`, request),
       requestJson(`${url}/health`, request),
     ]);
-    if (members(reply.body).code === TLS_REQUIRED) {
+    if (fieldsOf(reply.body).code === TLS_REQUIRED) {
       return { url, status: null, reason: "speaks TLS: use https:// and --ca" };
     }
     if (reply.status === 401) {
       return { url, status: null, reason: "asks for a token: give it by --token-file" };
     }
-    const { code } = members(reply.body);
+    const { code } = fieldsOf(reply.body);
     if (code === "no-group") return { url, status: null, reason: "empty", isEmptyGroup: true };
     if (code === "stopped") return { url, status: null, reason: "is stopped" };
     if (code === "forbidden" || code === "bad-group-name")
-      return { url, status: null, reason: printable(String(members(reply.body).detail)) };
+      return { url, status: null, reason: printable(String(fieldsOf(reply.body).detail)) };
     const status = reply.status === 200 ? readStatus(reply.body) : null;
     if (status === null) return { url, status: null, reason: `is no node of ours (HTTP ${reply.status})` };
     return { url, status, ...readHealth(health) };
@@ -91,15 +91,15 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
 }
 
 export function readHealth({ status, body }: JsonReply): { healthy: boolean; healthNote?: string } {
-  const { reason, warning } = members(body);
+  const { reason, warning } = fieldsOf(body);
   const note = reason ?? warning;
   return { healthy: status === 200, ...(typeof note === "string" && { healthNote: note }) };
 }
 
 /** null when `body` is not a node's status. Another program may be listening at that port. */
 export function readStatus(body: unknown): ReportedStatus | null {
-  const status = members(body);
-  const raft = members(status.raft);
+  const status = fieldsOf(body);
+  const raft = fieldsOf(status.raft);
   const { node, state, term, leader, log, logStart, commitIndex } = status;
   if (typeof node !== "string" || typeof state !== "string") return null;
   if (!isNumber(term) || !isNumber(commitIndex) || !Array.isArray(log)) return null;
@@ -131,7 +131,7 @@ export function readStatus(body: unknown): ReportedStatus | null {
 }
 
 function readDisk(disk: unknown): DiskStatus | undefined {
-  const { used, quota, left, full, writesRefused } = members(disk);
+  const { used, quota, left, full, writesRefused } = fieldsOf(disk);
   if (!isNumber(used) || !isNumber(quota)) return undefined;
   return {
     used,
@@ -143,7 +143,7 @@ function readDisk(disk: unknown): DiskStatus | undefined {
 }
 
 function readPeers(list: unknown): ReportedStatus["peers"] {
-  return (Array.isArray(list) ? list : []).map(members).flatMap(({ id, address, lag, problem }) => {
+  return (Array.isArray(list) ? list : []).map(fieldsOf).flatMap(({ id, address, lag, problem }) => {
     if (typeof address !== "string") return [];
     return {
       id: typeof id === "string" ? id : null,

@@ -1,4 +1,4 @@
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { JsonRequest } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
 
@@ -28,7 +28,7 @@ export function isGivenServer(given: readonly string[], url: string): boolean {
 /** null: no node answers at `url`, or one of release 0.1, which relays nothing. */
 export async function relayAt(url: string, request: JsonRequest): Promise<Relay | null> {
   const reply = await requestJson(`${url}/v1/observe`, request).catch(() => null);
-  const { node, leader, workerPath } = members(reply?.body);
+  const { node, leader, workerPath } = fieldsOf(reply?.body);
   if (reply?.status !== 200 || typeof node !== "string") return null;
   const workerUrl = typeof workerPath === "string" ? new URL(url).origin + workerPath : null;
   if (workerUrl !== null && !isGivenServer([url], workerUrl)) return null;

@@ -1,13 +1,13 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { printable } from "../../shared/text/printable.ts";
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { JsonReply } from "./http-json.ts";
 
 export const PERHAPS_DONE = " (it may have been carried out, or still be)";
 
 /** The node's problem+json as an error, with what it means for the command. */
 export function failure(url: string, { status, body }: JsonReply): RaftLiteError {
-  const problem = members(body);
+  const problem = fieldsOf(body);
   const said = problem.detail ?? problem.error;
   if (typeof said !== "string") {
     return new RaftLiteError("no-node", `${url} is no node of ours: it answered HTTP ${status}`);

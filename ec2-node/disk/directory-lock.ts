@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { closeSync, constants, fstatSync, openSync } from "node:fs";
 import type { Server } from "node:net";
 import { createServer } from "node:net";
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import { directoryInUse, explainError } from "./data-directory.ts";
 
 /** open(2) on macOS: takes flock(2) with the descriptor. Node has no name for this flag. */
@@ -52,7 +52,7 @@ function openLocked(directory: string): number {
   try {
     return openSync(directory, constants.O_RDONLY | constants.O_NONBLOCK | O_EXLOCK);
   } catch (error) {
-    const { code } = members(error);
+    const { code } = fieldsOf(error);
     if (code === "EAGAIN") throw directoryInUse(directory, error);
     // The file system has no flock(2). SQLite's lock remains.
     if (code === "ENOTSUP" || code === "EOPNOTSUPP") return openSync(directory, "r");

@@ -3,7 +3,7 @@ import { request as requestHttps } from "node:https";
 import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
-import { MAX_PIPELINED_CALLS, TransportError } from "../../shared/node/ports.ts";
+import { MAX_PIPELINED_RPCS, TransportError } from "../../shared/node/ports.ts";
 import type { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
 import {
@@ -25,7 +25,7 @@ export interface StreamHooks {
   readonly onEnd: (stream: PeerStream) => void;
 }
 
-interface StreamCall {
+interface StreamRpc {
   resolve(reply: TransportReply): void;
   reject(error: TransportError): void;
   readonly timeoutMs: number;
@@ -61,7 +61,7 @@ export class PeerStream {
   /** null: the peer sends no receipts, so frames are written whole. */
   readonly #window: SendWindow | null;
   /** In flight, oldest first. */
-  readonly #calls: StreamCall[] = [];
+  readonly #rpcs: StreamRpc[] = [];
   /** When the oldest call began to wait, or last made progress, by `performance.now()`. */
   #movedAt = 0;
   /** The timer is not reset for each call. If it fires too early, it is set again for the remaining time. */
@@ -100,7 +100,7 @@ export class PeerStream {
 
   /** Whether a call may be made now. */
   get hasRoom(): boolean {
-    return this.#calls.length < (this.pipelines ? MAX_PIPELINED_CALLS : 1);
+    return this.#rpcs.length < (this.pipelines ? MAX_PIPELINED_RPCS : 1);
   }
 
   /** Rejects with a TransportError. When one call fails, all calls in flight do. */
@@ -108,8 +108,8 @@ export class PeerStream {
     return new Promise((resolve, reject) => {
       if (this.#failure !== null) throw this.#failure;
       const frame = encodeFrame(0, body);
-      const call = { resolve, reject, timeoutMs, bytes: frame.length, end: this.#window?.add(frame) ?? 0 };
-      if (this.#calls.push(call) === 1) this.#awaitReply(timeoutMs);
+      const rpc = { resolve, reject, timeoutMs, bytes: frame.length, end: this.#window?.add(frame) ?? 0 };
+      if (this.#rpcs.push(rpc) === 1) this.#awaitReply(timeoutMs);
       if (this.#window === null) this.#socket.write(frame);
     });
   }
@@ -127,13 +127,13 @@ export class PeerStream {
 
   readonly #onTimer = (): void => {
     this.#timer = null;
-    const [call] = this.#calls;
-    if (call === undefined) return;
-    let leftMs = this.#movedAt + call.timeoutMs - performance.now();
+    const [rpc] = this.#rpcs;
+    if (rpc === undefined) return;
+    let leftMs = this.#movedAt + rpc.timeoutMs - performance.now();
     if (leftMs <= 0 && this.#window === null)
-      leftMs = this.#answering.extraMs(this.#address, call.bytes, this.#movedAt);
+      leftMs = this.#answering.extraMs(this.#address, rpc.bytes, this.#movedAt);
     if (leftMs > 0) this.#arm(leftMs);
-    else this.#fail("timeout", `no reply within ${call.timeoutMs} ms`);
+    else this.#fail("timeout", `no reply within ${rpc.timeoutMs} ms`);
   };
 
   destroy(why: string): void {
@@ -141,15 +141,15 @@ export class PeerStream {
   }
 
   #finish(status: number, body: ExchangeBody): void {
-    const call = this.#calls.shift();
-    if (call === undefined) {
+    const rpc = this.#rpcs.shift();
+    if (rpc === undefined) {
       this.#fail("broken", "a reply came that nobody asked for");
       return;
     }
-    call.resolve({ status, body });
+    rpc.resolve({ status, body });
     this.#answering.record(this.#address);
-    this.#window?.confirm(call.end, "reply");
-    const [next] = this.#calls;
+    this.#window?.confirm(rpc.end, "reply");
+    const [next] = this.#rpcs;
     if (next === undefined) this.#hooks.onIdle(this);
     else this.#awaitReply(next.timeoutMs);
   }
@@ -161,7 +161,7 @@ export class PeerStream {
     this.#socket.destroy();
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#hooks.onEnd(this);
-    for (const call of this.#calls.splice(0)) call.reject(this.#failure);
+    for (const rpc of this.#rpcs.splice(0)) rpc.reject(this.#failure);
   }
 }
 
@@ -186,29 +186,29 @@ export function openStream(
     const headers = { connection: "upgrade", upgrade: PEER_PROTOCOL, [RECEIPTS_HEADER]: "1", ...credentials };
     const { lookup } = peerNames;
     const options = { agent: false, host, port, lookup, path, method: "GET", headers, signal };
-    const call = tls ? requestHttps({ ...options, ...verifiedBy(secureContext) }) : requestHttp(options);
+    const upgrade = tls ? requestHttps({ ...options, ...verifiedBy(secureContext) }) : requestHttp(options);
     const giveUp = () => {
       const leftMs = end - performance.now();
-      if (call.socket?.pending === false) {
+      if (upgrade.socket?.pending === false) {
         resolve("silent");
-        call.destroy();
+        upgrade.destroy();
       } else if (leftMs > 0) timer = setTimeout(giveUp, leftMs);
-      else call.destroy(noReply(address, host, openMs));
+      else upgrade.destroy(noReply(address, host, openMs));
     };
     const idleAt = processClock.idle();
     const end = performance.now() + openMs;
     let timer = setTimeout(giveUp, openMs / 2);
-    call.on("upgrade", (reply, socket) => {
-      const pipelines = Number(reply.headers[PIPELINE_HEADER]) >= MAX_PIPELINED_CALLS;
+    upgrade.on("upgrade", (reply, socket) => {
+      const pipelines = Number(reply.headers[PIPELINE_HEADER]) >= MAX_PIPELINED_RPCS;
       const sendsReceipts = RECEIPTS_HEADER in reply.headers;
       resolve({ socket: socket as Socket, pipelines, sendsReceipts, openMs: processClock.idle() - idleAt });
     });
-    call.on("response", (reply) => {
+    upgrade.on("response", (reply) => {
       resolve("plain");
       reply.destroy();
     });
-    call.on("error", reject);
-    call.on("close", () => clearTimeout(timer));
-    call.end();
+    upgrade.on("error", reject);
+    upgrade.on("close", () => clearTimeout(timer));
+    upgrade.end();
   });
 }

@@ -7,7 +7,7 @@ import { bodyTooLarge, RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts
 import type { ExchangeReply } from "../../shared/node/api.ts";
 import { problemReply } from "../../shared/node/peers/transport/problem-reply.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
-import { MAX_PIPELINED_CALLS } from "../../shared/node/ports.ts";
+import { MAX_PIPELINED_RPCS } from "../../shared/node/ports.ts";
 import {
   encodeFrame,
   PEER_PROTOCOL,
@@ -38,12 +38,12 @@ const UPGRADED = [
   "HTTP/1.1 101 Switching Protocols",
   "connection: upgrade",
   `upgrade: ${PEER_PROTOCOL}`,
-  `${PIPELINE_HEADER}: ${MAX_PIPELINED_CALLS}`,
+  `${PIPELINE_HEADER}: ${MAX_PIPELINED_RPCS}`,
   "",
 ].join("\r\n");
 
 /** A call whose reply has not been written. `isLast`: the stream ends after this reply. */
-interface UnansweredCall {
+interface UnansweredRpc {
   reply: ExchangeReply | null;
   readonly isLast: boolean;
 }
@@ -106,18 +106,18 @@ export class PeerStreamsIn {
     };
     let timer: NodeJS.Timeout | undefined;
     /** Oldest first. */
-    const calls: UnansweredCall[] = [];
+    const rpcs: UnansweredRpc[] = [];
     const writeReplies = () => {
       // A caller that does not read its replies gets no further ones.
-      while (calls[0]?.reply && !socket.destroyed && !socket.writableNeedDrain) {
-        const { status, body, peer } = calls[0].reply;
+      while (rpcs[0]?.reply && !socket.destroyed && !socket.writableNeedDrain) {
+        const { status, body, peer } = rpcs[0].reply;
         if (peer !== null) this.#options.onPeer(socket, peer);
         socket.write(encodeFrame(status, body));
-        if (calls.shift()?.isLast) socket.end();
+        if (rpcs.shift()?.isLast) socket.end();
       }
     };
     const refuse = (error: unknown) => {
-      calls.push({ reply: problemReply(error), isLast: true });
+      rpcs.push({ reply: problemReply(error), isLast: true });
       writeReplies();
       setTimeout(() => socket.destroy(), LINGER_MS).unref();
     };
@@ -126,14 +126,14 @@ export class PeerStreamsIn {
         clearTimeout(timer);
         timer = undefined;
         // A caller that exceeds the announced limit speaks some other protocol.
-        if (calls.length >= MAX_PIPELINED_CALLS || socket.destroyed || isWithdrawn()) {
+        if (rpcs.length >= MAX_PIPELINED_RPCS || socket.destroyed || isWithdrawn()) {
           socket.destroy();
           return;
         }
-        const call: UnansweredCall = { reply: null, isLast: false };
-        calls.push(call);
+        const rpc: UnansweredRpc = { reply: null, isLast: false };
+        rpcs.push(rpc);
         void this.#options.exchange(body, from).then((reply) => {
-          call.reply = reply;
+          rpc.reply = reply;
           writeReplies();
         });
       },

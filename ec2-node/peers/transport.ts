@@ -78,7 +78,7 @@ export class HttpTransport implements Transport {
       if (this.#closed) throw new TransportError("broken", "the transport is closed");
       const target = getOrAdd(this.#targets, address, () => parseTarget(address));
       const startedAt = performance.now();
-      const call = (target.tls ? requestHttps : requestHttp)({
+      const request = (target.tls ? requestHttps : requestHttp)({
         agent: target.tls ? this.#tlsAgent : this.#agent,
         host: target.host,
         port: target.port,
@@ -91,48 +91,49 @@ export class HttpTransport implements Transport {
           ...this.credentials,
         },
       });
-      this.#open.add(call);
-      const giveUp = () => call.destroy(noReply(address, target.host, performance.now() - startedAt));
+      this.#open.add(request);
+      const giveUp = () => request.destroy(noReply(address, target.host, performance.now() - startedAt));
       const onTimeout = () => {
         const extraMs = this.answering.extraMs(address, body.length, startedAt);
         if (extraMs > 0) timer = setTimeout(onTimeout, Math.ceil(extraMs));
         else giveUp();
       };
       let timer = setTimeout(onTimeout, timeoutMs);
-      call.on("socket", (socket) => {
+      request.on("socket", (socket) => {
         if (!socket.connecting || timeoutMs <= CONNECT_WITHIN_MS) return;
         const connecting = setTimeout(giveUp, CONNECT_WITHIN_MS);
         socket.once("connect", () => clearTimeout(connecting)).once("close", () => clearTimeout(connecting));
       });
       let answered = false;
-      call.on("response", (reply) => {
+      request.on("response", (reply) => {
         reply.on("data", () => {
           if (reply.complete) return;
           clearTimeout(timer);
           timer = setTimeout(giveUp, timeoutMs);
         });
-        collect(reply, call, (whole) => {
+        collect(reply, request, (whole) => {
           answered = true;
           if (whole.status === 200) this.answering.record(address);
           resolve(whole);
         });
       });
-      call.on("error", (cause) => reject(classify(address, cause)));
+      request.on("error", (cause) => reject(classify(address, cause)));
       // This is always the last event, and the only one if a reply broke off in the middle.
-      call.on("close", () => {
+      request.on("close", () => {
         clearTimeout(timer);
-        this.#open.delete(call);
+        this.#open.delete(request);
         if (!answered)
           reject(classify(address, new Error("the connection closed before the whole reply came")));
       });
-      call.end(body);
+      request.end(body);
     });
   }
 
   /** Breaks off all calls and closes every connection. Later calls are refused as `broken`. */
   close(): void {
     this.#closed = true;
-    for (const call of this.#open) call.destroy(new TransportError("broken", "the transport was closed"));
+    for (const request of this.#open)
+      request.destroy(new TransportError("broken", "the transport was closed"));
     this.#agent.destroy();
     this.#tlsAgent.destroy();
   }
@@ -162,13 +163,17 @@ export function parseTarget(address: string): PeerEndpoint {
   };
 }
 
-function collect(reply: IncomingMessage, call: ClientRequest, whole: (reply: TransportReply) => void): void {
+function collect(
+  reply: IncomingMessage,
+  request: ClientRequest,
+  whole: (reply: TransportReply) => void,
+): void {
   const chunks: Buffer[] = [];
   let size = 0;
   reply.on("data", (chunk: Buffer) => {
     size += chunk.length;
     if (size <= REPLY_LIMIT_BYTES) chunks.push(chunk);
-    else call.destroy(new Error(`the reply is larger than ${REPLY_LIMIT_BYTES} bytes`));
+    else request.destroy(new Error(`the reply is larger than ${REPLY_LIMIT_BYTES} bytes`));
   });
   reply.on("end", () => {
     const bytes = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);
@@ -176,7 +181,7 @@ function collect(reply: IncomingMessage, call: ClientRequest, whole: (reply: Tra
   });
   // A reply that breaks off ends in "error", never in "end". Where the call was destroyed here, its error is known
   // already.
-  reply.on("error", (cause) => call.destroy(cause));
+  reply.on("error", (cause) => request.destroy(cause));
 }
 
 /** The error for a call that got no reply within `ms`. */

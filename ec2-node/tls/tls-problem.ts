@@ -1,4 +1,4 @@
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 
 /** The code of the answer to plain HTTP at a port with TLS. */
 export const TLS_REQUIRED = "tls-required";
@@ -22,7 +22,7 @@ export function certificateProblem(code: string, caFlag: string): string | null 
 /** Why a handshake failed, so that nothing was sent; null for other errors. */
 export function tlsProblem(error: unknown, caFlag: string): string | null {
   if (speaksNoTls(error)) return "it speaks plain HTTP, not TLS";
-  const { code, host, cert } = members(error);
+  const { code, host, cert } = fieldsOf(error);
   if (code !== "ERR_TLS_CERT_ALTNAME_INVALID") return certificateProblem(String(code), caFlag);
-  return `its certificate is not for ${host}, but for ${members(cert).subjectaltname ?? "no address"}`;
+  return `its certificate is not for ${host}, but for ${fieldsOf(cert).subjectaltname ?? "no address"}`;
 }

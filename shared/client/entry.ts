@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../errors.ts";
 import { fromBase64 } from "../util/base64.ts";
-import { isCount, members } from "../util/json.ts";
+import { fieldsOf, isCount } from "../util/json.ts";
 import { readFlags } from "./flags.ts";
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -65,8 +65,8 @@ export function readEntries(rows: unknown): Entry[] | null {
 }
 
 function readEntry(row: unknown): Entry | null {
-  const { Key: key, Value, Flags, Session } = members(row);
-  const { CreateIndex: createIndex, ModifyIndex: modifyIndex, LockIndex: lockIndex = 0 } = members(row);
+  const { Key: key, Value, Flags, Session } = fieldsOf(row);
+  const { CreateIndex: createIndex, ModifyIndex: modifyIndex, LockIndex: lockIndex = 0 } = fieldsOf(row);
   // Consul writes null for an empty value.
   const bytes = Value === null ? new Uint8Array() : typeof Value === "string" ? fromBase64(Value) : null;
   const value = bytes as Uint8Array<ArrayBuffer> | null;

@@ -9,25 +9,25 @@ const PROBE: ClientRequest = { method: "GET", target: "/v1/status/leader" };
 /**
  * Like `exchange`, for a request that may be large. `fetch` does not report upload progress, and a retry would start
  * from the first byte. So the request stays open as long as its node answers a probe in the second half of each
- * `patienceMs`.
+ * `replyTimeoutMs`.
  */
 export async function exchangeWrite(
   connection: Connection,
   url: string,
   request: ClientRequest,
-  patienceMs: number,
+  replyTimeoutMs: number,
   limit: Limit,
 ): Promise<Exchanged> {
   if ((request.body?.length ?? 0) < MIN_BODY_LENGTH)
-    return await exchange(connection, url, request, patienceMs, limit);
+    return await exchange(connection, url, request, replyTimeoutMs, limit);
   const open = new Limit(MAX_TIMER_MS, limit.signal);
   const watch = async () => {
     for (let answers = true; answers; ) {
-      await sleep(patienceMs / 2, open.signal);
-      const probed = await exchange(connection, url, PROBE, patienceMs / 2, open);
+      await sleep(replyTimeoutMs / 2, open.signal);
+      const probed = await exchange(connection, url, PROBE, replyTimeoutMs / 2, open);
       answers = probed.type === "reply" && probed.reply.status < 500;
       // A node that stops refuses new connections, and may still answer the request that it has.
-      if (!answers && probed.type !== "late") await sleep(patienceMs / 2, open.signal);
+      if (!answers && probed.type !== "late") await sleep(replyTimeoutMs / 2, open.signal);
     }
     open.abort();
   };

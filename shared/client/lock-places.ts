@@ -1,4 +1,4 @@
-import { isCount, members, parseJson } from "../util/json.ts";
+import { fieldsOf, isCount, parseJson } from "../util/json.ts";
 import type { Entry } from "./entry.ts";
 
 /** The values of a place in a lock's queue. Clients of release 0.4 read and write them too. */
@@ -27,7 +27,7 @@ export interface Turn {
 }
 
 export function readRequest(place: Entry): PlaceRequest {
-  const { holder, takesHandOver, watchesPlace } = members(parseJson(place.value));
+  const { holder, takesHandOver, watchesPlace } = fieldsOf(parseJson(place.value));
   if (typeof holder !== "string") return { holder: "", takesHandOver: false, watchesPlace: false };
   return { holder, takesHandOver: takesHandOver === true, watchesPlace: watchesPlace === true };
 }
@@ -39,7 +39,7 @@ export function toKnownPlace(place: Entry): KnownPlace {
 }
 
 export function readTurn(place: Entry): Turn | null {
-  const { upcoming, known, handOvers } = members(parseJson(place.value));
+  const { upcoming, known, handOvers } = fieldsOf(parseJson(place.value));
   if (!Array.isArray(upcoming) || !isCount(handOvers)) return null;
   return {
     upcoming: upcoming.filter((id) => typeof id === "string"),

@@ -103,11 +103,11 @@ export class LockAttempts {
   }
 
   /**
-   * Unless `isPatient`, it is an error if the cluster does not answer the first attempt, because its address may be
+   * Unless `retriesFirstAttempt`, it is an error if the cluster does not answer the first attempt, because its address may be
    * wrong.
    */
-  wait(isPatient: boolean): Promise<Lock> {
-    return this.#finish(this.#attemptUntilHeld(isPatient));
+  wait(retriesFirstAttempt: boolean): Promise<Lock> {
+    return this.#finish(this.#attemptUntilHeld(retriesFirstAttempt));
   }
 
   async #finish<Result extends Lock | null>(attempts: Promise<Result>): Promise<Result> {
@@ -134,7 +134,7 @@ export class LockAttempts {
     if (waiter !== undefined) await giveUp({ ...this.#caller, timeoutMs: TIDY_MS }, waiter);
   }
 
-  async #attemptUntilHeld(isPatient: boolean): Promise<Lock> {
+  async #attemptUntilHeld(retriesFirstAttempt: boolean): Promise<Lock> {
     const { signal } = this.#limit;
     const lastTurn = this.#client.takeLastTurn(this.#keys.name, this.#terms);
     this.#isReturning = lastTurn !== null;
@@ -149,7 +149,7 @@ export class LockAttempts {
           continue;
         }
       } catch (error) {
-        const goesOn = isPatient || this.#isTaken;
+        const goesOn = retriesFirstAttempt || this.#isTaken;
         if (!goesOn || !(error instanceof ClientError) || !isTemporary(error)) throw error;
         this.#options.onRetry?.(error);
         askedMs = Math.min(this.#terms.ttlMs, error.retryAfterMs);

@@ -1,4 +1,4 @@
-import { members, parseJson } from "../util/json.ts";
+import { fieldsOf, parseJson } from "../util/json.ts";
 import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { jsonMessage } from "./input.ts";
@@ -76,7 +76,7 @@ export function statusCall(
 ): ClientCall<NodeStatus> {
   const query = logLimit === undefined ? "" : `?log=${logLimit}`;
   return observeCall(`/status${query}`, ask, ({ status, body }) => {
-    const said = members(parseJson(body));
+    const said = fieldsOf(parseJson(body));
     const isStatus =
       typeof said.node === "string" && typeof said.term === "number" && said.raft instanceof Object;
     return status === 200 && isStatus ? { value: said as unknown as NodeStatus } : null;
@@ -85,7 +85,7 @@ export function statusCall(
 
 export function healthCall(ask: KnownNode | null): ClientCall<Health> {
   return observeCall<Health>("/health", ask, ({ status, body }) => {
-    const { ok, node, reason, code, quiet = false } = members(parseJson(body));
+    const { ok, node, reason, code, quiet = false } = fieldsOf(parseJson(body));
     if (typeof node !== "string") return null;
     if (status === 200 && ok === true) {
       return { value: { healthy: true, node, reason: null, quiet: quiet === true } };
@@ -129,7 +129,7 @@ export function commandCall(cmd: string): ClientCall<CommandResult> {
     safety: /^\s*get\s/i.test(cmd) ? "read" : "write",
     ask: "leader",
     read: ({ status, body }) => {
-      const { ok, result, index, term, leader } = members(parseJson(body));
+      const { ok, result, index, term, leader } = fieldsOf(parseJson(body));
       if (status !== 200 || ok !== true || typeof index !== "number" || typeof leader !== "string")
         return null;
       // The result of a CAS whose condition did not hold.
@@ -154,7 +154,7 @@ export interface Executed<Result> extends Omit<CommandResult, "result"> {
 
 /** A handler may have any name and result: here `get` is no read, and false is no refusal. */
 export function executeCall<Result>(command: TypedCommand<Result>): ClientCall<Executed<Result>> {
-  const { name } = members(command);
+  const { name } = fieldsOf(command);
   if (typeof name !== "string")
     throw badInput(
       "bad-command",

@@ -1,4 +1,4 @@
-import { members, parseJson } from "../util/json.ts";
+import { fieldsOf, parseJson } from "../util/json.ts";
 import type { Connection } from "./exchange.ts";
 import { exchange } from "./exchange.ts";
 import { Limit } from "./limit.ts";
@@ -24,7 +24,7 @@ export async function searchLeader(connection: Connection, outer: Limit): Promis
     if (exchanged.type === "over" && limit.reason === "aborted") return;
     const now = performance.now();
     if (exchanged.type !== "reply") return nodes.recordFailure(node, now - startedAt, now);
-    const { node: id, state, term } = members(parseJson(exchanged.reply.body));
+    const { node: id, state, term } = fieldsOf(parseJson(exchanged.reply.body));
     if (typeof id !== "string" || typeof term !== "number") return;
     node.id = id;
     nodes.recordAnswer(node);

@@ -1,4 +1,4 @@
-import { members, parseJson } from "../util/json.ts";
+import { fieldsOf, parseJson } from "../util/json.ts";
 import type { Caller, ClientCall } from "./perform.ts";
 import { perform } from "./perform.ts";
 
@@ -37,7 +37,7 @@ export async function createSession(
     Behavior: "delete",
   });
   const call = sessionCall("create", body, (reply) => {
-    const { ID } = members(parseJson(reply.body));
+    const { ID } = fieldsOf(parseJson(reply.body));
     return reply.status === 200 && typeof ID === "string" ? { value: ID } : null;
   });
   signal.throwIfAborted();
@@ -59,7 +59,7 @@ export async function createSession(
 export function renewSession(caller: Caller, id: string, signal: AbortSignal): Promise<boolean> {
   const call = sessionCall<boolean>(`renew/${id}`, "", ({ status, headers, body }) => {
     if (headers.get("raft-code") === "session-not-found") return { value: false };
-    return status === 200 && members(members(parseJson(body))[0]).ID === id ? { value: true } : null;
+    return status === 200 && fieldsOf(fieldsOf(parseJson(body))[0]).ID === id ? { value: true } : null;
   });
   return perform(caller, call, signal);
 }

@@ -1,5 +1,5 @@
 import { toBase64 } from "../util/base64.ts";
-import { isCount, members } from "../util/json.ts";
+import { fieldsOf, isCount } from "../util/json.ts";
 import type { Entry } from "./entry.ts";
 import { readEntries } from "./entry.ts";
 import { badInput } from "./errors.ts";
@@ -51,7 +51,7 @@ export function txnCall(operations: readonly TxnOperation[]): ClientCall<TxnResu
 }
 
 function encode(operation: TxnOperation): object {
-  const { verb, key, value, flags, index, session } = members(operation);
+  const { verb, key, value, flags, index, session } = fieldsOf(operation);
   if (typeof verb !== "string") throw badInput("bad-txn", 'an operation is e.g. { verb: "get", key: "x" }');
   // These verbs compare no index, so the client refuses one. A node cannot refuse an index of 0, because Go clients
   // always send it.
@@ -70,16 +70,16 @@ function encode(operation: TxnOperation): object {
 }
 
 export function readTxnResult({ status, headers, body }: Reply): CallResponse<TxnResult> | null {
-  const { Results, Errors } = members(parseRows(body));
+  const { Results, Errors } = fieldsOf(parseRows(body));
   if (status === 409 && Array.isArray(Errors)) {
-    const errors = Errors.map(members).map(({ OpIndex, What }) => ({
+    const errors = Errors.map(fieldsOf).map(({ OpIndex, What }) => ({
       operation: Number(OpIndex),
       message: String(What),
     }));
     return { value: { ok: false, entries: [], errors }, refused: true };
   }
   if (status !== 200 || !Array.isArray(Results)) return null;
-  const entries = readEntries(Results.map((result) => members(result).KV));
+  const entries = readEntries(Results.map((result) => fieldsOf(result).KV));
   const token = Number(headers.get("raft-lock-token") ?? Number.NaN);
   return entries && { value: { ok: true, entries, errors: [], ...(isCount(token) && { token }) } };
 }

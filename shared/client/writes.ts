@@ -1,5 +1,5 @@
 import { toBase64 } from "../util/base64.ts";
-import { isCount, members, parseJson } from "../util/json.ts";
+import { fieldsOf, isCount, parseJson } from "../util/json.ts";
 import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { flagDigits, withNumericFlags } from "./flags.ts";
@@ -117,7 +117,7 @@ function safetyOf(operations: readonly Operation[], atomic: boolean): RetrySafet
 export function readResults({ status, body }: Reply, count: number): CallResponse<BatchResult> | null {
   // 409: an operation of an atomic batch was refused.
   if (status !== 200 && status !== 409) return null;
-  const { ok = false, results } = members(parseJson(body));
+  const { ok = false, results } = fieldsOf(parseJson(body));
   if (!Array.isArray(results) || results.length !== count || ok !== (status === 200)) return null;
   const read = results.map(readResult);
   if (!read.every((result) => result !== null)) return null;
@@ -125,7 +125,7 @@ export function readResults({ status, body }: Reply, count: number): CallRespons
 }
 
 function readResult(result: unknown): WriteResult | null {
-  const { ok, ModifyIndex: modifyIndex, code } = members(result);
+  const { ok, ModifyIndex: modifyIndex, code } = fieldsOf(result);
   if (typeof ok !== "boolean" || !isCount(modifyIndex)) return null;
   if (code !== "cas-failed" && code !== "rolled-back") return { ok, modifyIndex };
   return { ok, modifyIndex, code };

@@ -31,7 +31,7 @@ export async function isGroupEmpty(member: FoundingMember, host: GroupHost): Pro
 /** The first answer decides. Throws `no-leader` if there is none. */
 async function isAnotherBlank(member: FoundingMember, host: GroupHost): Promise<boolean> {
   const answers = member.askOthers().map(async (asked) => (await asked) ?? Promise.reject(noAnswerError()));
-  const answer = await host.within(
+  const answer = await host.withTimeout(
     SILENCE_MS,
     Promise.any(answers).catch(() => undefined),
   );

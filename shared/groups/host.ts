@@ -3,6 +3,6 @@ export interface GroupHost {
   /** Milliseconds since the epoch. This clock may be wrong, and may step. */
   wallTime(): number;
   /** Resolves as `work` does, or with undefined after `limitMs`. */
-  within<Result>(limitMs: number, work: Promise<Result>): Promise<Result | undefined>;
+  withTimeout<Result>(limitMs: number, work: Promise<Result>): Promise<Result | undefined>;
   randomId(): string;
 }

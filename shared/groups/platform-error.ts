@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../errors.ts";
 import { printable } from "../text/printable.ts";
-import { members } from "../util/json.ts";
+import { fieldsOf } from "../util/json.ts";
 
 /**
  * What an error of a call to a Durable Object means, for the single cluster and for groups. The properties and messages are
@@ -31,7 +31,7 @@ const RESET = /Durable Object reset because|caused object to be reset/;
 const MAX_REASON_LENGTH = 200;
 
 export function classifyError(error: unknown): PlatformError {
-  const { message, overloaded, retryable, durableObjectReset, remote } = members(error);
+  const { message, overloaded, retryable, durableObjectReset, remote } = fieldsOf(error);
   const text = typeof message === "string" ? message : String(error);
   const reason = printable(text.slice(0, MAX_REASON_LENGTH).replace(/\s+/g, " "));
   if (LIMIT.test(text)) return { kind: "limit", reason };

@@ -1,11 +1,11 @@
-import { members } from "../util/json.ts";
+import { fieldsOf } from "../util/json.ts";
 
 /** The reason of an object's abort after a hot reload (worker/durable-object/claim-storage.ts). Its callers get it as the error's message. */
 export const RELOAD_REASON = "Durable Object reset because its class was reloaded";
 
 /** Whether a hot reload has ended the call. The object has not failed, but the call may have run. */
 export function isReload(error: unknown): boolean {
-  const { message } = members(error);
+  const { message } = fieldsOf(error);
   return typeof message === "string" && message.includes(RELOAD_REASON);
 }
 

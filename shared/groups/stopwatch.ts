@@ -18,7 +18,7 @@ export class Stopwatch {
   /** Waits until `work` resolves, or `limitMs` have passed. */
   async wait(limitMs: number, work: Promise<unknown>): Promise<void> {
     const before = this.#host.wallTime();
-    const isEarly = await this.#host.within(
+    const isEarly = await this.#host.withTimeout(
       limitMs,
       work.then(() => true),
     );

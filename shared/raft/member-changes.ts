@@ -111,7 +111,7 @@ function rollCall(core: Core, leader: LeaderState, left: readonly Member[]): Cha
     left.filter(({ id }) => id === core.settings.id || answers(id)).length > left.length / 2;
   if (!isMajority((id) => isHeard(core, leader, id))) return "no-majority";
   const { now } = core.state;
-  if (leader.rollCall === null || leader.rollCall.since + patienceMs(core) <= now) {
+  if (leader.rollCall === null || leader.rollCall.since + contactTimeoutMs(core) <= now) {
     leader.rollCall = { round: leader.round + 1, since: now };
     leader.heartbeatDue = true;
     recordActivity(core);
@@ -173,10 +173,10 @@ function withoutReplacing(node: Learner, gone: NodeId): Learner {
 }
 
 function isHeard(core: Core, leader: LeaderState, id: NodeId): boolean {
-  return heardAt(leader, id) + patienceMs(core) > core.state.now;
+  return heardAt(leader, id) + contactTimeoutMs(core) > core.state.now;
 }
 
-function patienceMs(core: Core): number {
+function contactTimeoutMs(core: Core): number {
   return AWAY_TIMEOUTS * electionTimeoutMinMs(core);
 }
 
@@ -187,7 +187,7 @@ function patienceMs(core: Core): number {
  */
 function advanceCatchUp(core: Core, progress: Progress): void {
   const { commitIndex } = core.state;
-  const maxBeats = Math.ceil(patienceMs(core) / core.settings.heartbeatMs);
+  const maxBeats = Math.ceil(contactTimeoutMs(core) / core.settings.heartbeatMs);
   const round = progress.catchUp ?? { index: commitIndex, beats: 0, beatsBefore: 1, keepsPace: false };
   const beats = Math.min(round.beats + 1, maxBeats + 1);
   progress.catchUp =

@@ -62,8 +62,8 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
   // as silent. A hibernating cluster waits for two round trips of any length, because the request may queue behind a
   // heartbeat.
   const timeoutMs = electionTimeoutMinMs(core);
-  const patienceMs = hibernates ? 2 * timeoutMs : timeoutMs - 2 * beatMs;
-  leader.quiescing = { round: leader.round + 1, until: state.now + patienceMs };
+  const roundTimeoutMs = hibernates ? 2 * timeoutMs : timeoutMs - 2 * beatMs;
+  leader.quiescing = { round: leader.round + 1, until: state.now + roundTimeoutMs };
   becomeQuietAfterFollowers(core, leader);
 }
 

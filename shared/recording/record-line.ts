@@ -1,5 +1,5 @@
 import { crc32c } from "../storage/crc32c.ts";
-import { isCount, members, parseJson } from "../util/json.ts";
+import { fieldsOf, isCount, parseJson } from "../util/json.ts";
 import { hashText } from "./content-hash.ts";
 import type { Unnumbered } from "./records.ts";
 
@@ -74,7 +74,7 @@ export function readLine(line: Uint8Array, before: string | null): ReadLine | nu
 /** The place that a line names, without a check of its checksum; null when it is not a record's line. */
 export function placeOf(line: Uint8Array): { readonly seq: number; readonly crc: string } | null {
   const crc = sealOf(line);
-  const { seq } = members(crc === null ? undefined : parseJson(line));
+  const { seq } = fieldsOf(crc === null ? undefined : parseJson(line));
   return crc !== null && isCount(seq) ? { seq, crc } : null;
 }
 

@@ -1,5 +1,5 @@
 import type { Configuration, LogIndex } from "../raft/types.ts";
-import { members } from "../util/json.ts";
+import { fieldsOf } from "../util/json.ts";
 import type { Shaped } from "./shape.ts";
 import {
   count,
@@ -187,7 +187,7 @@ const shapes = new Map(
  */
 export function recordProblem(value: unknown): string | null {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return "it is no JSON object";
-  const record = members(value);
+  const record = fieldsOf(value);
   const { event } = record;
   const shape = shapes.get(event as string);
   if (shape === undefined) {
@@ -210,7 +210,7 @@ function entriesAreWhole({ first, last, runs: terms }: ProgressRecord): boolean 
 
 /** The version of an opener that this release cannot read; null for all other lines. */
 export function foreignVersion(value: unknown): number | null {
-  const { format, version } = members(value);
+  const { format, version } = fieldsOf(value);
   const isForeign = format === RECORDING_FORMAT && version !== RECORDING_VERSION;
   return isForeign && typeof version === "number" ? version : null;
 }

@@ -1,4 +1,4 @@
-import { isCount, members } from "../util/json.ts";
+import { fieldsOf, isCount } from "../util/json.ts";
 
 /** Descriptions of JSON objects. They give the objects' types, and are used to validate them. */
 
@@ -51,7 +51,7 @@ export function pairOf<First, Second>(first: FieldCheck<First>, second: FieldChe
 }
 
 export function object<Members extends Shape>(shape: Members): FieldCheck<Shaped<Members>> {
-  return (value): value is Shaped<Members> => firstInvalidField(members(value), shape) === null;
+  return (value): value is Shaped<Members> => firstInvalidField(fieldsOf(value), shape) === null;
 }
 
 /** Name of the first member that does not fit; null when all do. */

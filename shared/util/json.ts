@@ -30,7 +30,7 @@ function reviveFlags(
 }
 
 /** The members of a JSON object; none for anything else. */
-export function members(value: unknown): Readonly<Record<string, unknown>> {
+export function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
 }
 

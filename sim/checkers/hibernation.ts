@@ -1,6 +1,6 @@
 import { FIRST_CATCH_UP_MS } from "../../worker/config/defaults.ts";
-import type { SimulatedObject } from "../cluster/simulated-object.ts";
-import { objectsAmong } from "../cluster/simulated-object.ts";
+import type { SimulatedDurableObject } from "../cluster/simulated-durable-object.ts";
+import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { hasMajority } from "../invariants/members.ts";
 import type { Random } from "../random.ts";
 import type { Recovery } from "./recovery.ts";
@@ -39,32 +39,32 @@ function waitFor(
 }
 
 export function evictAll({ cluster }: Recovery): void {
-  for (const object of objectsAmong(cluster.machines)) {
-    object.isKeptRunning = false;
-    object.evict();
+  for (const durableObject of durableObjectsAmong(cluster.machines)) {
+    durableObject.isKeptRunning = false;
+    durableObject.evict();
   }
 }
 
 /** Starts all objects that are not down, so that they can be compared. */
 export function keepRunning({ cluster }: Recovery): void {
-  for (const object of objectsAmong(cluster.machines).filter(({ isDown }) => !isDown)) {
-    object.isKeptRunning = true;
-    object.start();
+  for (const durableObject of durableObjectsAmong(cluster.machines).filter(({ isDown }) => !isDown)) {
+    durableObject.isKeptRunning = true;
+    durableObject.start();
   }
 }
 
 /** The clients have stopped. One member is down for a while, and then a majority. Leaves all objects running. */
 export async function hibernate(recovery: Recovery, random: Random): Promise<void> {
-  const living = random.shuffle(objectsAmong(members(recovery)).filter(({ isDown }) => !isDown));
+  const living = random.shuffle(durableObjectsAmong(members(recovery)).filter(({ isDown }) => !isDown));
   await awaitRest(recovery, "after the clients");
   await missEntry(recovery, living);
   await loseMajority(recovery, living, random);
   keepRunning(recovery);
-  for (const object of living) object.reach(() => object.node?.wake());
+  for (const durableObject of living) durableObject.reach(() => durableObject.node?.wake());
 }
 
 /** A member misses an entry, and gets it by the leader's alarm alone. */
-async function missEntry(recovery: Recovery, [away, ...others]: SimulatedObject[]): Promise<void> {
+async function missEntry(recovery: Recovery, [away, ...others]: SimulatedDurableObject[]): Promise<void> {
   const { logs } = recovery.cluster.monitor;
   const [asked] = others;
   if (away === undefined || asked === undefined) return;
@@ -87,36 +87,40 @@ async function missEntry(recovery: Recovery, [away, ...others]: SimulatedObject[
   await awaitRest(recovery, `after the return of ${away.id}`);
 }
 
-async function loseMajority(recovery: Recovery, living: SimulatedObject[], random: Random): Promise<void> {
+async function loseMajority(
+  recovery: Recovery,
+  living: SimulatedDurableObject[],
+  random: Random,
+): Promise<void> {
   const up = living.slice(0, Math.floor((living.length - 1) / 2));
   const down = living.slice(up.length);
   if (up.length === 0) return;
-  for (const object of down) object.crash(random.chance(0.5));
-  for (const object of up) await ask(recovery, object);
+  for (const durableObject of down) durableObject.crash(random.chance(0.5));
+  for (const durableObject of up) await ask(recovery, durableObject);
   await awaitRest(recovery, `while only ${up.map(({ id }) => id)} can be reached`);
   recovery.cluster.counts.add("objects: rested as a minority");
-  for (const object of down) object.start();
+  for (const durableObject of down) durableObject.start();
 }
 
-async function ask(recovery: Recovery, object: SimulatedObject): Promise<void> {
+async function ask(recovery: Recovery, durableObject: SimulatedDurableObject): Promise<void> {
   let hasHeard = false;
-  recovery.ask(object, () => {
+  recovery.ask(durableObject, () => {
     hasHeard = true;
   });
   await recovery.runUntil(() => hasHeard, answerMs);
 }
 
-function checkStoredCommit(recovery: Recovery, objects: readonly SimulatedObject[]): void {
+function checkStoredCommit(recovery: Recovery, durableObjects: readonly SimulatedDurableObject[]): void {
   const { committedIndex } = recovery.cluster.monitor.logs;
-  for (const object of objects) {
-    const stored = storedCommit(recovery, object);
+  for (const durableObject of durableObjects) {
+    const stored = storedCommit(recovery, durableObject);
     if (stored === committedIndex) continue;
-    const what = `${object.id} is at rest with ${stored} stored as committed, of ${committedIndex}`;
+    const what = `${durableObject.id} is at rest with ${stored} stored as committed, of ${committedIndex}`;
     throw stuck(recovery, "stored-commit-is-true", what);
   }
 }
 
-function storedCommit({ cluster }: Recovery, { id }: SimulatedObject): number {
+function storedCommit({ cluster }: Recovery, { id }: SimulatedDurableObject): number {
   const { applied, committed } = cluster.monitor.logs.of(id).durable;
   return Math.max(applied, committed ?? 0);
 }

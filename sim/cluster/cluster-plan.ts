@@ -70,13 +70,15 @@ export function drawCluster<Machine extends StateMachine>(
 }
 
 /** An object has one address, and lists all others with their ids. */
-export function asObjects<Machine extends StateMachine>(plan: ClusterPlan<Machine>): ClusterPlan<Machine> {
+export function asDurableObjects<Machine extends StateMachine>(
+  plan: ClusterPlan<Machine>,
+): ClusterPlan<Machine> {
   const all = plan.machines.map(({ options: { id, address } }) => ({ id, address }));
   const machines = plan.machines.map(({ options, startsAt }) => {
     const { id, address } = options;
     const peers = all.filter((peer) => peer.id !== id);
     return {
-      options: { ...options, peers, advertise: address, isObject: true },
+      options: { ...options, peers, advertise: address, runsAsDurableObject: true },
       addresses: [address],
       startsAt,
     };

@@ -1,5 +1,5 @@
 import type { Clock } from "../../shared/node/ports.ts";
-import { ObjectClock } from "../../worker/platform/clock.ts";
+import { DurableObjectClock } from "../../worker/platform/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** 1 January 2026. */
@@ -53,8 +53,8 @@ export class MachineClock {
   }
 
   /** The clock of an object's instance, which has only `Date.now()` and `setTimeout`. `later` takes true time. */
-  ofObject(later: (delayMs: number, task: () => void) => void): ObjectClock {
-    return new ObjectClock({
+  ofDurableObject(later: (delayMs: number, task: () => void) => void): DurableObjectClock {
+    return new DurableObjectClock({
       now: () => this.wallTime(),
       after: (delayMs, task) => {
         let isCancelled = false;

@@ -32,8 +32,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly advertise: string | null;
   /** It announces its address to its peers, as membership changes require. */
   readonly announces?: boolean;
-  /** It is a Durable Object (simulated-object.ts). */
-  readonly isObject?: boolean;
+  /** It is a Durable Object (simulated-durable-object.ts). */
+  readonly runsAsDurableObject?: boolean;
   /** It is a member of a group, and blank until it is called. */
   readonly founding?: Configuration;
   readonly dropsCachesWhenQuiet?: boolean;
@@ -168,7 +168,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       failed: () => this.#onStorageFailed(process),
     });
     const later = (delayMs: number, task: () => void) => process.later(delayMs, task);
-    const ownClock = this.options.isObject ? clock.ofObject(later) : clock.ofProcess();
+    const ownClock = this.options.runsAsDurableObject ? clock.ofDurableObject(later) : clock.ofProcess();
     const parts = { clock: ownClock, stateMachine: createStateMachine(), disk };
     const process: SimulatedProcess<Machine> = new SimulatedProcess<Machine>(parts, scheduler, this.#random);
     this.process = process;
@@ -217,7 +217,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
           process,
           { ...this.#world, observer },
           this.#random,
-          !options.isObject,
+          !options.runsAsDurableObject,
         ),
         diskSpace: () => ({ used: this.usedBytes, quota: this.quota, free: LARGE_QUOTA }),
       },

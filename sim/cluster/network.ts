@@ -16,7 +16,7 @@ export interface Endpoint {
 }
 
 /** How a call ends. At most one of these is called; none when no answer comes. */
-interface CallCallbacks {
+interface RpcRpcbacks {
   replied(reply: TransportReply): void;
   /** `refused`: the call did not arrive, and never will. */
   failed(failure: "refused" | "broken"): void;
@@ -44,12 +44,12 @@ const meanRetryMs = [10, 200];
 /** For so long a proxy repeats a request whose connection breaks. */
 const maxRetryMs = 1000;
 
-interface SimulatedCall {
+interface SimulatedRpc {
   readonly from: Endpoint;
   readonly to: Endpoint;
   readonly body: ExchangeBody;
   readonly sentAt: number;
-  readonly end: CallCallbacks;
+  readonly end: RpcRpcbacks;
   readonly inOrder: InOrder;
   /** It was sent twice: if one copy is refused, the other may still arrive. */
   readonly duplicated: boolean;
@@ -67,7 +67,7 @@ export class SimulatedNetwork {
   /** Addresses without a machine. */
   readonly #vacant = new Map<string, "closed" | "silent">();
   /** The calls that have not ended. */
-  readonly #calls = new Set<SimulatedCall>();
+  readonly #rpcs = new Set<SimulatedRpc>();
   /** By sender and receiver: when the newest message that has arrived was sent. */
   readonly #newest = new Map<string, number>();
   readonly #rejects = new Set<Cut>();
@@ -126,7 +126,7 @@ export class SimulatedNetwork {
   /** Breaks the calls over these links, and refuses new ones until the returned function is called. */
   reject(links: Cut): () => void {
     this.#rejects.add(links);
-    for (const call of [...this.#calls]) if (links(call.from.id, call.to.id)) this.#fail(call, "broken");
+    for (const rpc of [...this.#rpcs]) if (links(rpc.from.id, rpc.to.id)) this.#fail(rpc, "broken");
     return () => this.#rejects.delete(links);
   }
 
@@ -134,7 +134,7 @@ export class SimulatedNetwork {
     from: Endpoint,
     address: string,
     body: ExchangeBody,
-    end: CallCallbacks,
+    end: RpcRpcbacks,
     inOrder: InOrder = (arrive) => arrive(),
   ): void {
     const to = this.#endpoints.get(address);
@@ -149,7 +149,7 @@ export class SimulatedNetwork {
       return;
     }
     const duplicated = !this.deliversOnce && this.#draws(from, to, this.profile.duplicateRate);
-    const call: SimulatedCall = {
+    const rpc: SimulatedRpc = {
       from,
       to,
       body,
@@ -160,24 +160,24 @@ export class SimulatedNetwork {
       arrived: false,
       breaks: 0,
     };
-    this.#calls.add(call);
+    this.#rpcs.add(rpc);
     if (duplicated) {
       this.#counts.add("duplicates");
-      this.#repeat(call);
+      this.#repeat(rpc);
     }
-    this.#request(call);
+    this.#request(rpc);
   }
 
-  #repeat(call: SimulatedCall): void {
+  #repeat(rpc: SimulatedRpc): void {
     const afterMs = this.#random.exponential(this.#random.pick(meanRetryMs));
-    this.#scheduler.after(afterMs, () => this.#request(call));
+    this.#scheduler.after(afterMs, () => this.#request(rpc));
   }
 
   /** A process has ended: its machine closes the connections. */
   processEnded(endpoint: Endpoint): void {
-    for (const call of [...this.#calls]) {
-      if (call.to === endpoint && call.arrived) this.#break(call);
-      if (call.from === endpoint) this.#calls.delete(call);
+    for (const rpc of [...this.#rpcs]) {
+      if (rpc.to === endpoint && rpc.arrived) this.#break(rpc);
+      if (rpc.from === endpoint) this.#rpcs.delete(rpc);
     }
     for (const other of new Set(this.#endpoints.values())) {
       if (other === endpoint || this.isCut(endpoint.id, other.id)) continue;
@@ -186,14 +186,14 @@ export class SimulatedNetwork {
   }
 
   /** The receiver ended before its reply arrived. */
-  #break(call: SimulatedCall): void {
-    if (!this.repeatsBroken || this.#scheduler.now > call.sentAt + maxRetryMs) {
-      this.#fail(call, "broken");
+  #break(rpc: SimulatedRpc): void {
+    if (!this.repeatsBroken || this.#scheduler.now > rpc.sentAt + maxRetryMs) {
+      this.#fail(rpc, "broken");
       return;
     }
     this.#counts.add("repeated after a break");
-    call.breaks++;
-    this.#repeat(call);
+    rpc.breaks++;
+    this.#repeat(rpc);
   }
 
   /** Dials a machine once, after its connection has closed. */
@@ -206,60 +206,60 @@ export class SimulatedNetwork {
     });
   }
 
-  #request(call: SimulatedCall): void {
-    const { from, to } = call;
-    if (this.#loses(call, from, to, "requests")) return;
+  #request(rpc: SimulatedRpc): void {
+    const { from, to } = rpc;
+    if (this.#loses(rpc, from, to, "requests")) return;
     this.#scheduler.after(this.#delay(from, to), () => {
-      if (!this.isCut(from.id, to.id) && to.port !== "silent") call.inOrder(() => this.#arrive(call));
+      if (!this.isCut(from.id, to.id) && to.port !== "silent") rpc.inOrder(() => this.#arrive(rpc));
     });
   }
 
-  #arrive(call: SimulatedCall): void {
-    const { from, to, breaks } = call;
+  #arrive(rpc: SimulatedRpc): void {
+    const { from, to, breaks } = rpc;
     if (to.port === "closed") {
-      if (call.arrived) this.#break(call);
-      else this.#fail(call, call.duplicated ? "broken" : "refused");
+      if (rpc.arrived) this.#break(rpc);
+      else this.#fail(rpc, rpc.duplicated ? "broken" : "refused");
       return;
     }
-    this.#noteArrival(call);
-    call.arrived = true;
+    this.#noteArrival(rpc);
+    rpc.arrived = true;
     this.onRequest?.(to.id);
     const reply = (made: TransportReply) => {
-      if (call.breaks === breaks) this.#reply(call, made);
+      if (rpc.breaks === breaks) this.#reply(rpc, made);
     };
-    to.receive(call.body, reply, from.id);
+    to.receive(rpc.body, reply, from.id);
   }
 
-  #reply(call: SimulatedCall, reply: TransportReply): void {
-    const { from, to, breaks } = call;
-    if (!this.#calls.has(call)) return;
-    if (this.#loses(call, to, from, "replies")) return;
+  #reply(rpc: SimulatedRpc, reply: TransportReply): void {
+    const { from, to, breaks } = rpc;
+    if (!this.#rpcs.has(rpc)) return;
+    if (this.#loses(rpc, to, from, "replies")) return;
     this.#scheduler.after(this.#delay(to, from), () => {
       // A reply that is in flight when its connection breaks is lost.
-      if (this.isCut(to.id, from.id) || call.breaks > breaks) return;
-      if (this.#calls.delete(call)) call.end.replied(reply);
+      if (this.isCut(to.id, from.id) || rpc.breaks > breaks) return;
+      if (this.#rpcs.delete(rpc)) rpc.end.replied(reply);
     });
   }
 
-  #fail(call: SimulatedCall, failure: "refused" | "broken"): void {
-    const { from, to } = call;
+  #fail(rpc: SimulatedRpc, failure: "refused" | "broken"): void {
+    const { from, to } = rpc;
     if (this.isCut(to.id, from.id)) return;
     this.#scheduler.after(this.#delay(to, from), () => {
-      if (this.#calls.delete(call)) call.end.failed(failure);
+      if (this.#rpcs.delete(rpc)) rpc.end.failed(failure);
     });
   }
 
-  #noteArrival({ from, to, sentAt }: SimulatedCall): void {
+  #noteArrival({ from, to, sentAt }: SimulatedRpc): void {
     const way = `${from.id} ${to.id}`;
     const newest = this.#newest.get(way) ?? 0;
     if (sentAt < newest) this.#counts.add("reordered");
     this.#newest.set(way, Math.max(newest, sentAt));
   }
 
-  #loses(call: SimulatedCall, from: Endpoint, to: Endpoint, what: "requests" | "replies"): boolean {
+  #loses(rpc: SimulatedRpc, from: Endpoint, to: Endpoint, what: "requests" | "replies"): boolean {
     if (!this.isCut(from.id, to.id) && !this.#draws(from, to, this.profile.lossRate)) return false;
     this.#counts.add(`lost ${what}`);
-    if (this.#random.chance(0.2)) this.#fail(call, "broken");
+    if (this.#random.chance(0.2)) this.#fail(rpc, "broken");
     return true;
   }
 

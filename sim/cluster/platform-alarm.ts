@@ -1,6 +1,6 @@
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { AlarmReason } from "../../shared/node/node-options.ts";
-import { ObjectAlarm } from "../../worker/durable-object/alarm.ts";
+import { DurableObjectAlarm } from "../../worker/durable-object/alarm.ts";
 import type { Random } from "../random.ts";
 import type { MachineClock } from "./machine-clock.ts";
 import type { MachineGlobals } from "./machine-globals.ts";
@@ -17,7 +17,7 @@ interface AlarmOwner {
 }
 
 /**
- * An object's alarm: the real `ObjectAlarm`, called as worker/durable-object/node.ts calls it. The stored
+ * An object's alarm: the real `DurableObjectAlarm`, called as worker/durable-object/node.ts calls it. The stored
  * time follows the object's time of day, and outlives its instances.
  */
 export class PlatformAlarm {
@@ -28,9 +28,9 @@ export class PlatformAlarm {
   #stored: number | null = null;
   /** Rises with each timer, so that an earlier one has no effect. */
   #setting = 0;
-  #instance!: ObjectAlarm;
+  #instance!: DurableObjectAlarm;
   /** The instance whose handler runs. The platform begins no second one meanwhile. */
-  #handling: { readonly instance: ObjectAlarm; readonly isAlive: () => boolean } | null = null;
+  #handling: { readonly instance: DurableObjectAlarm; readonly isAlive: () => boolean } | null = null;
 
   constructor(scheduler: Scheduler, clock: MachineClock, random: Random, owner: AlarmOwner) {
     this.#scheduler = scheduler;
@@ -51,7 +51,7 @@ export class PlatformAlarm {
       this.#schedule();
     };
     const storage = { setAlarm: store, deleteAlarm: () => store(null) };
-    this.#instance = new ObjectAlarm(storage, this.#stored, () => {}, mayBeProgram);
+    this.#instance = new DurableObjectAlarm(storage, this.#stored, () => {}, mayBeProgram);
   }
 
   follow(reason: AlarmReason, node: RaftNode): void {

@@ -1,5 +1,5 @@
 import type { Host, Timer } from "../../shared/node/ports.ts";
-import { ObjectClock } from "../../worker/platform/clock.ts";
+import { DurableObjectClock } from "../../worker/platform/clock.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import { PaceInvariant } from "../invariants/pace.ts";
 import type { Random } from "../random.ts";
@@ -48,7 +48,7 @@ export function createSimulatedHost(
   };
   return {
     clock: process.clock,
-    timer: process.clock instanceof ObjectClock ? process.clock.tickingWith(timer) : timer,
+    timer: process.clock instanceof DurableObjectClock ? process.clock.tickingWith(timer) : timer,
     transport: createSimulatedTransport(machine, clock, process, surroundings, pipelines),
     // A turn takes virtual time, so that a busy loop is detected.
     defer(task) {

@@ -1,5 +1,5 @@
 import type { ExchangeBody, Transport, TransportFailure, TransportReply } from "../../shared/node/ports.ts";
-import { MAX_PIPELINED_CALLS, TransportError } from "../../shared/node/ports.ts";
+import { MAX_PIPELINED_RPCS, TransportError } from "../../shared/node/ports.ts";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import type { MachineClock } from "./machine-clock.ts";
@@ -31,7 +31,7 @@ interface AwaitedReply {
 /** One connection. Requests and replies arrive in order, so nothing arrives behind one that was lost. */
 class SimulatedStream {
   /** In flight, oldest first. */
-  readonly calls: AwaitedReply[] = [];
+  readonly rpcs: AwaitedReply[] = [];
   /** The requests that wait for earlier ones, by their number. */
   readonly #held = new Map<number, () => void>();
   #sent = 0;
@@ -73,14 +73,14 @@ export function createSimulatedTransport(
     const key = `${lane} ${address}`;
     const isShared = pipelines && lane !== undefined && to !== undefined && to.id !== WITHOUT_PIPELINE;
     const stream = isShared ? getOrAdd(streams, key, () => new SimulatedStream()) : new SimulatedStream();
-    const { calls } = stream;
-    if (calls.length >= MAX_PIPELINED_CALLS) {
+    const { rpcs } = stream;
+    if (rpcs.length >= MAX_PIPELINED_RPCS) {
       // The node would take an error of `post` for a failed call.
       scheduler.after(0, () => {
         throw new Error(`${machine.id} pipelines too many calls to ${address}`);
       });
     }
-    if (calls.length > 0 && to !== undefined) {
+    if (rpcs.length > 0 && to !== undefined) {
       if (lane === "entries") counts.add("pipelined calls with entries");
       for (const { type } of readExchange(body, to.id).messages ?? []) {
         if (PIPELINED[type]) counts.add(PIPELINED[type]);
@@ -88,37 +88,37 @@ export function createSimulatedTransport(
       }
     }
     const release = () => streams.get(key) === stream && streams.delete(key);
-    const fail = (call: AwaitedReply, failure: TransportFailure) =>
+    const fail = (rpc: AwaitedReply, failure: TransportFailure) =>
       process.deliver(() => {
         // Nearly every timeout comes after the reply, and an error is costly to make.
-        if (!calls.includes(call)) return;
-        if (calls.length > 1) counts.add("broken pipelines");
+        if (!rpcs.includes(rpc)) return;
+        if (rpcs.length > 1) counts.add("broken pipelines");
         release();
-        for (const one of calls.splice(0)) {
-          const cause = one === call ? failure : "broken";
+        for (const one of rpcs.splice(0)) {
+          const cause = one === rpc ? failure : "broken";
           one.reject(new TransportError(cause, `${address}: ${cause}`));
         }
       });
-    const awaitReply = (call: AwaitedReply) =>
-      scheduler.after(clock.trueMs(call.timeoutMs), () => fail(call, "timeout"));
+    const awaitReply = (rpc: AwaitedReply) =>
+      scheduler.after(clock.trueMs(rpc.timeoutMs), () => fail(rpc, "timeout"));
     const takeReplies = () => {
-      const [oldest] = calls;
-      for (let call = calls[0]; call?.reply; call = calls[0]) {
-        calls.shift();
-        call.resolve(call.reply);
+      const [oldest] = rpcs;
+      for (let rpc = rpcs[0]; rpc?.reply; rpc = rpcs[0]) {
+        rpcs.shift();
+        rpc.resolve(rpc.reply);
       }
-      if (calls[0] === undefined) release();
-      else if (calls[0] !== oldest) awaitReply(calls[0]);
+      if (rpcs[0] === undefined) release();
+      else if (rpcs[0] !== oldest) awaitReply(rpcs[0]);
     };
     return new Promise((resolve, reject) => {
-      const call: AwaitedReply = { timeoutMs, resolve, reject };
-      if (calls.push(call) === 1) awaitReply(call);
+      const rpc: AwaitedReply = { timeoutMs, resolve, reject };
+      if (rpcs.push(rpc) === 1) awaitReply(rpc);
       const replied = (reply: TransportReply) =>
         process.deliver(() => {
-          call.reply = reply;
+          rpc.reply = reply;
           takeReplies();
         });
-      const failed = (failure: TransportFailure) => fail(call, failure);
+      const failed = (failure: TransportFailure) => fail(rpc, failure);
       network.post(machine, address, body, { replied, failed }, stream.nextInOrder());
     });
   }

@@ -32,7 +32,7 @@ export class AddressChanges {
   /** Before the first start of a machine that joins. Returns the names under which it is counted once it has arrived. */
   addFaults(machine: SimulatedMachine): string[] {
     const kinds =
-      !machine.options.isObject && this.#random.chance(wrongProbability)
+      !machine.options.runsAsDurableObject && this.#random.chance(wrongProbability)
         ? [this.#announceWrongly(machine)]
         : [];
     // With small messages a distant machine could never catch up with the clients.
@@ -70,7 +70,12 @@ export class AddressChanges {
   /** Once in a run: two members that move at one time may not find each other. */
   move(machine: SimulatedMachine): void {
     const { network, monitor, counts } = this.#cluster;
-    if (this.#hasMoved || machine.options.isObject || machine.process === null || !this.#knowsAll(machine))
+    if (
+      this.#hasMoved ||
+      machine.options.runsAsDurableObject ||
+      machine.process === null ||
+      !this.#knowsAll(machine)
+    )
       return;
     if (this.#cluster.machines.some((one) => this.#wouldLose(one, machine))) return;
     this.#hasMoved = true;

@@ -24,7 +24,7 @@ export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, fa
     return () => true;
   }
   // The platform has no copies of an object.
-  if (cluster.machines.some(({ options }) => options.isObject)) return () => true;
+  if (cluster.machines.some(({ options }) => options.runsAsDurableObject)) return () => true;
   const kind = refusedKinds[Math.floor(refused.float() / refusedShare)];
   return kind === undefined ? () => true : refuseDirectory(kind, refused, cluster, faults);
 }

@@ -1,6 +1,6 @@
 import type { SimulatedCluster } from "../cluster/machine.ts";
 import { pickMachine } from "../cluster/machine.ts";
-import { objectsAmong, SimulatedObject } from "../cluster/simulated-object.ts";
+import { durableObjectsAmong, SimulatedDurableObject } from "../cluster/simulated-durable-object.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
@@ -12,26 +12,26 @@ const maxPausesMs = [0, 0, 50, 1000];
 const maxReplacedRunMs = 2500;
 
 /** The platform evicts objects, quiet or awake, and replaces instances that still run. `rate`: see `faultRate`. */
-export function evictObjects(seed: number, cluster: SimulatedCluster, rate = 1): void {
+export function evictDurableObjects(seed: number, cluster: SimulatedCluster, rate = 1): void {
   const random = new Random(seed, "evictions");
   const { machines, counts } = cluster;
   counts.add("clusters of objects");
 
   duringFaults(cluster, random, random.pick(quietGapsMs), () => {
-    for (const object of objectsAmong(machines))
-      if (object.node?.isQuiet && random.chance(0.5)) object.evict();
+    for (const durableObject of durableObjectsAmong(machines))
+      if (durableObject.node?.isQuiet && random.chance(0.5)) durableObject.evict();
   });
 
   duringFaults(cluster, random, random.pick(awakeGapsMs) / rate, () => {
     const chosen = random.chance(0.3) ? machines : [pickMachine(machines, random, 0.5)];
-    const evicted = chosen.filter((object) => object.evict());
+    const evicted = chosen.filter((durableObject) => durableObject.evict());
     if (evicted.length > 1) counts.add("objects: all evicted at once");
   });
 
   duringFaults(cluster, random, random.pick(replacedGapsMs) / rate, () => {
-    const object = pickMachine(machines, random, 0.6);
-    if (!(object instanceof SimulatedObject)) return;
-    object.replaceInstance({
+    const durableObject = pickMachine(machines, random, 0.6);
+    if (!(durableObject instanceof SimulatedDurableObject)) return;
+    durableObject.replaceInstance({
       pausedMs: random.between(0, random.pick(maxPausesMs)),
       runsMs: random.between(0, maxReplacedRunMs),
       writeFails: random.chance(0.2),

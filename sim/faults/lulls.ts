@@ -27,21 +27,23 @@ export class Lulls {
   readonly #random: Random;
   readonly #cluster: SimulatedCluster;
   readonly #mayBeQuiet: boolean;
-  readonly #areObjects: boolean;
+  readonly #areDurableObjects: boolean;
   readonly #afterMs: number;
   readonly #awayAfterMs: number;
   readonly #cuts = new Set<Cut>();
   #until = 0;
   #isHeld = false;
 
-  constructor(seed: number, cluster: SimulatedCluster, areObjects = false) {
+  constructor(seed: number, cluster: SimulatedCluster, areDurableObjects = false) {
     this.#random = new Random(seed, "lulls");
     this.#cluster = cluster;
-    this.#mayBeQuiet = this.#random.chance(lullProbability) || areObjects;
-    this.#areObjects = areObjects;
+    this.#mayBeQuiet = this.#random.chance(lullProbability) || areDurableObjects;
+    this.#areDurableObjects = areDurableObjects;
     // Objects may become quiet between two requests of a client, long before the next heartbeat.
     this.#afterMs =
-      areObjects && this.#random.chance(0.5) ? this.#random.between(1, 20) : this.#random.between(20, 600);
+      areDurableObjects && this.#random.chance(0.5)
+        ? this.#random.between(1, 20)
+        : this.#random.between(20, 600);
     this.#awayAfterMs = this.#random.between(300, 5000);
     if (this.#mayBeQuiet) cluster.counts.add("clusters that may fall silent");
   }
@@ -49,7 +51,7 @@ export class Lulls {
   /** Limits of the next machine. Some machines of a cluster do not become quiet as leaders. */
   drawLimits(): Partial<RaftLimits> {
     if (!this.#mayBeQuiet) return {};
-    const quiesceAfterMs = this.#areObjects || this.#random.chance(0.8) ? this.#afterMs : 0;
+    const quiesceAfterMs = this.#areDurableObjects || this.#random.chance(0.8) ? this.#afterMs : 0;
     return { quiesceAfterMs, awayAfterMs: this.#awayAfterMs };
   }
 

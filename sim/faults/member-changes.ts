@@ -5,7 +5,7 @@ import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { pickMachine } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
-import { createMachine } from "../cluster/simulated-object.ts";
+import { createMachine } from "../cluster/simulated-durable-object.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { roleIn } from "../invariants/members.ts";
 import { Random } from "../random.ts";
@@ -108,7 +108,7 @@ export class MemberChanges {
 
   /** An object's name is its id and its address, and no other object ever has it. */
   get #reusesNames(): boolean {
-    return !this.#cluster.machines.some(({ options }) => options.isObject);
+    return !this.#cluster.machines.some(({ options }) => options.runsAsDurableObject);
   }
 
   #change(): void {

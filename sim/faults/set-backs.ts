@@ -1,8 +1,8 @@
 import type { Command } from "../../shared/node/state-machine/command.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import type { SimulatedCluster } from "../cluster/machine.ts";
-import type { SimulatedObject } from "../cluster/simulated-object.ts";
-import { objectsAmong } from "../cluster/simulated-object.ts";
+import type { SimulatedDurableObject } from "../cluster/simulated-durable-object.ts";
+import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { Random } from "../random.ts";
 
 /** The events that a long run must have. */
@@ -27,24 +27,26 @@ const MAX_ATTEMPTS = 3;
  *
  * `write`: a command that stores the value under a key of its own, so that no later write hides a difference.
  */
-export async function setObjectsBack(
+export async function setDurableObjectsBack(
   seed: number,
   cluster: SimulatedCluster,
   write: (value: string) => Command,
 ): Promise<void> {
   const { scheduler, monitor, counts } = cluster;
   const random = new Random(seed, "set-backs");
-  const objects = objectsAmong(cluster.machines).filter((one) => !one.hasLostDisk && !one.isRetired);
-  if (objects.length < 3) return;
+  const durableObjects = durableObjectsAmong(cluster.machines).filter(
+    (one) => !one.hasLostDisk && !one.isRetired,
+  );
+  if (durableObjects.length < 3) return;
   monitor.watchOnly(["replicas-agree", "node-does-not-fail"]);
   let values = 0;
 
-  for (const object of objects) object.start();
-  await writeAt(objects[0]!, 1);
-  const leader = objects.find(({ isLeader }) => isLeader);
+  for (const durableObject of durableObjects) durableObject.start();
+  await writeAt(durableObjects[0]!, 1);
+  const leader = durableObjects.find(({ isLeader }) => isLeader);
   if (leader === undefined) return;
-  const followers = random.shuffle(objects.filter((one) => one !== leader));
-  const holders = followers.splice(0, Math.floor(objects.length / 2));
+  const followers = random.shuffle(durableObjects.filter((one) => one !== leader));
+  const holders = followers.splice(0, Math.floor(durableObjects.length / 2));
   leader.crash(false);
   const earlier = leader.copyDisk();
   leader.start();
@@ -66,24 +68,24 @@ export async function setObjectsBack(
       if (holder.node !== null) holder.evict();
     }
   }
-  for (const object of [leader, ...followers]) object.start();
+  for (const durableObject of [leader, ...followers]) durableObject.start();
   // A log that stays shorter is easier to detect.
   await writeAt(leader, random.chance(0.75) ? lost + random.int(0, 1) : lost - 1);
   if (random.chance(0.5)) leader.evict();
   for (const holder of holders) holder.start();
 
   const states = new Map<number, string>();
-  for (const object of random.shuffle([...objects])) await compareAt(object, states);
+  for (const durableObject of random.shuffle([...durableObjects])) await compareAt(durableObject, states);
   await run(REST_MS);
-  for (const object of random.shuffle([...objects])) await compareAt(object, states);
+  for (const durableObject of random.shuffle([...durableObjects])) await compareAt(durableObject, states);
 
-  async function writeAt(object: SimulatedObject, times: number): Promise<void> {
+  async function writeAt(durableObject: SimulatedDurableObject, times: number): Promise<void> {
     for (let time = 0; time < times; time++) {
       const { schema, bytes } = write(`set-back-${++values}`);
       for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++)
         if (
-          await ask(object, () =>
-            object.node?.execute(schema, bytes, { timeoutMs: TIMEOUT_MS, forward: true }),
+          await ask(durableObject, () =>
+            durableObject.node?.execute(schema, bytes, { timeoutMs: TIMEOUT_MS, forward: true }),
           )
         )
           break;
@@ -92,33 +94,43 @@ export async function setObjectsBack(
   }
 
   /** `states`: what earlier reads have seen, by the applied index. */
-  async function compareAt(object: SimulatedObject, states: Map<number, string>): Promise<void> {
-    const wasOut = whyOut(object) !== null;
-    const serves = await ask(object, () => object.node?.read({ timeoutMs: TIMEOUT_MS, forward: true }));
-    const why = whyOut(object);
+  async function compareAt(
+    durableObject: SimulatedDurableObject,
+    states: Map<number, string>,
+  ): Promise<void> {
+    const wasOut = whyOut(durableObject) !== null;
+    const serves = await ask(durableObject, () =>
+      durableObject.node?.read({ timeoutMs: TIMEOUT_MS, forward: true }),
+    );
+    const why = whyOut(durableObject);
     if (why !== null)
       counts.add(`objects: found to ${why.includes("differs") ? "differ" : "have lost data"}`);
-    if (!serves || object.node === null) return;
-    if (wasOut) monitor.report("replicas-agree", `${object.id} serves a read, and takes no part`);
-    const { appliedIndex } = object.node.status(0).raft;
-    const state = object.options.dump(object.process!.stateMachine);
+    if (!serves || durableObject.node === null) return;
+    if (wasOut) monitor.report("replicas-agree", `${durableObject.id} serves a read, and takes no part`);
+    const { appliedIndex } = durableObject.node.status(0).raft;
+    const state = durableObject.options.dump(durableObject.process!.stateMachine);
     const before = states.get(appliedIndex) ?? state;
     if (before !== state)
       monitor.report(
         "replicas-agree",
-        `at entry ${appliedIndex} ${object.id} serves ${state}, another member ${before}`,
+        `at entry ${appliedIndex} ${durableObject.id} serves ${state}, another member ${before}`,
       );
     states.set(appliedIndex, state);
     await run(0);
   }
 
   /** Whether the request has succeeded. */
-  async function ask(object: SimulatedObject, request: () => Promise<unknown> | undefined): Promise<boolean> {
+  async function ask(
+    durableObject: SimulatedDurableObject,
+    request: () => Promise<unknown> | undefined,
+  ): Promise<boolean> {
     let succeeded: boolean | null = null;
     const end = (result: boolean) => () => {
       succeeded = result;
     };
-    object.reach(() => object.process?.deliver(() => void request()?.then(end(true), end(false))));
+    durableObject.reach(() =>
+      durableObject.process?.deliver(() => void request()?.then(end(true), end(false))),
+    );
     await run(2 * TIMEOUT_MS, () => succeeded !== null);
     return succeeded === true;
   }
@@ -136,7 +148,7 @@ export function textWrite(value: string): Command {
   return { schema: TEXT_SCHEMA, bytes: new TextEncoder().encode(`SET ${value}=1`) };
 }
 
-function whyOut({ node }: SimulatedObject): string | null {
+function whyOut({ node }: SimulatedDurableObject): string | null {
   const health = node?.health();
   return health?.healthy === false && /^\w+ \S+ takes no part/.test(health.reason) ? health.reason : null;
 }

@@ -4,7 +4,7 @@ import type { SimulatedCluster } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
 import { SimulatedNetwork } from "../cluster/network.ts";
 import { Scheduler } from "../cluster/scheduler.ts";
-import { SimulatedObject } from "../cluster/simulated-object.ts";
+import { SimulatedDurableObject } from "../cluster/simulated-durable-object.ts";
 import { Counts } from "../counts.ts";
 import { Monitor } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
@@ -50,13 +50,13 @@ export function createGroup(
   const quiesceAfterMs = random.pick([5, 150]);
   for (const id of MEMBER_IDS) {
     const peers = MEMBER_IDS.filter((other) => other !== id);
-    const member = new SimulatedObject(
+    const member = new SimulatedDurableObject(
       {
         id,
         address: addressOf(id),
         advertise: addressOf(id),
         peers: peers.map((peer) => ({ id: peer, address: addressOf(peer) })),
-        isObject: true,
+        runsAsDurableObject: true,
         founding: foundingOf(addressOf),
         dropsCachesWhenQuiet: true,
         timings: defaultTimings,

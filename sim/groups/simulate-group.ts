@@ -1,11 +1,11 @@
 import { FIRST_CATCH_UP_MS } from "../../worker/config/defaults.ts";
 import type { Outcome } from "../checkers/history.ts";
 import type { SimulatedMachine } from "../cluster/machine.ts";
-import { objectsAmong } from "../cluster/simulated-object.ts";
+import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { Counts } from "../counts.ts";
-import { evictObjects } from "../faults/evictions.ts";
+import { evictDurableObjects } from "../faults/evictions.ts";
 import { Faults } from "../faults/faults.ts";
-import { SET_BACK_EVENTS, setObjectsBack } from "../faults/set-backs.ts";
+import { SET_BACK_EVENTS, setDurableObjectsBack } from "../faults/set-backs.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { WorkloadScenario } from "../scenario.ts";
@@ -68,8 +68,9 @@ export async function simulateGroup(
   const registers = scenario?.registers ?? random.pick(REGISTERS);
   const cluster = createGroup(random.fork("cluster"), registers, options);
   const { scheduler, monitor, machines } = cluster;
-  const members = objectsAmong(machines).map(
-    (object) => new SimulatedMember(object, cluster, registers, random.fork(`member ${object.id}`)),
+  const members = durableObjectsAmong(machines).map(
+    (durableObject) =>
+      new SimulatedMember(durableObject, cluster, registers, random.fork(`member ${durableObject.id}`)),
   );
   const workers = ["W1", "W2"].map((name) => new SimulatedWorker(name, cluster, members, random.fork(name)));
   const clients = new GroupClients(cluster, workers, registers, random.fork("clients"));
@@ -80,7 +81,7 @@ export async function simulateGroup(
     await writeAfterFaults();
     await scenario?.settle();
     await deleteAtLast();
-    await setObjectsBack(seed, cluster, (value) => registers.swap(value, value));
+    await setDurableObjectsBack(seed, cluster, (value) => registers.swap(value, value));
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     if (options.watched?.includes(error.invariant) !== false) violation = error;
@@ -106,7 +107,7 @@ export async function simulateGroup(
     });
     faults.start();
     scenario?.start(cluster, faults);
-    evictObjects(random.uint32(), cluster, rate);
+    evictDurableObjects(random.uint32(), cluster, rate);
     const clocks = [...workers, ...machines.map(({ options }) => options)].map(({ clock }) => clock);
     stepClocks(cluster, clocks, random.fork("clocks"));
     void clients.start(random.int(2, 4));

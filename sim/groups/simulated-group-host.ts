@@ -8,7 +8,7 @@ export function simulatedGroupHost(scheduler: Scheduler, clock: MachineClock, na
   let ids = 0;
   return {
     wallTime,
-    within: (limitMs, work) =>
+    withTimeout: (limitMs, work) =>
       Promise.race([
         work,
         new Promise<undefined>((resolve) => scheduler.after(limitMs, () => resolve(undefined))),

@@ -8,7 +8,7 @@ import type { RaftNode } from "../../shared/node/node.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { originOfCall } from "../../shared/storage/entry.ts";
 import type { SimulatedCluster } from "../cluster/machine.ts";
-import type { SimulatedObject } from "../cluster/simulated-object.ts";
+import type { SimulatedDurableObject } from "../cluster/simulated-durable-object.ts";
 import type { Random } from "../random.ts";
 import type { Registers } from "./registers.ts";
 import { simulatedGroupHost } from "./simulated-group-host.ts";
@@ -24,18 +24,23 @@ const shareOfRefusals = 0.04;
 
 /** The simulator's counterpart of worker/groups/group-member.ts: it connects one object to the code of shared/groups. */
 export class SimulatedMember {
-  readonly object: SimulatedObject;
+  readonly durableObject: SimulatedDurableObject;
   readonly #cluster: SimulatedCluster;
   readonly #registers: Registers;
   readonly #random: Random;
   readonly #host: GroupHost;
 
-  constructor(object: SimulatedObject, cluster: SimulatedCluster, registers: Registers, random: Random) {
-    this.object = object;
+  constructor(
+    durableObject: SimulatedDurableObject,
+    cluster: SimulatedCluster,
+    registers: Registers,
+    random: Random,
+  ) {
+    this.durableObject = durableObject;
     this.#cluster = cluster;
     this.#registers = registers;
     this.#random = random;
-    this.#host = simulatedGroupHost(cluster.scheduler, object.options.clock);
+    this.#host = simulatedGroupHost(cluster.scheduler, durableObject.options.clock);
   }
 
   /** Rejects, as the platform does, if the instance ends before it has answered. */
@@ -43,9 +48,9 @@ export class SimulatedMember {
     const { monitor, counts } = this.#cluster;
     return new Promise((resolve, reject) => {
       const onEnd = () => reject(new Error("the object was reset"));
-      if (this.object.isDown) return onEnd();
+      if (this.durableObject.isDown) return onEnd();
       this.#answer(request, timeoutMs, onEnd).then(resolve, (error: unknown) => {
-        if (!(error instanceof RaftLiteError)) return monitor.failed(this.object.id, error);
+        if (!(error instanceof RaftLiteError)) return monitor.failed(this.durableObject.id, error);
         counts.add(error.code);
         resolve(errorAnswer(error));
       });
@@ -59,7 +64,7 @@ export class SimulatedMember {
     let instance: Promise<Instance> | undefined;
     const open = () => (instance ??= this.#open(onEnd));
     const member: FoundingMember = {
-      isBlank: this.#isBlank(this.object),
+      isBlank: this.#isBlank(this.durableObject),
       found: async () => void (await open()),
       askOthers: () => this.#askOthers(),
       node: async () => this.#checked((await open()).node),
@@ -74,15 +79,15 @@ export class SimulatedMember {
     return { value: this.#registers.read(stateMachine)[request.key] ?? "" };
   }
 
-  #isBlank({ id, process }: SimulatedObject): boolean {
+  #isBlank({ id, process }: SimulatedDurableObject): boolean {
     return process === null && this.#cluster.monitor.logs.of(id).durable.clusterId === null;
   }
 
   /** Starts an instance if there is none. An object writes its tables at its first start. */
   #open(onEnd: () => void): Promise<Instance> {
     return new Promise((resolve) => {
-      this.object.reach(() => {
-        const { process } = this.object;
+      this.durableObject.reach(() => {
+        const { process } = this.durableObject;
         if (process === null) return onEnd();
         process.onEnd.add(onEnd);
         process.deliver(() => resolve({ node: process.node!, stateMachine: process.stateMachine }));
@@ -103,13 +108,13 @@ export class SimulatedMember {
 
   #askOthers(): Promise<boolean | null>[] {
     const { machines, network, scheduler } = this.#cluster;
-    const { id } = this.object;
+    const { id } = this.durableObject;
     const travel = () =>
       new Promise<void>((resolve) =>
         scheduler.after(this.#random.between(0.5, network.profile.maxDelayMs), resolve),
       );
-    return (machines as SimulatedObject[])
-      .filter((other) => other !== this.object)
+    return (machines as SimulatedDurableObject[])
+      .filter((other) => other !== this.durableObject)
       .map(async (other) => {
         await travel();
         const answer = other.isDown || network.isCut(id, other.id) ? null : this.#isBlank(other);

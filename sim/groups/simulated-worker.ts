@@ -58,7 +58,9 @@ export class SimulatedWorker {
       const answer = await this.#carry(async () => {
         if (isAnswered && call !== undefined) counts.add("late repeats");
         monitor.does(member, "is asked", { by: this.#name, call });
-        const given = await this.#members.find(({ object }) => object.id === member)!.ask(asked, limitMs);
+        const given = await this.#members
+          .find(({ durableObject }) => durableObject.id === member)!
+          .ask(asked, limitMs);
         monitor.does(member, "answers", { to: this.#name, call, error: given.error?.code });
         if (given.time !== undefined && ++results === 2) counts.add("calls answered twice");
         return given;

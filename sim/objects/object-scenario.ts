@@ -5,7 +5,7 @@ import { isRefusal } from "../../shared/protocol/refusal.ts";
 import { DELETION_SCHEMA } from "../../shared/storage/deletion.ts";
 import { CHANGE_SCHEMA, SESSION_SCHEMA } from "../../shared/storage/entry.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
-import { objectsAmong } from "../cluster/simulated-object.ts";
+import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import type { Faults } from "../faults/faults.ts";
 import type { Registers } from "../groups/registers.ts";
 import type { CommittedCommand } from "../invariants/committed-log.ts";
@@ -137,7 +137,7 @@ export class ObjectScenario implements WorkloadScenario {
       others.some((one) => one.id === id),
     );
     if (mayFail) leader.crash(true);
-    for (const object of objectsAmong(machines)) object.evict();
+    for (const durableObject of durableObjectsAmong(machines)) durableObject.evict();
     await this.#awaitAlarms(
       2 * afterMs + RING_MS,
       mayFail ? `while ${leader.id} is down` : "without a client",

@@ -7,7 +7,7 @@ import type { SimulatedMachine } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
 import { SimulatedNetwork } from "../cluster/network.ts";
 import { Scheduler } from "../cluster/scheduler.ts";
-import { createMachine, SimulatedObject } from "../cluster/simulated-object.ts";
+import { createMachine, SimulatedDurableObject } from "../cluster/simulated-durable-object.ts";
 import { Counts } from "../counts.ts";
 import { Monitor } from "../invariants/monitor.ts";
 import type { InvariantName } from "../invariants/violation.ts";
@@ -21,7 +21,7 @@ export const QUOTA = 3_000_000;
 
 const IDS = ["A", "B", "C"];
 /** Virtual milliseconds in which a command must be answered, or all members must catch up. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 /** Only a few keys are deleted one by one, so that most prefix deletions become range tombstones. */
 const STORE_LIMITS = { deletedKeys: 20 };
 
@@ -69,7 +69,7 @@ export class SpaceCluster {
             advertise: null,
             timings: defaultTimings,
             limits: objects ? { quiesceAfterMs: random.pick([5, 150]) } : {},
-            isObject: objects,
+            runsAsDurableObject: objects,
             compaction: {},
           },
           peers: IDS.filter((other) => other !== id).map((other) => ({
@@ -87,7 +87,7 @@ export class SpaceCluster {
         world,
       );
       machine.quota = QUOTA;
-      if (machine instanceof SimulatedObject) machine.isKeptRunning = true;
+      if (machine instanceof SimulatedDurableObject) machine.isKeptRunning = true;
       network.add(machine, [addressOf(id)]);
       machine.start();
       return machine;
@@ -101,7 +101,7 @@ export class SpaceCluster {
   /** Sends a batch to the leader until the outcome is known. Resolves with false if it is refused for lack of space. */
   async write(operations: readonly Operation[]): Promise<boolean> {
     const bytes = encodeOperations({ atomic: false, operations });
-    for (const end = this.scheduler.now + PATIENCE_MS; this.scheduler.now < end; await this.idle(100)) {
+    for (const end = this.scheduler.now + TIMEOUT_MS; this.scheduler.now < end; await this.idle(100)) {
       let outcome: string | null = null;
       if (this.leader === undefined) this.#wakeAll();
       this.leader?.node?.execute(OPERATIONS_SCHEMA, bytes, { timeoutMs: 5000, forward: false }).then(
@@ -111,13 +111,13 @@ export class SpaceCluster {
       if (this.leader !== undefined) await this.#runUntil(() => outcome !== null, 6000);
       if (outcome === "ok" || outcome === "storage-full") return outcome === "ok";
     }
-    throw this.violation("liveness", `no write within ${PATIENCE_MS} ms`);
+    throw this.violation("liveness", `no write within ${TIMEOUT_MS} ms`);
   }
 
   async idle(ms: number): Promise<void> {
     const end = this.scheduler.now + ms;
     // Quiet objects cause no event.
-    if (this.machines.some(({ options }) => options.isObject)) this.scheduler.at(end, () => {});
+    if (this.machines.some(({ options }) => options.runsAsDurableObject)) this.scheduler.at(end, () => {});
     await this.#runUntil(() => this.scheduler.now >= end, ms);
   }
 
@@ -129,9 +129,9 @@ export class SpaceCluster {
       if (status !== undefined && status.raft.appliedIndex < this.#monitor.logs.committedIndex) node?.wake();
       return status?.leader != null && status.raft.appliedIndex >= this.#monitor.logs.committedIndex;
     };
-    if (await this.#runUntil(() => this.machines.every(isThere), PATIENCE_MS)) return;
+    if (await this.#runUntil(() => this.machines.every(isThere), TIMEOUT_MS)) return;
     const behind = this.machines.filter((machine) => !isThere(machine)).map(({ id }) => id);
-    throw this.violation("liveness", `${behind} did not catch up within ${PATIENCE_MS} ms`);
+    throw this.violation("liveness", `${behind} did not catch up within ${TIMEOUT_MS} ms`);
   }
 
   #wakeAll(): void {

@@ -9,7 +9,7 @@ import { callMachine } from "./client-call.ts";
 const maxThinkMs = 40;
 const maxPauseMs = 400;
 /** A client waits this much longer than the timeout that it gave the node. */
-const patienceMs = 300;
+const graceMs = 300;
 
 /** In these seeds the clients move to the leader, as `createClient` does. Only a follower without clients is spare. */
 export function asksLeader(seed: number): boolean {
@@ -120,7 +120,7 @@ export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machi
       if (!answerIsLost) scheduler.after(this.#random.between(0.1, 2), () => end(outcome));
     };
     const heldMs = operation.type === "read" ? (operation.waitMs ?? 0) : 0;
-    scheduler.after(options.timeoutMs + heldMs + patienceMs, () => end({ type: "unknown" }));
+    scheduler.after(options.timeoutMs + heldMs + graceMs, () => end({ type: "unknown" }));
     scheduler.after(this.#random.between(0.1, 2), () => {
       machine.reach(() => callMachine(cluster, machine, record, options, answer));
     });

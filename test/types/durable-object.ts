@@ -3,21 +3,21 @@ import type { RaftObject } from "../../worker/durable-object/create-raft-object.
 import type { RaftWorker } from "../../worker/front/create-raft-worker.ts";
 import type {
   DurableObjectBase,
-  ObjectNamespace,
-  ObjectState,
+  PlatformNamespace,
+  PlatformState,
 } from "../../worker/platform/platform-types.ts";
 
 /**
  * The platform constructs objects and calls Workers with types of its own, which the package only knows by their shape.
  * This file compiles only while they fit; it is never run.
  */
-export function asObjectState(state: DurableObjectState): ObjectState {
+export function asObjectState(state: DurableObjectState): PlatformState {
   return state;
 }
 
 export function asObjectNamespace(
   namespace: DurableObjectNamespace<DurableObject & RaftObject>,
-): ObjectNamespace {
+): PlatformNamespace {
   return namespace;
 }
 

@@ -36,7 +36,7 @@ it("others have their turn while a long log is verified", async () => {
       fetch: undefined,
       quiet: false,
       resumesTerm: false,
-      callDepth: { next: 3, record: () => undefined },
+      requestDepth: { next: 3, record: () => undefined },
       onAlarmReason: () => undefined,
       onQuiet: () => undefined,
       onFatal: (error) => expect.unreachable(String(error)),

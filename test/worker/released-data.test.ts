@@ -70,7 +70,7 @@ function open(
     fetch: undefined,
     quiet: false,
     resumesTerm: false,
-    callDepth: { next: 3, record: () => undefined },
+    requestDepth: { next: 3, record: () => undefined },
     onAlarmReason: () => undefined,
     onQuiet: () => undefined,
     onFatal: (error) => expect.unreachable(String(error)),

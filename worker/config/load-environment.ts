@@ -2,7 +2,7 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { credentialWarnings } from "../../shared/http/access/credential-warnings.ts";
 import { locationWarning } from "../platform/locations.ts";
-import type { ObjectNamespace, ObjectState } from "../platform/platform-types.ts";
+import type { PlatformNamespace, PlatformState } from "../platform/platform-types.ts";
 import type { Config } from "./config.ts";
 import { badConfiguration, readConfig } from "./config.ts";
 import type { Settings } from "./settings.ts";
@@ -11,7 +11,7 @@ import type { Settings } from "./settings.ts";
 export interface Environment {
   readonly config: Config;
   /** The cluster's objects. An object's name is its node's id. */
-  readonly objects: ObjectNamespace;
+  readonly durableObjects: PlatformNamespace;
   /** Logs a warning about the settings, unless it was logged for this `env`. */
   warn(message: string): void;
 }
@@ -40,8 +40,8 @@ export function loadEnvironment(env: object, binding: string): Environment | Raf
 function checked(env: object, binding: string): Environment | RaftLiteError {
   try {
     checkRuntime();
-    const objects = (env as Readonly<Record<string, unknown>>)[binding];
-    if (!isNamespace(objects)) {
+    const durableObjects = (env as Readonly<Record<string, unknown>>)[binding];
+    if (!isNamespace(durableObjects)) {
       throw badConfiguration(
         `${binding} is bound to no class of Durable Objects: wrangler.toml must hold [[durable_objects.bindings]] with ` +
           `name = "${binding}" and your class's class_name, or the option "binding" must say the name that it has there`,
@@ -53,7 +53,7 @@ function checked(env: object, binding: string): Environment | RaftLiteError {
     if (warning !== null) warn(`RAFT_LOCATIONS: ${warning}`);
     credentialWarnings("RAFT_SECRET", config.secret ?? "").forEach(warn);
     credentialWarnings("RAFT_TOKEN", config.token ?? "").forEach(warn);
-    return { config, objects, warn };
+    return { config, durableObjects, warn };
   } catch (error) {
     if (!(error instanceof RaftLiteError)) throw error;
     if (!logged.has(error.message)) console.error(`raft-lite: ${error.message}`);
@@ -70,7 +70,7 @@ function warningOnce(): Environment["warn"] {
   };
 }
 
-function isNamespace(value: unknown): value is ObjectNamespace {
+function isNamespace(value: unknown): value is PlatformNamespace {
   return typeof value === "object" && value !== null && "getByName" in value;
 }
 
@@ -91,7 +91,7 @@ function checkRuntime(): void {
 }
 
 /** The error for a class without SQL. Its objects have a storage too, but its methods throw. */
-export function missingSql({ storage }: ObjectState): RaftLiteError | null {
+export function missingSql({ storage }: PlatformState): RaftLiteError | null {
   try {
     storage.sql.exec("SELECT 1").toArray();
     return null;

@@ -1,5 +1,5 @@
 import { RELOAD_REASON } from "../../shared/groups/reload.ts";
-import type { ObjectState } from "../platform/platform-types.ts";
+import type { PlatformState } from "../platform/platform-types.ts";
 
 /** A registered symbol, because a hot reload may evaluate this module again. */
 const ON_RELOAD = Symbol.for("raft-lite.on-reload");
@@ -11,7 +11,10 @@ const ON_RELOAD = Symbol.for("raft-lite.on-reload");
  * So a second claim calls the first one's `onReload`, aborts the object, and does not return. The next event gets a new
  * state, and runs the new code.
  */
-export function claimStorage(state: ObjectState & { [ON_RELOAD]?: () => void }, onReload: () => void): void {
+export function claimStorage(
+  state: PlatformState & { [ON_RELOAD]?: () => void },
+  onReload: () => void,
+): void {
   if (state[ON_RELOAD] !== undefined) {
     state[ON_RELOAD]();
     state.abort(RELOAD_REASON);

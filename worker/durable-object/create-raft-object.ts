@@ -7,8 +7,8 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { CREDENTIALS_ADVICE } from "../config/config.ts";
 import { DEFAULT_BINDING, EDGE_STORE_LIMITS } from "../config/defaults.ts";
 import { checkBinding } from "../config/load-environment.ts";
-import type { DurableObjectBase, ObjectState, PeerObject } from "../platform/platform-types.ts";
-import { ObjectNode } from "./node.ts";
+import type { DurableObjectBase, PeerStub, PlatformState } from "../platform/platform-types.ts";
+import { EdgeNode } from "./node.ts";
 import type { ProgramRoutes } from "./running-node.ts";
 
 export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore> {
@@ -33,7 +33,7 @@ export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore>
 }
 
 /** The members that a node's object adds to those of its base. */
-export interface RaftObject<Machine extends StateMachine = KeyValueStore> extends PeerObject {
+export interface RaftObject<Machine extends StateMachine = KeyValueStore> extends PeerStub {
   /**
    * The node, for methods of your own. Throws RaftLiteErrors where it does not run: `bad-configuration` (500),
    * `unknown-node` (404), `failed` and `stopped` (503).
@@ -88,34 +88,34 @@ export function createRaftObject<
   const createMachine =
     stateMachine ?? (() => new KeyValueStore(EDGE_STORE_LIMITS) as StateMachine as Machine);
 
-  const Plain = base as unknown as new (state: ObjectState, env: object) => object;
+  const Plain = base as unknown as new (state: PlatformState, env: object) => object;
   class NodeObject extends Plain implements RaftObject<Machine>, LeaderSource {
-    readonly #object: ObjectNode<Machine>;
+    readonly #edgeNode: EdgeNode<Machine>;
 
-    constructor(state: ObjectState, env: object) {
+    constructor(state: PlatformState, env: object) {
       super(state, env);
-      this.#object = new ObjectNode(state, env, { binding, createMachine, fetch, alarm });
+      this.#edgeNode = new EdgeNode(state, env, { binding, createMachine, fetch, alarm });
     }
 
     get node(): EmbeddedNode<Machine> {
-      return this.#object.embedded;
+      return this.#edgeNode.embedded;
     }
 
     fetch(request: Request): Promise<Response> {
-      return this.#object.fetch(request);
+      return this.#edgeNode.fetch(request);
     }
 
     alarm(): Promise<void> {
-      return this.#object.alarm();
+      return this.#edgeNode.alarm();
     }
 
     exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null> {
-      return this.#object.exchange(body, from);
+      return this.#edgeNode.exchange(body, from);
     }
 
     raftLeader(): Promise<string | null> {
-      this.#object.callDepth.recordRequest();
-      return Promise.resolve(this.#object.leader);
+      this.#edgeNode.requestDepth.recordRequest();
+      return Promise.resolve(this.#edgeNode.leader);
     }
   }
   return NodeObject as unknown as RaftObjectClass<Base, Machine>;

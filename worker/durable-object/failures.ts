@@ -34,13 +34,13 @@ export class Failures {
    * failure. The first failure causes no backoff, because any update of the platform can cause one. Returns the backoff
    * in milliseconds, or null if the node may be opened now.
    */
-  recordRestart(object: string, refusal: RaftLiteError, now: number, maxMs = MAX_BACKOFF_MS): number | null {
-    const history = this.#histories.get(object);
+  recordRestart(name: string, refusal: RaftLiteError, now: number, maxMs = MAX_BACKOFF_MS): number | null {
+    const history = this.#histories.get(name);
     if (history === undefined || history.state === "ended") return null;
     const { state, since, count } = history;
     history.state = "ended";
     if (state === "running" && !isWithin(STABLE_AFTER_MS, since, now)) return null;
-    const backoffMs = this.record(object, refusal, now, maxMs);
+    const backoffMs = this.record(name, refusal, now, maxMs);
     if (count > 0) return backoffMs;
     history.backoffMs = 0;
     return null;
@@ -50,53 +50,53 @@ export class Failures {
    * Forgets the history of an object that has lost its tables, because it is a new object. `reset()` in a user's tests
    * ends all objects and deletes their storage, but keeps the isolate.
    */
-  foundEmpty(object: string): void {
-    if (this.#histories.get(object)?.hasRun) this.forget(object);
+  foundEmpty(name: string): void {
+    if (this.#histories.get(name)?.hasRun) this.forget(name);
   }
 
-  opening(object: string, now: number): void {
-    this.#change(object, { state: "opening", since: now });
+  opening(name: string, now: number): void {
+    this.#change(name, { state: "opening", since: now });
   }
 
-  running(object: string, now: number): void {
-    this.#change(object, { state: "running", since: now, hasRun: true });
+  running(name: string, now: number): void {
+    this.#change(name, { state: "running", since: now, hasRun: true });
   }
 
   /** The node is quiet, so the platform may evict the object without a failure. */
-  idle(object: string): void {
-    if (this.#histories.get(object)?.count) this.#change(object, { state: "ended" });
-    else this.forget(object);
+  idle(name: string): void {
+    if (this.#histories.get(name)?.count) this.#change(name, { state: "ended" });
+    else this.forget(name);
   }
 
   /** The node has failed. Returns its backoff in milliseconds; until then its callers get `refusal`. */
-  record(object: string, refusal: RaftLiteError, now: number, maxMs = MAX_BACKOFF_MS): number {
-    const last = this.#histories.get(object);
+  record(name: string, refusal: RaftLiteError, now: number, maxMs = MAX_BACKOFF_MS): number {
+    const last = this.#histories.get(name);
     const count = last !== undefined && isWithin(FORGET_FAILURES_MS, last.failedAt, now) ? last.count + 1 : 1;
     const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** (count - 1), maxMs);
-    this.#change(object, { count, failedAt: now, backoffMs, refusal, state: "ended" });
+    this.#change(name, { count, failedAt: now, backoffMs, refusal, state: "ended" });
     return backoffMs;
   }
 
   /** Why the node must not be opened yet; null when it may be. */
-  refusal(object: string, now: number): RaftLiteError | null {
-    const history = this.#histories.get(object);
+  refusal(name: string, now: number): RaftLiteError | null {
+    const history = this.#histories.get(name);
     return history !== undefined && isWithin(history.backoffMs, history.failedAt, now)
       ? history.refusal
       : null;
   }
 
   /** Whether the node has failed recently enough that a further failure would lengthen its backoff. */
-  hasFailed(object: string, now: number): boolean {
-    const history = this.#histories.get(object);
+  hasFailed(name: string, now: number): boolean {
+    const history = this.#histories.get(name);
     return history !== undefined && history.count > 0 && isWithin(FORGET_FAILURES_MS, history.failedAt, now);
   }
 
   /** Earlier failures no longer count, for example because the user has stopped or crashed the node on purpose. */
-  forget(object: string): void {
-    this.#histories.delete(object);
+  forget(name: string): void {
+    this.#histories.delete(name);
   }
 
-  #change(object: string, change: Partial<NodeHistory>): void {
+  #change(name: string, change: Partial<NodeHistory>): void {
     const fresh: NodeHistory = {
       count: 0,
       failedAt: 0,
@@ -106,7 +106,7 @@ export class Failures {
       since: 0,
       hasRun: false,
     };
-    this.#histories.set(object, Object.assign(this.#histories.get(object) ?? fresh, change));
+    this.#histories.set(name, Object.assign(this.#histories.get(name) ?? fresh, change));
   }
 }
 

@@ -2,16 +2,16 @@ import type { NodeOptions } from "../../shared/node/node-options.ts";
 import type { Config } from "../config/config.ts";
 import type { Environment } from "../config/load-environment.ts";
 import { PeerBackoff } from "../peers/peer-backoff.ts";
-import type { ObjectStub } from "../platform/platform-types.ts";
+import type { PlatformStub } from "../platform/platform-types.ts";
 
 /** Which node of which cluster an object is. */
-export interface ObjectIdentity {
+export interface EdgeIdentity {
   readonly id: string;
   /** The object's name, which is what log lines call the node. */
   readonly label: string;
   readonly config: Config;
   /** Returns a new stub of a peer. The platform does not repeat its calls. */
-  stubOf(id: string): ObjectStub;
+  stubOf(id: string): PlatformStub;
   /** For all calls to peers. */
   readonly backoff: PeerBackoff;
   /** The options in which a group's member differs from a node of the single cluster. */
@@ -21,7 +21,7 @@ export interface ObjectIdentity {
 export const NO_RETRY = { maxRetries: 0 } as const;
 
 /** In the single cluster an object's name is its node's id. */
-export function identifyNode({ config, objects }: Environment, name: string): ObjectIdentity {
+export function identifyNode({ config, durableObjects }: Environment, name: string): EdgeIdentity {
   return {
     id: name,
     label: name,
@@ -29,7 +29,7 @@ export function identifyNode({ config, objects }: Environment, name: string): Ob
     backoff: new PeerBackoff(),
     stubOf(id) {
       const locationHint = config.nodes.find((node) => node.id === id)?.location;
-      return objects.getByName(id, { retry: NO_RETRY, ...(locationHint && { locationHint }) });
+      return durableObjects.getByName(id, { retry: NO_RETRY, ...(locationHint && { locationHint }) });
     },
   };
 }

@@ -2,14 +2,17 @@ import type { NodeEvent } from "../../shared/node/observe/events.ts";
 import { LogLines } from "../../shared/node/observe/log-lines.ts";
 import type { Config } from "../config/config.ts";
 
-export type ObjectLog = Pick<LogLines, "report" | "count" | "poll">;
+export type DurableObjectLog = Pick<LogLines, "report" | "count" | "poll">;
 
 /**
  * The log of an object's node, which its lines call `name`. The platform stores logs, and shows them to people who have
  * no token. So commands and keys are logged only with RAFT_LOG=verbose, or with RAFT_CHAOS, which marks a cluster for
  * development.
  */
-export function objectLog(name: string, { log, chaos }: Pick<Config, "log" | "chaos">): ObjectLog {
+export function durableObjectLog(
+  name: string,
+  { log, chaos }: Pick<Config, "log" | "chaos">,
+): DurableObjectLog {
   const lines = new LogLines({
     id: name,
     format: log === "json" ? "json" : "text",
@@ -30,8 +33,8 @@ export function objectLog(name: string, { log, chaos }: Pick<Config, "log" | "ch
 const ROUTINE: ReadonlySet<string> = new Set(["started", "quiet", "awake"]);
 
 /** The same for a member of a group, which logs only elections and problems unless RAFT_LOG=verbose. */
-export function memberLog(name: string, { log }: Pick<Config, "log">): ObjectLog {
-  const lines = objectLog(name, { log, chaos: false });
+export function memberLog(name: string, { log }: Pick<Config, "log">): DurableObjectLog {
+  const lines = durableObjectLog(name, { log, chaos: false });
   if (log === "verbose") return lines;
   return { ...lines, report: (event) => (ROUTINE.has(event.trace.type) ? undefined : lines.report(event)) };
 }

@@ -3,7 +3,7 @@ import { httpError } from "../../shared/http/http-error.ts";
 import { readMeta } from "../../shared/storage/meta.ts";
 import { existingTables } from "../../shared/storage/schema.ts";
 import type { Environment } from "../config/load-environment.ts";
-import type { GroupNamespace, ObjectState } from "../platform/platform-types.ts";
+import type { GroupNamespace, PlatformState } from "../platform/platform-types.ts";
 
 /**
  * An object that was opened by its id, as the dashboard does, has no `id.name` while it stays in memory. A node of the single
@@ -15,17 +15,17 @@ const LEARNED_NAME = "name";
 
 /** The name of a node of the single cluster. undefined: the object is not such a node. */
 export function nameOfNode(
-  { id, storage }: ObjectState,
-  { config, objects }: Environment,
+  { id, storage }: PlatformState,
+  { config, durableObjects }: Environment,
 ): string | undefined {
   if (id.name !== undefined) return id.name;
   if (existingTables(storage.sql).has("meta")) return readMeta(storage.sql).id;
-  const idOf = (name: string) => (objects as GroupNamespace).idFromName(name).toString();
+  const idOf = (name: string) => (durableObjects as GroupNamespace).idFromName(name).toString();
   return config.nodes.find((node) => idOf(node.id) === id.toString())?.id;
 }
 
 /** The name of a group's member. undefined: it has yet to learn it. */
-export function nameOfMember({ id, storage }: ObjectState): string | undefined {
+export function nameOfMember({ id, storage }: PlatformState): string | undefined {
   return id.name ?? (storage.kv.get(LEARNED_NAME) as string | undefined);
 }
 
@@ -33,7 +33,7 @@ export function nameOfMember({ id, storage }: ObjectState): string | undefined {
  * Stores the learned name. An alarm that a nameless instance sets may start the next instance without a name, and no
  * caller tells it then.
  */
-export function keepLearnedName(state: ObjectState, name: string): void {
+export function keepLearnedName(state: PlatformState, name: string): void {
   if (nameOfMember(state) === undefined) state.storage.kv.put(LEARNED_NAME, name);
 }
 

@@ -17,18 +17,18 @@ import {
   SMALL_STORAGE_BYTES,
 } from "../config/defaults.ts";
 import { Addresses } from "../peers/addresses.ts";
-import { ObjectTransport } from "../peers/peer-transport.ts";
-import type { ObjectState } from "../platform/platform-types.ts";
-import { within } from "../platform/with-timeout.ts";
-import type { ObjectAlarm } from "./alarm.ts";
+import { DurableObjectTransport } from "../peers/peer-transport.ts";
+import type { PlatformState } from "../platform/platform-types.ts";
+import { withTimeout } from "../platform/with-timeout.ts";
+import type { DurableObjectAlarm } from "./alarm.ts";
 import { alarmFailuresIn } from "./alarm-failures.ts";
-import { runAsCaller } from "./calling-object.ts";
-import { ObjectChaos } from "./chaos.ts";
+import { DurableObjectChaos } from "./chaos.ts";
+import { runWithDepth } from "./depth-context.ts";
 import { Failures } from "./failures.ts";
 import { withGroupAdvice } from "./group-advice.ts";
-import type { ObjectIdentity } from "./identity.ts";
+import type { EdgeIdentity } from "./identity.ts";
 import { keepLearnedName } from "./name.ts";
-import type { ProgramRoutes, RunningNodeParts, RunningObjectNode } from "./running-node.ts";
+import type { ProgramRoutes, RunningEdgeNode, RunningNodeParts } from "./running-node.ts";
 import { errorLine, openNode } from "./running-node.ts";
 
 /** Shared by all objects in this isolate, which outlives them. Starting a new isolate takes longer than a backoff. */
@@ -54,13 +54,13 @@ export interface SupervisorOptions<Machine extends StateMachine> {
 
 /** Opens the node of one Durable Object, and opens it again after a stop or a failure. */
 export class NodeSupervisor<Machine extends StateMachine> {
-  readonly identity: ObjectIdentity;
+  readonly identity: EdgeIdentity;
   /** null without RAFT_CHAOS. A stored fault is ignored then, because no route could end it. */
-  readonly chaos: ObjectChaos | null = null;
-  readonly #state: ObjectState;
-  readonly #alarm: ObjectAlarm;
+  readonly chaos: DurableObjectChaos | null = null;
+  readonly #state: PlatformState;
+  readonly #alarm: DurableObjectAlarm;
   readonly #options: SupervisorOptions<Machine>;
-  #running: RunningObjectNode<Machine> | null = null;
+  #running: RunningEdgeNode<Machine> | null = null;
   /** Why the node does not run. */
   #refusal: RaftLiteError | null = null;
   /** The refusal of a node that was removed from its cluster. It is not opened again. */
@@ -74,9 +74,9 @@ export class NodeSupervisor<Machine extends StateMachine> {
   #isBlank = false;
 
   constructor(
-    state: ObjectState,
-    identity: ObjectIdentity,
-    alarm: ObjectAlarm,
+    state: PlatformState,
+    identity: EdgeIdentity,
+    alarm: DurableObjectAlarm,
     options: SupervisorOptions<Machine>,
   ) {
     this.identity = identity;
@@ -84,7 +84,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     this.#alarm = alarm;
     this.#options = options;
     if (!identity.config.chaos) return;
-    this.chaos = new ObjectChaos(state, identity.config, alarm, {
+    this.chaos = new DurableObjectChaos(state, identity.config, alarm, {
       node: () => this.#running?.node ?? null,
       stop: () => this.#stop(),
       start: () => state.blockConcurrencyWhile(() => this.#openSoon()),
@@ -108,7 +108,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
   }
 
   /** null: the node does not run. */
-  get running(): RunningObjectNode<Machine> | null {
+  get running(): RunningEdgeNode<Machine> | null {
     return this.#running;
   }
 
@@ -228,7 +228,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     this.#opening = this.#open(start).finally(() => {
       this.#opening = null;
     });
-    await within(HOLD_BACK_MS, this.#opening);
+    await withTimeout(HOLD_BACK_MS, this.#opening);
   }
 
   /** Never rejects. */
@@ -244,18 +244,18 @@ export class NodeSupervisor<Machine extends StateMachine> {
         identity,
         addresses,
         storage: this.#state.storage,
-        transport: new ObjectTransport({
+        transport: new DurableObjectTransport({
           addresses,
           secret: config.secret,
           stubOf,
           from: id,
           backoff,
-          callDepth: this.#alarm.callDepth,
+          requestDepth: this.#alarm.requestDepth,
         }),
         stateMachine,
         fetch,
-        alarm: alarm && ((node) => runAsCaller(this.#alarm.callDepth, () => alarm(node))),
-        callDepth: this.#alarm.callDepth,
+        alarm: alarm && ((node) => runWithDepth(this.#alarm.requestDepth, () => alarm(node))),
+        requestDepth: this.#alarm.requestDepth,
         ...start,
         onQuiet: () => this.#recordQuietOrRunning(),
         onAlarmReason: (reason) => this.#followAlarmReason(reason),
@@ -279,8 +279,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
   }
 
   /** A new object asks the others whether they have a slot for it, before it answers clients. */
-  #discover({ node }: RunningObjectNode<Machine>): void {
-    this.#discovery = within(DISCOVERY_WAIT_MS, node.discoveryDone).then(() => {
+  #discover({ node }: RunningEdgeNode<Machine>): void {
+    this.#discovery = withTimeout(DISCOVERY_WAIT_MS, node.discoveryDone).then(() => {
       this.#discovery = null;
       this.#recordQuietOrRunning();
     });
@@ -327,7 +327,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     if (this.#alarm.setProgramTime(time) && !node.hibernates) node.wake();
   }
 
-  /** See `ObjectAlarm.ring`. */
+  /** See `DurableObjectAlarm.ring`. */
   #dueSince(): number {
     return this.#alarm.knowsProgramTime
       ? (this.#running?.node.lastEntryTime ?? 0)
@@ -355,7 +355,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
  * The time since which a program's alarm has fired at a node that cannot run. The alarm is repeated, because only a
  * start after the repair can read the program's alarm time.
  */
-export function unansweredSince({ storage: { kv } }: ObjectState): number {
+export function unansweredSince({ storage: { kv } }: PlatformState): number {
   if (kv.get(UNANSWERED_SINCE) === undefined) kv.put(UNANSWERED_SINCE, Date.now());
   return kv.get(UNANSWERED_SINCE) as number;
 }

@@ -12,7 +12,7 @@ import { refuse } from "../http/drain.ts";
 import { PATH_HEADER } from "../http/headers.ts";
 import { withoutPage } from "../http/page-rules.ts";
 import { checkPath } from "../http/path-prefix.ts";
-import type { ObjectStub, StubOptions } from "../platform/platform-types.ts";
+import type { PlatformStub, StubOptions } from "../platform/platform-types.ts";
 import { Front } from "./front.ts";
 
 export interface RaftWorkerOptions<Binding extends string = string> {
@@ -90,15 +90,15 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
   function createFront(env: object): Front | RaftLiteError {
     const environment = loadEnvironment(env, binding);
     if (environment instanceof RaftLiteError) return environment;
-    const { config, objects } = environment;
+    const { config, durableObjects } = environment;
     const ambiguous = config.nodes.find(({ id }) => routes.includes(id));
     if (ambiguous !== undefined) return namedLikeRoute(ambiguous);
     const call = (node: ConfiguredNode, request: Request) =>
       node.url === null
-        ? stubOf(objects, node).fetch(withPath(request, path))
+        ? stubOf(durableObjects, node).fetch(withPath(request, path))
         : askElsewhere(node.url, request);
     const askLeader = (node: ConfiguredNode) =>
-      (stubOf(objects, node) as ObjectStub & LeaderSource).raftLeader();
+      (stubOf(durableObjects, node) as PlatformStub & LeaderSource).raftLeader();
     return new Front(config, call, { path, routes }, askLeader);
   }
 
@@ -110,8 +110,8 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
     async call(env, method, { retryUnknown = false } = {}) {
       const front = frontOf(env);
       if (!(front instanceof Front)) throw front;
-      const { [binding as Binding]: objects } = env;
-      return await front.callMethod((node) => method(stubOf(objects, node)), retryUnknown);
+      const { [binding as Binding]: durableObjects } = env;
+      return await front.callMethod((node) => method(stubOf(durableObjects, node)), retryUnknown);
     },
   };
 }
@@ -132,10 +132,10 @@ function withPath(request: Request, path: string): Request {
 }
 
 function stubOf<Stub>(
-  objects: { getByName(name: string, options?: StubOptions): Stub },
+  durableObjects: { getByName(name: string, options?: StubOptions): Stub },
   { id, location }: ConfiguredNode,
 ): Stub {
-  return objects.getByName(id, location === null ? { retry } : { retry, locationHint: location });
+  return durableObjects.getByName(id, location === null ? { retry } : { retry, locationHint: location });
 }
 
 function checkRoutes(routes: unknown): void {

@@ -9,7 +9,7 @@ import { parametersOf, timeoutMs as timeoutOf } from "../../shared/http/paramete
 import { jsonText, PROBLEM_TYPE } from "../../shared/http/reply.ts";
 import { splitTimeout, TIME_HEADER } from "../../shared/protocol/call-id.ts";
 import type { CallId } from "../../shared/storage/entry.ts";
-import { members, parseJson } from "../../shared/util/json.ts";
+import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";
 import {
   CALL_HEADER,
@@ -18,7 +18,7 @@ import {
   PATH_HEADER,
   WATCH_HEADER,
 } from "../http/headers.ts";
-import type { ObjectSocket } from "../platform/platform-types.ts";
+import type { PlatformSocket } from "../platform/platform-types.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { GroupTarget } from "./handle.ts";
 import { isRead, WATCH_PATH, waitOf } from "./requests.ts";
@@ -41,7 +41,7 @@ export async function forwardToGroup(target: GroupTarget, request: Request, base
       ...(waitMs !== null && { wait: `${Math.max(1, limits.waitMs)}ms` }),
     });
     const asked = withCall(new Request(url, { ...init, signal }), call);
-    return await readReply(await target.objects.stubOf(member).fetch(asked));
+    return await readReply(await target.stubs.stubOf(member).fetch(asked));
   };
   const { name, failover } = target;
   const isWrite = !isRead(request);
@@ -59,11 +59,11 @@ export async function forwardToGroup(target: GroupTarget, request: Request, base
 }
 
 /** Opens a watch at whichever member can serve it. `watched`: see watched-read.ts. */
-export function openWatch({ name, objects, failover }: GroupTarget, watched: string): Promise<Response> {
+export function openWatch({ name, stubs, failover }: GroupTarget, watched: string): Promise<Response> {
   const headers = { upgrade: "websocket", [WATCH_HEADER]: watched };
   const send = async ({ member, timeoutMs, signal }: MemberAttempt) => {
     const asked = new Request(`http://member${WATCH_PATH}?timeout=${timeoutMs}ms`, { headers, signal });
-    return await readReply(await objects.stubOf(member).fetch(asked));
+    return await readReply(await stubs.stubOf(member).fetch(asked));
   };
   return failover.ask({ name, isWrite: false, timeoutMs: GROUP_TIMEOUT_MS, send, discard });
 }
@@ -74,7 +74,7 @@ async function withStatus(reply: Response, status: number): Promise<Response> {
   const { headers } = reply;
   const text = await reply.text();
   const isProblem = headers.get("content-type") === PROBLEM_TYPE && text !== "";
-  return new Response(isProblem ? jsonText({ ...members(parseJson(text)), status }) : text, {
+  return new Response(isProblem ? jsonText({ ...fieldsOf(parseJson(text)), status }) : text, {
     status,
     headers,
   });
@@ -82,7 +82,7 @@ async function withStatus(reply: Response, status: number): Promise<Response> {
 
 /** Forwards the request to one member only. There is only one attempt, so the Worker gives a write no call id. */
 export async function forwardToMember(
-  { objects }: GroupTarget,
+  { stubs }: GroupTarget,
   member: string,
   request: Request,
   base: string,
@@ -93,7 +93,7 @@ export async function forwardToMember(
   const url = call === undefined ? request.url : withParameters(request.url, { timeout: `${timeoutMs}` });
   const init = await repeatable(request, base);
   const asked = withCall(new Request(url, { ...init, signal: request.signal }), call);
-  const send = () => objects.stubOf(member).fetch(asked);
+  const send = () => stubs.stubOf(member).fetch(asked);
   try {
     return bare(await (isRead(request) ? repeatAfterReload(send) : send()));
   } catch (error) {
@@ -148,7 +148,7 @@ async function readReply(given: Response): Promise<MemberReply<Response>> {
     code = headers.get("raft-code"),
     outcome = headers.get("raft-outcome"),
     applied,
-  } = members(isProblem ? parseJson(text) : null);
+  } = fieldsOf(isProblem ? parseJson(text) : null);
   return {
     answer: bare(given, text),
     problem: { code: String(code) as ErrorCode, status, outcome, applied },
@@ -164,7 +164,7 @@ function bare(reply: Response, body: BodyInit | null = reply.body): Response {
 }
 
 function discard(reply: Response): void {
-  const { webSocket } = reply as { readonly webSocket?: (ObjectSocket & { accept(): void }) | null };
+  const { webSocket } = reply as { readonly webSocket?: (PlatformSocket & { accept(): void }) | null };
   webSocket?.accept();
   webSocket?.close(1000, "another member has answered");
   reply.body?.cancel().catch(() => undefined);

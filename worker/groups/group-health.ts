@@ -1,7 +1,7 @@
 import { MEMBER_IDS, SILENCE_MS } from "../../shared/groups/defaults.ts";
 import { jsonText } from "../../shared/http/reply.ts";
-import { members, parseJson } from "../../shared/util/json.ts";
-import { within } from "../platform/with-timeout.ts";
+import { fieldsOf, parseJson } from "../../shared/util/json.ts";
+import { withTimeout } from "../platform/with-timeout.ts";
 import { forwardToGroup, forwardToMember } from "./forward.ts";
 import type { GroupTarget } from "./handle.ts";
 
@@ -12,7 +12,7 @@ import type { GroupTarget } from "./handle.ts";
 export async function groupHealth(target: GroupTarget, request: Request, base: string): Promise<Response> {
   const reply = await forwardToGroup(target, request, base);
   if (reply.status !== 200) return reply;
-  const health = members(parseJson(await reply.text()));
+  const health = fieldsOf(parseJson(await reply.text()));
   const own = typeof health.warning === "string" ? [health.warning] : [];
   const isNamed = (id: string) => own.some((warning) => warning.includes(`member ${id} `));
   const others = MEMBER_IDS.filter((id) => id !== health.node && !isNamed(id));
@@ -30,18 +30,18 @@ async function problemOf(
   request: Request,
   base: string,
 ): Promise<string | null> {
-  const { refusals } = target.objects;
+  const { refusals } = target.stubs;
   const silent = () => `member ${id} does not answer${refusals.has(id) ? ` (${refusals.get(id)})` : ""}`;
   if (refusals.has(id)) return silent();
   const ask = async () => {
     const headers = new Headers(request.headers);
     headers.set("accept", "application/json");
     const reply = await forwardToMember(target, id, new Request(request.url, { headers }), base);
-    const { detail } = members(parseJson(await reply.text()));
+    const { detail } = fieldsOf(parseJson(await reply.text()));
     if (reply.status < 500) return null;
     const why = typeof detail === "string" ? detail : `it answers with status ${reply.status}`;
     return why.startsWith(`member ${id} `) ? why : `member ${id} is not healthy: ${why}`;
   };
-  const problem = await within(SILENCE_MS, ask().catch(silent));
+  const problem = await withTimeout(SILENCE_MS, ask().catch(silent));
   return problem === undefined ? silent() : problem;
 }

@@ -3,27 +3,27 @@ import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
 import type { HandleRequest, MemberAnswer, MemberRpc } from "../../shared/groups/member-rpc.ts";
 import { classifyError, forbidsRetry } from "../../shared/groups/platform-error.ts";
 import { isReload } from "../../shared/groups/reload.ts";
-import { OBJECT_BASE } from "../../shared/node/peers/discovery/object-addresses.ts";
+import { DURABLE_OBJECT_BASE } from "../../shared/node/peers/discovery/durable-object-addresses.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { makeConfiguration } from "../../shared/raft/configuration.ts";
 import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration } from "../../shared/raft/types.ts";
 import { printable } from "../../shared/text/printable.ts";
-import { members } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../shared/util/json.ts";
 import type { Config } from "../config/config.ts";
 import { badConfiguration } from "../config/config.ts";
 import type { Environment } from "../config/load-environment.ts";
-import { callWithDepth } from "../durable-object/calling-object.ts";
+import { sendWithDepth } from "../durable-object/depth-context.ts";
 import { NO_RETRY } from "../durable-object/identity.ts";
 import { errorLine } from "../durable-object/running-node.ts";
 import { DEPTH_HEADER, NAME_HEADER } from "../http/headers.ts";
 import type { Location } from "../platform/locations.ts";
 import { fillLocations, LOCATIONS, locationWarning } from "../platform/locations.ts";
-import { logFailedCall } from "../platform/platform-log.ts";
-import type { GroupNamespace, ObjectStub } from "../platform/platform-types.ts";
+import { logFailedRequest } from "../platform/platform-log.ts";
+import type { GroupNamespace, PlatformStub } from "../platform/platform-types.ts";
 
 /** The methods of a member, each with the object's name as a further argument. */
-interface NamedCalls {
+interface NamedRpcs {
   exchange(body: ExchangeBody, name: string, from?: string): Promise<TransportReply | null>;
   raftAsk(request: HandleRequest, timeoutMs: number, name: string, depth?: number): Promise<MemberAnswer>;
   raftIsBlank(depth: number, name: string): Promise<boolean | null>;
@@ -41,7 +41,7 @@ export interface GroupPlace {
 export type PlaceGroup = (name: string) => GroupPlace;
 
 /** The three objects of one group. Member A of NAME is the object `A/NAME`. */
-export class GroupObjects {
+export class MemberStubs {
   /** The members that must not be asked again for the Worker's request, each with the platform's reason. */
   readonly refusals = new Map<string, string>();
   readonly #name: string;
@@ -49,8 +49,8 @@ export class GroupObjects {
   readonly #locations: readonly Location[];
 
   /** Throws `bad-configuration` for a wrong place. A RaftLiteError that `place` throws passes. */
-  constructor({ config, objects, warn }: Environment, name: string, place: PlaceGroup | undefined) {
-    const namespace = objects as GroupNamespace;
+  constructor({ config, durableObjects, warn }: Environment, name: string, place: PlaceGroup | undefined) {
+    const namespace = durableObjects as GroupNamespace;
     this.#name = name;
     try {
       const { locations, jurisdiction } = place === undefined ? defaultPlace(config) : checked(place(name));
@@ -69,14 +69,14 @@ export class GroupObjects {
   }
 
   /** A new stub. The platform does not repeat its calls. Each call tells the object its name (name.ts). */
-  stubOf(id: string): ObjectStub & MemberRpc {
+  stubOf(id: string): PlatformStub & MemberRpc {
     const locationHint = this.#locations[(MEMBER_IDS as readonly string[]).indexOf(id)]!;
     const name = `${id}/${this.#name}`;
     const stub = this.#namespace.getByName(name, { retry: NO_RETRY, locationHint });
-    const methods = stub as unknown as NamedCalls;
+    const methods = stub as unknown as NamedRpcs;
     const ask = async <Result>(send: (depth?: number) => Promise<Result>, signal?: AbortSignal) => {
       try {
-        return await callWithDepth(send);
+        return await sendWithDepth(send);
       } catch (error) {
         // An attempt that is no longer needed ends with an error too.
         if (signal?.aborted !== true && !isReload(error)) this.#recordFailure(id, error);
@@ -101,10 +101,10 @@ export class GroupObjects {
   #recordFailure(id: string, error: unknown): void {
     const found = classifyError(error);
     if (forbidsRetry(found)) this.refusals.set(id, found.reason);
-    logFailedCall(`${id}/${this.#name}`, found);
+    logFailedRequest(`${id}/${this.#name}`, found);
   }
 
-  objectIdOf(id: string): string {
+  platformIdOf(id: string): string {
     return this.#namespace.idFromName(`${id}/${this.#name}`).toString();
   }
 
@@ -113,13 +113,13 @@ export class GroupObjects {
    * after the others. The ids come from those of the objects, which differ between namespaces and jurisdictions.
    */
   founding(): Configuration {
-    const objectIds = MEMBER_IDS.map((id) => this.objectIdOf(id));
+    const platformIds = MEMBER_IDS.map((id) => this.platformIdOf(id));
     return makeConfiguration({
-      clusterId: objectIds[0]!.slice(-32),
+      clusterId: platformIds[0]!.slice(-32),
       slots: MEMBER_IDS.map((id, at) => ({
         id,
-        storeId: objectIds[at]!.slice(0, 32),
-        address: `${OBJECT_BASE}/${id}`,
+        storeId: platformIds[at]!.slice(0, 32),
+        address: `${DURABLE_OBJECT_BASE}/${id}`,
       })),
       level: LEVEL_WITH_GROUPS,
     });
@@ -134,7 +134,7 @@ function defaultPlace({ nodes }: Config): GroupPlace {
 }
 
 function checked(place: GroupPlace): GroupPlace {
-  const { locations, jurisdiction } = members(place);
+  const { locations, jurisdiction } = fieldsOf(place);
   const areThree = Array.isArray(locations) && locations.length === MEMBER_IDS.length;
   if (!areThree || !locations.every((one) => LOCATIONS.includes(one)))
     throw badConfiguration(`place must return { locations: [a, b, c] }, each one of ${LOCATIONS.join(" ")}`);

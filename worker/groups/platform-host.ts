@@ -1,8 +1,8 @@
 import type { GroupHost } from "../../shared/groups/host.ts";
-import { within } from "../platform/with-timeout.ts";
+import { withTimeout } from "../platform/with-timeout.ts";
 
 export const platformHost: GroupHost = {
   wallTime: () => Date.now(),
-  within,
+  withTimeout,
   randomId: () => crypto.randomUUID(),
 };

@@ -7,7 +7,7 @@ import { parseTypedArgument } from "../../shared/http/object/typed-argument.ts";
 import { parameter, parametersOf } from "../../shared/http/parameters.ts";
 import { percentDecoded } from "../../shared/http/percent-decoded.ts";
 import { POLL_MS, SOCKET_PROTOCOL, TOKEN_PROTOCOL } from "../../shared/protocol/object-calls.ts";
-import type { ObjectSocket } from "../platform/platform-types.ts";
+import type { PlatformSocket } from "../platform/platform-types.ts";
 import { openWatch } from "./forward.ts";
 import type { GroupMachine, GroupTarget } from "./handle.ts";
 import { NORMAL_CLOSURE, useSockets } from "./sockets.ts";
@@ -18,7 +18,7 @@ import { watchedText } from "./watched-read.ts";
 const PROTOCOL_HEADER = "sec-websocket-protocol";
 
 /** The Worker's end of a member's socket. */
-interface WorkerSocket extends ObjectSocket {
+interface WorkerSocket extends PlatformSocket {
   accept(): void;
   addEventListener(type: string, listener: (event: { readonly data?: unknown }) => void): void;
 }

@@ -1,4 +1,4 @@
-import type { ObjectSocket, SocketState } from "../platform/platform-types.ts";
+import type { PlatformSocket, SocketState } from "../platform/platform-types.ts";
 
 /** A member's sockets are the platform's hibernatable WebSockets. They stay open while it is evicted, and cost nothing then. */
 
@@ -9,7 +9,7 @@ export const NORMAL_CLOSURE = 1000;
 const RESERVED_CODES: readonly number[] = [1004, 1005, 1006, 1015];
 
 const platform = globalThis as unknown as {
-  WebSocketPair: new () => [ObjectSocket, ObjectSocket];
+  WebSocketPair: new () => [PlatformSocket, PlatformSocket];
   WebSocketRequestResponsePair: new (
     request: string,
     response: string,
@@ -17,14 +17,14 @@ const platform = globalThis as unknown as {
 };
 
 /** Returns the object's end of a new socket, and the reply that has the client's end. The platform answers `ping`. */
-export function acceptSocket(state: SocketState, tag: string): { socket: ObjectSocket; reply: Response } {
+export function acceptSocket(state: SocketState, tag: string): { socket: PlatformSocket; reply: Response } {
   const pair = new platform.WebSocketPair();
   state.acceptWebSocket(pair[1], [tag]);
   state.setWebSocketAutoResponse(new platform.WebSocketRequestResponsePair("ping", "pong"));
   return { socket: pair[1], reply: new Response(null, { status: 101, webSocket: pair[0] } as ResponseInit) };
 }
 
-export function useSockets(sockets: readonly ObjectSocket[], use: (socket: ObjectSocket) => void): void {
+export function useSockets(sockets: readonly PlatformSocket[], use: (socket: PlatformSocket) => void): void {
   for (const socket of sockets) {
     try {
       use(socket);
@@ -39,7 +39,7 @@ export function closeSockets(state: SocketState, reason: string): void {
 }
 
 /** Completes the closing handshake that a client has begun, with the client's own code and reason. */
-export function answerClose(socket: ObjectSocket, code: number, reason: string): void {
+export function answerClose(socket: PlatformSocket, code: number, reason: string): void {
   useSockets([socket], () =>
     RESERVED_CODES.includes(code) ? socket.close(NORMAL_CLOSURE) : socket.close(code, reason),
   );

@@ -21,5 +21,5 @@ export const NAME_HEADER = "raft-lite-name";
 /** On the request that opens a watch: the read and its argument (groups/watched-read.ts). */
 export const WATCH_HEADER = "raft-lite-watch";
 
-/** On a request from a program's alarm to a group's member: how deep it is nested (call-depth.ts). */
+/** On a request from a program's alarm to a group's member: how deep it is nested (request-depth.ts). */
 export const DEPTH_HEADER = "raft-lite-depth";

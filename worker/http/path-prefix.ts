@@ -15,7 +15,7 @@ export function checkPath(path: unknown): void {
 }
 
 /** The request without `path` at the beginning of its own. Throws `unknown-route` for a request of another path. */
-export function below(path: string, request: Request): Request {
+export function stripPathPrefix(path: string, request: Request): Request {
   const { origin, pathname } = new URL(request.url);
   if (pathname !== path && !pathname.startsWith(`${path}/`)) {
     const message = `the cluster is served under ${path}, e.g. ${path}/status`;

@@ -1,5 +1,5 @@
 import type { ListedPeer } from "../../shared/node/node-options.ts";
-import { OBJECT_BASE } from "../../shared/node/peers/discovery/object-addresses.ts";
+import { DURABLE_OBJECT_BASE } from "../../shared/node/peers/discovery/durable-object-addresses.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 import type { Config } from "../config/config.ts";
 
@@ -14,7 +14,7 @@ export class Addresses {
 
   constructor(config: Config) {
     this.#config = config;
-    this.#base = config.url ?? OBJECT_BASE;
+    this.#base = config.url ?? DURABLE_OBJECT_BASE;
   }
 
   of(id: string): string {
@@ -26,9 +26,9 @@ export class Addresses {
    * The name of the object with that address; null for a node elsewhere. An address with the placeholder counts too,
    * and so does an object that RAFT_NODES does not name, because it may be a member.
    */
-  objectAt(address: string): string | null {
+  nodeIdAt(address: string): string | null {
     if (this.#config.nodes.some(({ url }) => url === address)) return null;
-    for (const base of [this.#base, OBJECT_BASE]) {
+    for (const base of [this.#base, DURABLE_OBJECT_BASE]) {
       const id = address.startsWith(`${base}/`) ? address.slice(base.length + 1) : "";
       if (nodeIdProblem(id) === null) return id;
     }
@@ -41,6 +41,6 @@ export class Addresses {
 
   /** A text with addresses, as a client sees it that reached the Worker at `workerUrl` (without a slash at the end). */
   shown(text: string, workerUrl: string): string {
-    return text.replaceAll(`${OBJECT_BASE}/`, `${workerUrl}/`);
+    return text.replaceAll(`${DURABLE_OBJECT_BASE}/`, `${workerUrl}/`);
   }
 }

@@ -15,7 +15,7 @@ export interface Disagreement {
  * Empty before the cluster is founded, and while there is an open slot that a listed node may claim. `raft` is the
  * status of the member `self`.
  */
-export function disagreements(
+export function membershipMismatches(
   nodes: readonly ConfiguredNode[],
   addresses: Addresses,
   self: NodeId,
@@ -26,7 +26,7 @@ export function disagreements(
   if (raft.clusterId === null || ids.includes(null)) return [];
   const missing = members.flatMap(({ id, address }): Disagreement[] => {
     if (id === null || nodes.some((node) => node.id === id)) return [];
-    const entry = `${id}=${addresses.objectAt(address) === null ? address : "do"}`;
+    const entry = `${id}=${addresses.nodeIdAt(address) === null ? address : "do"}`;
     const message =
       `RAFT_NODES does not name node ${id}, which is a member, at ${address}: it stays one, name it again ` +
       `with ${entry}`;

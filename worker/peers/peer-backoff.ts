@@ -1,12 +1,12 @@
 import { classifyError, forbidsRetry } from "../../shared/groups/platform-error.ts";
 import { TransportError } from "../../shared/node/ports.ts";
-import { logFailedCall } from "../platform/platform-log.ts";
+import { logFailedRequest } from "../platform/platform-log.ts";
 
 /** The first pause after an object was overloaded. Each further refusal doubles it, up to the maximum. */
 const FIRST_PAUSE_MS = 500;
 const MAX_PAUSE_MS = 8000;
 
-interface RefusedCall {
+interface RefusedRpc {
   readonly reason: string;
   /** Milliseconds since the epoch. */
   readonly at: number;
@@ -16,7 +16,7 @@ interface RefusedCall {
 /** One object's calls to the others. It pauses those to an object that the platform refuses for its load or for a limit. */
 export class PeerBackoff {
   readonly #nameOf: (id: string) => string;
-  readonly #refusals = new Map<string, RefusedCall>();
+  readonly #refusals = new Map<string, RefusedRpc>();
 
   /** `nameOf`: the name of a peer's object, for the log. */
   constructor(nameOf: (id: string) => string = (id) => id) {
@@ -29,7 +29,7 @@ export class PeerBackoff {
   }
 
   /** During a pause it does not call `send`, and rejects with the TransportError `refused`. */
-  async call<Result>(id: string, send: () => Promise<Result>): Promise<Result> {
+  async send<Result>(id: string, send: () => Promise<Result>): Promise<Result> {
     const paused = this.#refusalWithin(id);
     if (paused !== undefined) throw new TransportError("refused", `${id} is not called: ${paused.reason}`);
     try {
@@ -49,14 +49,14 @@ export class PeerBackoff {
     const before = this.#refusalWithin(id, 2 * MAX_PAUSE_MS);
     const pauseMs = before === undefined ? FIRST_PAUSE_MS : Math.min(2 * before.pauseMs, MAX_PAUSE_MS);
     this.#refusals.set(id, { reason: found.reason, at: Date.now(), pauseMs });
-    logFailedCall(this.#nameOf(id), found);
+    logFailedRequest(this.#nameOf(id), found);
   }
 
   /**
    * The peer's last refusal, if it is more recent than `limitMs`. Default: its pause. A clock that was set back does
    * not lengthen that time.
    */
-  #refusalWithin(id: string, limitMs?: number): RefusedCall | undefined {
+  #refusalWithin(id: string, limitMs?: number): RefusedRpc | undefined {
     const refusal = this.#refusals.get(id);
     if (refusal === undefined) return undefined;
     return Math.abs(Date.now() - refusal.at) < (limitMs ?? refusal.pauseMs) ? refusal : undefined;

@@ -3,21 +3,21 @@ import { parseSecrets } from "../../shared/http/access/credentials.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
 import { MAX_CONNECTIONS } from "../config/defaults.ts";
-import type { PeerObject } from "../platform/platform-types.ts";
+import type { PeerStub } from "../platform/platform-types.ts";
 import type { Addresses } from "./addresses.ts";
 import { PeerBackoff } from "./peer-backoff.ts";
 
 export interface PeerTransportOptions {
   readonly addresses: Addresses;
   /** Returns a new stub. After an error the old one may be permanently broken. */
-  readonly stubOf: (id: string) => PeerObject;
+  readonly stubOf: (id: string) => PeerStub;
   /** The cluster's secret, sent to nodes elsewhere. */
   readonly secret: string | undefined;
   /** This node's id. */
   readonly from?: string;
   readonly backoff?: PeerBackoff;
-  /** See `ObjectCallDepth`. */
-  readonly callDepth?: { withinDepthLimit<Result>(call: () => Promise<Result>): Promise<Result> };
+  /** See `DepthTracker`. */
+  readonly requestDepth?: { withinDepthLimit<Result>(rpc: () => Promise<Result>): Promise<Result> };
 }
 
 /**
@@ -27,9 +27,9 @@ export interface PeerTransportOptions {
  * Neither this class nor the platform (`retry` of the stub) repeats a call. The node itself sends again what is still
  * needed.
  */
-export class ObjectTransport implements Transport {
+export class DurableObjectTransport implements Transport {
   readonly #options: PeerTransportOptions;
-  readonly #stubs = new Map<string, PeerObject>();
+  readonly #stubs = new Map<string, PeerStub>();
   readonly #backoff: PeerBackoff;
   readonly #connections = new Permits(MAX_CONNECTIONS);
 
@@ -39,29 +39,34 @@ export class ObjectTransport implements Transport {
   }
 
   carriesBytes(address: string): boolean {
-    return this.#options.addresses.objectAt(address) !== null;
+    return this.#options.addresses.nodeIdAt(address) !== null;
   }
 
   async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
-    const id = this.#options.addresses.objectAt(address);
+    const id = this.#options.addresses.nodeIdAt(address);
     return id === null
       ? await this.#fetch(address, body, timeoutMs)
-      : await this.#call(id, address, body, timeoutMs);
+      : await this.#sendRpc(id, address, body, timeoutMs);
   }
 
-  async #call(id: string, address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+  async #sendRpc(
+    id: string,
+    address: string,
+    body: ExchangeBody,
+    timeoutMs: number,
+  ): Promise<TransportReply> {
     const stub = this.#stubs.get(id) ?? this.#options.stubOf(id);
     this.#stubs.set(id, stub);
     let reply: TransportReply | null;
     let hasFailed = false;
-    const { from, callDepth } = this.#options;
+    const { from, requestDepth } = this.#options;
     // A call that has timed out while it was held back is dropped.
     const send = () =>
       hasFailed
         ? Promise.resolve(null)
-        : this.#backoff.call(id, () => stub.exchange(wholeBuffer(body), from));
+        : this.#backoff.send(id, () => stub.exchange(wholeBuffer(body), from));
     try {
-      reply = await withDeadline(address, timeoutMs, callDepth?.withinDepthLimit(send) ?? send());
+      reply = await withDeadline(address, timeoutMs, requestDepth?.withinDepthLimit(send) ?? send());
     } catch (error) {
       hasFailed = true;
       if (this.#stubs.get(id) === stub) this.#stubs.delete(id);
@@ -77,7 +82,7 @@ export class ObjectTransport implements Transport {
     const headers: Record<string, string> = { "content-type": "application/json" };
     if (secret !== undefined) headers.authorization = authorization(parseSecrets("secret", secret)[0]);
     const abort = new AbortController();
-    const call = async (): Promise<TransportReply> => {
+    const rpc = async (): Promise<TransportReply> => {
       // The call may have been aborted while it waited for a connection.
       abort.signal.throwIfAborted();
       // Redirects are not followed: a node sends none, and the secret must not go to another server.
@@ -86,7 +91,7 @@ export class ObjectTransport implements Transport {
       return { status: reply.status, body: await reply.text() };
     };
     try {
-      return await withDeadline(address, timeoutMs, this.#connections.run(call));
+      return await withDeadline(address, timeoutMs, this.#connections.run(rpc));
     } catch (error) {
       abort.abort();
       // The platform's errors do not show whether a connection was refused.
@@ -95,12 +100,12 @@ export class ObjectTransport implements Transport {
   }
 }
 
-function withDeadline<Reply>(address: string, timeoutMs: number, call: Promise<Reply>): Promise<Reply> {
+function withDeadline<Reply>(address: string, timeoutMs: number, rpc: Promise<Reply>): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
       reject(new TransportError("timeout", `no reply from ${address} within ${timeoutMs} ms`));
     }, timeoutMs);
-    call.then(resolve, reject).finally(() => clearTimeout(timer));
+    rpc.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }
 

@@ -19,7 +19,7 @@ const MAX_LATENESS_MS = 50;
  * how much of the current tick has passed. Without a deadline the clock follows the wall clock forward, because a
  * pending timeout would keep the object in memory. No session or lock-delay runs then.
  */
-export class ObjectClock implements Clock {
+export class DurableObjectClock implements Clock {
   /** A step can distort the tick in which a span begins, and the tick in which it ends. */
   readonly maxErrorMs: number = 2 * TICK_MS + MAX_LATENESS_MS;
   readonly #platform: PlatformTime;

@@ -9,11 +9,11 @@ const MAX_REASONS = 100;
 const loggedAt = new Map<string, number>();
 
 /** Logs that a call to the object of that name has failed. */
-export function logFailedCall(object: string, { kind, reason }: PlatformError): void {
+export function logFailedRequest(name: string, { kind, reason }: PlatformError): void {
   const now = Date.now();
   if (Math.abs(now - (loggedAt.get(reason) ?? Number.NEGATIVE_INFINITY)) < REPEATED_AFTER_MS) return;
   loggedAt.delete(reason);
   loggedAt.set(reason, now);
   if (loggedAt.size > MAX_REASONS) loggedAt.delete(loggedAt.keys().next().value!);
-  console.error(`raft-lite: a call to the object ${printable(object)} has failed (${kind}): ${reason}`);
+  console.error(`raft-lite: a call to the object ${printable(name)} has failed (${kind}): ${reason}`);
 }

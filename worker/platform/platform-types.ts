@@ -8,7 +8,7 @@ import type { Location } from "./locations.ts";
  */
 
 /** An object's storage, SQLite-backed. */
-export interface ObjectStorage extends DurableStorage {
+export interface PlatformStorage extends DurableStorage {
   readonly kv: {
     get(key: string): unknown;
     put(key: string, value: unknown): void;
@@ -17,10 +17,10 @@ export interface ObjectStorage extends DurableStorage {
 }
 
 /** The first argument of an object's constructor (`DurableObjectState`). */
-export interface ObjectState {
+export interface PlatformState {
   /** `name`: its name in the namespace; undefined for an object that was called by its id. */
   readonly id: { readonly name?: string | undefined };
-  readonly storage: ObjectStorage;
+  readonly storage: PlatformStorage;
   /** Delivers nothing to the object until `work` is done. */
   blockConcurrencyWhile<Result>(work: () => Promise<Result>): Promise<Result>;
   /** Ends the object at once. The next event starts it again from its storage. */
@@ -31,13 +31,13 @@ export interface ObjectState {
 export type DurableObjectBase = abstract new (state: never, env: never) => object;
 
 /** The RPC method of a node's object for the other objects. */
-export interface PeerObject {
+export interface PeerStub {
   /** Resolves with null when the node has not received the exchange. `from`: the caller's id, which older releases omit. */
   exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null>;
 }
 
 /** The stub by which an object is called. */
-export interface ObjectStub extends PeerObject {
+export interface PlatformStub extends PeerStub {
   fetch(request: Request): Promise<Response>;
 }
 
@@ -48,19 +48,19 @@ export interface StubOptions {
 }
 
 /** Gives the objects of a class by their names (`DurableObjectNamespace`). */
-export interface ObjectNamespace {
-  getByName(name: string, options?: StubOptions): ObjectStub;
+export interface PlatformNamespace {
+  getByName(name: string, options?: StubOptions): PlatformStub;
 }
 
 /** The namespace of groups' members. */
-export interface GroupNamespace extends ObjectNamespace {
+export interface GroupNamespace extends PlatformNamespace {
   /** The id's text has 64 hexadecimal digits. */
   idFromName(name: string): { toString(): string };
   jurisdiction(name: string): GroupNamespace;
 }
 
 /** The object's end of a WebSocket. */
-export interface ObjectSocket {
+export interface PlatformSocket {
   send(message: string): void;
   close(code?: number, reason?: string): void;
   /** Keeps a small value with the socket while the object is evicted. */
@@ -70,8 +70,8 @@ export interface ObjectSocket {
 
 /** The part of `DurableObjectState` for WebSockets that stay open while the object is evicted. */
 export interface SocketState {
-  acceptWebSocket(socket: ObjectSocket, tags?: string[]): void;
-  getWebSockets(tag?: string): ObjectSocket[];
+  acceptWebSocket(socket: PlatformSocket, tags?: string[]): void;
+  getWebSockets(tag?: string): PlatformSocket[];
   /** The platform answers one text with another, and does not wake the object. */
   setWebSocketAutoResponse(pair: { readonly request: string; readonly response: string }): void;
 }

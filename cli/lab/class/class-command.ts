@@ -20,14 +20,14 @@ const MAX_JOBS = 64;
 
 /** `raft-lite lab --each`. Throws after an interruption, when the table is written. */
 export async function judgeClass({ each, jobs, json }: ClassFlags, lab: LabOptions): Promise<void> {
-  const { out, patienceMs, scenarios, commandRoute } = lab;
+  const { out, waitTimeoutMs, scenarios, commandRoute } = lab;
   if (each === "") throw usageError("--each is empty");
   if (scenarios !== undefined) readScenarioList(scenarios);
   const flags = [
     lab.inMemory && "--in-memory",
     scenarios !== undefined && `--scenarios=${scenarios}`,
     commandRoute !== undefined && `--command-route=${commandRoute}`,
-    `--patience=${patienceMs / 1000}`,
+    `--patience=${waitTimeoutMs / 1000}`,
   ];
   const interruption = new AbortController();
   onStopSignals(() => interruption.abort());
@@ -38,7 +38,7 @@ export async function judgeClass({ each, jobs, json }: ClassFlags, lab: LabOptio
     out,
     jobs: jobs === undefined ? undefined : wholeNumber("--jobs", jobs, 1, MAX_JOBS),
     flags: flags.filter((flag) => typeof flag === "string"),
-    patienceMs,
+    waitTimeoutMs,
     signal: interruption.signal,
     onProgress: (line) => print([line], json ? process.stderr : process.stdout),
   });

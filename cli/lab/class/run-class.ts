@@ -18,7 +18,7 @@ export interface ClassOptions {
   readonly jobs: number | undefined;
   /** For each lab. */
   readonly flags: readonly string[];
-  readonly patienceMs: number;
+  readonly waitTimeoutMs: number;
   readonly signal: AbortSignal;
   readonly onProgress: (line: string) => void;
 }
@@ -113,7 +113,7 @@ class ClassRun {
   }
 
   #runLab({ name, path, reportFolder }: Submission): Promise<LabResult | string> {
-    const { template, out, flags, patienceMs, signal } = this.#options;
+    const { template, out, flags, waitTimeoutMs, signal } = this.#options;
     return runLabChild({
       // With the equals sign a value may begin with a hyphen.
       flags: [
@@ -124,7 +124,7 @@ class ClassRun {
       ],
       sharesDirectory: this.#sharesDirectory,
       // Each wait of a lab has its own limit. This limit is for a lab that hangs.
-      limitMs: 300_000 + 50 * patienceMs,
+      limitMs: 300_000 + 50 * waitTimeoutMs,
       signal,
     });
   }

@@ -1,6 +1,6 @@
-import type { EndedCall } from "../calls/traffic.ts";
 import type { LabCluster } from "../cluster.ts";
 import { IDS } from "../harness/harness.ts";
+import type { EndedRpc } from "../rpcs/traffic.ts";
 import type { Cause } from "../rules.ts";
 import type { Sample } from "../status.ts";
 import { entriesOf, indexOf, isCommand, lacks, logEnd } from "../status.ts";
@@ -32,7 +32,7 @@ export function faultyAppend(cluster: LabCluster): Cause | undefined {
       one.isLogInferred ? indexOf(one, command) === null : indexOf(one, command) !== index,
     );
     if (index === null || node === undefined) continue;
-    const carrying = observer.traffic.ofType("append").filter((call) => placeIn(call, command) !== null);
+    const carrying = observer.traffic.ofType("append").filter((rpc) => placeIn(rpc, command) !== null);
     const sent = carrying.findLast(({ from }) => from === leader.id) ?? carrying.at(-1);
     return causeOfGap(cluster, {
       leader,
@@ -40,7 +40,7 @@ export function faultyAppend(cluster: LabCluster): Cause | undefined {
       command,
       index,
       place: sent ? placeIn(sent, command) : null,
-      calls: appendsTo(node),
+      rpcs: appendsTo(node),
     });
   }
   for (const node of followers) {
@@ -59,11 +59,11 @@ export function unansweredWrite(cluster: LabCluster): Cause | undefined {
   const { observer, lastCommand } = cluster;
   if (lastCommand === null) return undefined;
   const { command, exchange } = lastCommand;
-  const carrying = observer.traffic.ofType("append").filter((call) => carries(call, command));
+  const carrying = observer.traffic.ofType("append").filter((rpc) => carries(rpc, command));
   const confirmed = carrying.findLast(({ reply }) => reply?.isYes);
   if (confirmed !== undefined) {
     const text = `At ${seconds(confirmed.endMs)} ${confirmed.to} confirmed ${command}, which made a majority with ${exchange.to}.`;
-    return { text, calls: [confirmed] };
+    return { text, rpcs: [confirmed] };
   }
   const last = carrying.at(-1);
   if (last === undefined) return undefined;
@@ -74,7 +74,7 @@ export function unansweredWrite(cluster: LabCluster): Cause | undefined {
   if (isError(last)) return causeOfError(cluster, last, text);
   return {
     text,
-    calls: [last],
+    rpcs: [last],
     hint: `The handler of ${last.request.route} must answer with success when it has stored the entries. Find the test that makes it answer otherwise.`,
   };
 }
@@ -88,12 +88,12 @@ interface MissingWrite {
   /** The same in the program's numbering. */
   readonly place: number | null;
   /** The calls from this leader to the node. */
-  readonly calls: readonly EndedCall[];
+  readonly rpcs: readonly EndedRpc[];
 }
 
 function causeOfGap(cluster: LabCluster, gap: MissingWrite): Cause {
-  const { leader, node, command, place, calls } = gap;
-  const last = calls.at(-1);
+  const { leader, node, command, place, rpcs } = gap;
+  const last = rpcs.at(-1);
   if (last === undefined) {
     return {
       text: `Leader ${leader.id} has made no call that ${node.id} answered.`,
@@ -101,27 +101,27 @@ function causeOfGap(cluster: LabCluster, gap: MissingWrite): Cause {
     };
   }
   const { route, prevLogIndex } = last.request;
-  const carrying = calls.filter((call) => carries(call, command));
+  const carrying = rpcs.filter((rpc) => carries(rpc, command));
   const confirmed = carrying.find(({ reply }) => reply?.isYes);
   if (confirmed !== undefined) return causeOfMisplacement(gap, confirmed);
-  const unchecked = calls.find(
+  const unchecked = rpcs.find(
     ({ request, reply }) => reply?.isYes && place !== null && (request.prevLogIndex ?? -2) >= place,
   );
   if (unchecked !== undefined) {
     return {
       rule: "logs-match",
       text: `At ${seconds(unchecked.endMs)} ${node.id} accepted AppendEntries with prevLogIndex ${unchecked.request.prevLogIndex}, although it lacked ${command}, which is at ${place}. Without a refusal, ${leader.id} had no reason to send that entry.`,
-      calls: [unchecked],
+      rpcs: [unchecked],
       hint: `In the handler of ${route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. That holds for heartbeats too. The refusal makes the leader go back.`,
     };
   }
   if (carrying.length > 0) return causeOfRefusal(cluster, gap, carrying);
-  const refused = calls.filter(isRefused).length;
-  const text = `${leader.id} made ${calls.length} calls to ${node.id}, and none carried ${command}. ${node.id} refused ${refused || "none"}.`;
-  if (calls.slice(-2).every(isError)) return causeOfError(cluster, last, text);
+  const refused = rpcs.filter(isRefused).length;
+  const text = `${leader.id} made ${rpcs.length} calls to ${node.id}, and none carried ${command}. ${node.id} refused ${refused || "none"}.`;
+  if (rpcs.slice(-2).every(isError)) return causeOfError(cluster, last, text);
   return {
     text: `${text} The last had ${placeText(prevLogIndex)}.`,
-    calls: [last],
+    rpcs: [last],
     hint:
       refused > 0
         ? `Look where the leader reads the reply of ${route}. After a refusal it must lower this follower's nextIndex, and send all entries from there on.`
@@ -130,8 +130,8 @@ function causeOfGap(cluster: LabCluster, gap: MissingWrite): Cause {
 }
 
 /** The follower has confirmed the write, and does not have it where the leader has. */
-function causeOfMisplacement({ node, command, index }: MissingWrite, call: EndedCall): Cause {
-  const { request, endMs } = call;
+function causeOfMisplacement({ node, command, index }: MissingWrite, rpc: EndedRpc): Cause {
+  const { request, endMs } = rpc;
   const confirmed = `At ${seconds(endMs)} ${node.id} confirmed ${command} for index ${index}`;
   const own = indexOf(node, command);
   const kept = node.log?.[index - node.logStart];
@@ -139,14 +139,14 @@ function causeOfMisplacement({ node, command, index }: MissingWrite, call: Ended
     return {
       rule: "logs-match",
       text: `${confirmed}, but kept ${entryText(kept)} there.`,
-      calls: [call],
+      rpcs: [rpc],
       hint: `In the handler of ${request.route}, compare terms, not only lengths. An entry with the same index and another term must be removed, with all after it.`,
     };
   }
   return {
     rule: "logs-match",
     text: `${confirmed}, but ${own === null ? "did not append it" : `appended it at ${own}`}. The call had ${placeText(request.prevLogIndex)}.`,
-    calls: [call],
+    rpcs: [rpc],
     hint: `In the handler of ${request.route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. Put the entries directly after that one, not at the end of the log.`,
   };
 }
@@ -155,14 +155,14 @@ function causeOfMisplacement({ node, command, index }: MissingWrite, call: Ended
 function causeOfRefusal(
   cluster: LabCluster,
   { leader, node, command }: MissingWrite,
-  carrying: readonly EndedCall[],
+  carrying: readonly EndedRpc[],
 ): Cause {
   const last = carrying.at(-1)!;
   const { route, term, prevLogIndex, entries } = last.request;
   const refusals = unconfirmedText(command, carrying);
   if (isError(last)) return causeOfError(cluster, last, refusals);
   const text = `${refusals} The last call had ${placeText(prevLogIndex)}, while ${node.id} had ${logText(node.log ?? [])}.`;
-  const cause = (hint: string) => ({ text, calls: [last], hint });
+  const cause = (hint: string) => ({ text, rpcs: [last], hint });
   if ((last.reply?.term ?? 0) > (term ?? 0))
     return cause(
       `Look where the leader reads the reply of ${route}. A higher term in it must make it a follower.`,
@@ -192,20 +192,20 @@ function causeOfRefusal(
 function causeOfShortLog(
   { observer, dummyEntries }: LabCluster,
   { id, logLength, askedMs }: Sample,
-  calls: readonly EndedCall[],
+  rpcs: readonly EndedRpc[],
 ): Cause | undefined {
-  const call = calls.findLast(({ reply, endMs }) => reply?.isYes && endMs < askedMs);
-  const expected = call && observer.inference.entriesBefore(call.request);
+  const rpc = rpcs.findLast(({ reply, endMs }) => reply?.isYes && endMs < askedMs);
+  const expected = rpc && observer.inference.entriesBefore(rpc.request);
   if (!expected || logLength === null || logLength - dummyEntries >= expected) return undefined;
   return {
     rule: "logs-match",
-    text: `At ${seconds(call.endMs)} ${id} accepted AppendEntries with prevLogIndex ${call.request.prevLogIndex}, although its log has no such entry.`,
-    calls: [call],
-    hint: `In the handler of ${call.request.route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. That holds for heartbeats too.`,
+    text: `At ${seconds(rpc.endMs)} ${id} accepted AppendEntries with prevLogIndex ${rpc.request.prevLogIndex}, although its log has no such entry.`,
+    rpcs: [rpc],
+    hint: `In the handler of ${rpc.request.route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. That holds for heartbeats too.`,
   };
 }
 
-function unconfirmedText(command: string, carrying: readonly EndedCall[]): string {
+function unconfirmedText(command: string, carrying: readonly EndedRpc[]): string {
   const { from, to } = carrying.at(-1)!;
   const refused = carrying.filter(isRefused).length;
   const how =
@@ -217,45 +217,45 @@ function unconfirmedText(command: string, carrying: readonly EndedCall[]): strin
 function causeOfOldCommit(
   cluster: LabCluster,
   { id, commitIndex }: Sample,
-  calls: readonly EndedCall[],
+  rpcs: readonly EndedRpc[],
 ): Cause | undefined {
-  const last = calls.at(-1);
+  const last = rpcs.at(-1);
   if (last === undefined) return undefined;
   const { route, leaderCommit } = last.request;
-  const refused = calls.length - 1 - calls.findLastIndex((call) => !isRefused(call) && !isError(call));
+  const refused = rpcs.length - 1 - rpcs.findLastIndex((rpc) => !isRefused(rpc) && !isError(rpc));
   if (refused > 1) {
     const text = `${id} refused the last ${refused} AppendEntries of ${last.from}, although it has all entries. So it does not learn what is committed.`;
     if (isError(last)) return causeOfError(cluster, last, text);
     return {
       text,
-      calls: [last],
+      rpcs: [last],
       hint: `The handler of ${route} must accept a call that fits its log, also one with no entries or with entries that it has already. If this request does not fit, the leader has a wrong prevLogIndex or prevLogTerm in it.`,
     };
   }
   if (leaderCommit === null) {
     return {
       text: `The AppendEntries of ${last.from} have no field leaderCommit, and ${id} shows commitIndex ${commitIndex}.`,
-      calls: [last],
+      rpcs: [last],
       hint: `The leader must send its commitIndex in every call to ${route}, and the handler must raise its own to that, up to the last entry that the call confirms.`,
     };
   }
   return {
     text: `The last AppendEntries of ${last.from} had leaderCommit ${leaderCommit}, and ${id} shows commitIndex ${commitIndex}.`,
-    calls: [last],
+    rpcs: [last],
     hint: `The handler of ${route} must raise commitIndex to leaderCommit, up to the last entry that the call confirms. That holds for heartbeats too.`,
   };
 }
 
-function isRefused({ reply }: EndedCall): boolean {
+function isRefused({ reply }: EndedRpc): boolean {
   return reply?.isYes === false;
 }
 
-function carries({ request }: EndedCall, command: string): boolean {
+function carries({ request }: EndedRpc, command: string): boolean {
   return request.entries.some((entry) => isCommand(entry, command));
 }
 
 /** The index that a call gives to a write. null: it does not carry the write, or has no prevLogIndex. */
-function placeIn({ request }: EndedCall, command: string): number | null {
+function placeIn({ request }: EndedRpc, command: string): number | null {
   const at = request.entries.findIndex((entry) => isCommand(entry, command));
   return at < 0 || request.prevLogIndex === null ? null : request.prevLogIndex + 1 + at;
 }

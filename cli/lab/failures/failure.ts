@@ -1,7 +1,7 @@
-import type { EndedCall } from "../calls/traffic.ts";
 import type { LabCluster } from "../cluster.ts";
 import type { Exchange } from "../exchange.ts";
 import type { Failure } from "../report/result.ts";
+import type { EndedRpc } from "../rpcs/traffic.ts";
 import type { Cause, LabViolation, RuleName } from "../rules.ts";
 import { RULES } from "../rules.ts";
 import type { Program } from "../scenario.ts";
@@ -81,18 +81,18 @@ function exchangesOf(
 ): Exchange[] {
   const { traffic, statusReplies } = observer;
   const ofType =
-    code === "answers" ? traffic.calls : traffic.ofType(ABOUT_VOTES.includes(code) ? "vote" : "append");
-  const last: EndedCall | undefined =
+    code === "answers" ? traffic.rpcs : traffic.ofType(ABOUT_VOTES.includes(code) ? "vote" : "append");
+  const last: EndedRpc | undefined =
     ofType.findLast(({ from, to }) => (ABOUT_VOTES.includes(code) ? from : to) === node) ??
     ofType.findLast(({ from, to }) => node === undefined || from === node || to === node);
   // Where the lab's own request decides, as the first status after a restart does, no call of the nodes matters.
-  const calls = cause?.calls ?? (exchange === undefined && last ? [last] : []);
+  const rpcs = cause?.rpcs ?? (exchange === undefined && last ? [last] : []);
   const isUnanswered =
     rule === "answers" && lastCommand?.exchange.to === node && lastCommand?.reason === undefined;
   const shown = [
-    ...calls.map((call) => call.exchange),
+    ...rpcs.map((rpc) => rpc.exchange),
     (rule === "serves" || isUnanswered) && lastCommand?.exchange,
-    exchange ?? (rule !== "serves" && statusReplies.get(node ?? calls.at(-1)?.to ?? "A")),
+    exchange ?? (rule !== "serves" && statusReplies.get(node ?? rpcs.at(-1)?.to ?? "A")),
   ];
   return shown.flatMap((one) => one || []).sort((a, b) => a.atMs - b.atMs);
 }

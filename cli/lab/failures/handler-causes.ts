@@ -1,35 +1,35 @@
-import type { EndedCall } from "../calls/traffic.ts";
 import type { LabCluster } from "../cluster.ts";
+import type { EndedRpc } from "../rpcs/traffic.ts";
 import type { Cause } from "../rules.ts";
 import { printedError } from "./printed-errors.ts";
 
 /** This many failed calls in a row are no accident. */
-const CALLS_IN_A_ROW = 4;
+const RPCS_IN_A_ROW = 4;
 const NO_ROUTE = [404, 405, 501];
 
 /** The last calls of one type have all ended in an error. */
 export function failingHandler(cluster: LabCluster): Cause | undefined {
   for (const type of ["vote", "append"] as const) {
-    const calls = cluster.observer.traffic.ofType(type).slice(-CALLS_IN_A_ROW);
-    if (calls.length < CALLS_IN_A_ROW || !calls.every(isError)) continue;
-    const last = calls.at(-1)!;
-    return causeOfError(cluster, last, `The last ${calls.length} calls to ${last.request.route} failed.`);
+    const rpcs = cluster.observer.traffic.ofType(type).slice(-RPCS_IN_A_ROW);
+    if (rpcs.length < RPCS_IN_A_ROW || !rpcs.every(isError)) continue;
+    const last = rpcs.at(-1)!;
+    return causeOfError(cluster, last, `The last ${rpcs.length} calls to ${last.request.route} failed.`);
   }
   return undefined;
 }
 
 /** The handler has not decided the call. Some programs give an ordinary refusal a status of 400 or more, with their term. */
-export function isError({ reply, status }: EndedCall): boolean {
+export function isError({ reply, status }: EndedRpc): boolean {
   return reply === null || (reply.term === null && (status! >= 500 || NO_ROUTE.includes(status!)));
 }
 
-export function causeOfError({ observer }: LabCluster, call: EndedCall, before: string): Cause {
-  const { to, status, request } = call;
+export function causeOfError({ observer }: LabCluster, rpc: EndedRpc, before: string): Cause {
+  const { to, status, request } = rpc;
   const printed = printedError(observer, to);
   const text = `${before} ${to} answered the last ${status === null ? "not at all" : `with HTTP ${status}`}.`;
   return {
     text: printed?.id === to ? `${text} It printed: ${printed.text}` : text,
-    calls: [call],
+    rpcs: [rpc],
     hint: NO_ROUTE.includes(status ?? 0)
       ? `The caller uses ${request.route}, and the server has no such route. Compare the two spellings.`
       : `The handler of ${request.route} throws or blocks before it answers. Give it the request of this report by hand, and read what the node prints.`,

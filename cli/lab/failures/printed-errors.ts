@@ -14,7 +14,7 @@ const THREAD_END = /^Exception in thread|Task exception was never retrieved/;
 const FRAME =
   /^(Exception in thread [^"]*:$|Exception (occurred|happened) during|Traceback|future: )|above exception|never retrieved/;
 /** The lab's crashes and partitions cause these errors in correct programs too. */
-const FAILED_CALL =
+const FAILED_RPC =
   /connect|refused|ECONN|EPIPE|broken ?pipe|timed out|timeout ?error|urlopen|fetch failed|hang up|abort|unreachable/i;
 /** Neither a partition nor a slow machine causes these errors. */
 export const CODING_ERROR = /\b(Name|UnboundLocal|Reference|Syntax|Indentation|Import|ModuleNotFound)Error\b/;
@@ -22,7 +22,7 @@ export const CODING_ERROR = /\b(Name|UnboundLocal|Reference|Syntax|Indentation|I
 /** The error of this cluster's nodes that most likely explains a failure. Among equals it is the newest, of `node` if it has one. */
 export function printedError({ journal, traffic }: Observer, node?: string): PrintedError | undefined {
   // The journal also has the lines of earlier clusters.
-  const sinceMs = Math.min(traffic.calls[0]?.atMs ?? journal.now, ...IDS.map((id) => traffic.startedAt(id)));
+  const sinceMs = Math.min(traffic.rpcs[0]?.atMs ?? journal.now, ...IDS.map((id) => traffic.startedAt(id)));
   const weight = ({ id, text, hasEndedThread }: PrintedError): number =>
     4 * Number(hasEndedThread) + 2 * Number(EXCEPTION.test(text)) + Number(id === node);
   return IDS.flatMap((id) => errorsIn(journal.lines.filter((line) => line.id === id && line.atMs >= sinceMs)))
@@ -46,7 +46,7 @@ function errorsIn(lines: readonly Line[]): PrintedError[] {
     const endsTraceback =
       hasEndedThread && /^\s/.test(lines[at - 1]?.text ?? "") && /^[\w.]+(:|$)/.test(text);
     if (!endsTraceback && !EXCEPTION.test(text) && !COMPLAINT.test(text)) continue;
-    if (hasEndedThread || CODING_ERROR.test(text) || !FAILED_CALL.test(text))
+    if (hasEndedThread || CODING_ERROR.test(text) || !FAILED_RPC.test(text))
       errors.push({ ...line, hasEndedThread });
     // Of chained exceptions, the last one has ended the thread.
     hasEndedThread &&= /above exception/.test(lines[at + 1]?.text ?? "");

@@ -17,7 +17,7 @@ export function guessedRequest(cluster: LabCluster, { rule }: LabViolation): Cau
   const { command } = lastCommand;
   const isInLog =
     [...observer.last.values()].some((node) => !node.isLogInferred && indexOf(node, command) !== null) ||
-    observer.traffic.calls.some(({ request }) => request.entries.some((entry) => isCommand(entry, command)));
+    observer.traffic.rpcs.some(({ request }) => request.entries.some((entry) => isCommand(entry, command)));
   // A program may append any text, and exit when it applies it.
   if (isInLog && !observer.hasExit) return undefined;
   return {

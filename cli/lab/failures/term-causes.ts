@@ -6,19 +6,19 @@ import { inTerm, seconds } from "../words.ts";
 export function leaderThatStays({ observer: { traffic, last } }: LabCluster): Cause | undefined {
   for (const { id, role, term, askedMs } of last.values()) {
     if (role !== "Leader" || term === null) continue;
-    const call = traffic.calls.findLast(
+    const rpc = traffic.rpcs.findLast(
       ({ from, to, request, reply, endMs }) =>
         endMs < askedMs &&
         reply !== null &&
         ((from === id && (reply.term ?? 0) > term) ||
           (to === id && request.type === "append" && request.term! > term)),
     );
-    if (call === undefined) continue;
-    const higher = call.from === id ? call.reply!.term : call.request.term;
+    if (rpc === undefined) continue;
+    const higher = rpc.from === id ? rpc.reply!.term : rpc.request.term;
     return {
-      text: `At ${seconds(call.endMs)} ${id} heard of term ${higher}, and stayed the leader${inTerm(term)}.`,
-      calls: [call],
-      hint: `A higher term must make every node a follower of that term, also a leader. Check that in the handler of ${call.request.route}, and where its reply is read.`,
+      text: `At ${seconds(rpc.endMs)} ${id} heard of term ${higher}, and stayed the leader${inTerm(term)}.`,
+      rpcs: [rpc],
+      hint: `A higher term must make every node a follower of that term, also a leader. Check that in the handler of ${rpc.request.route}, and where its reply is read.`,
     };
   }
   return undefined;
@@ -27,7 +27,7 @@ export function leaderThatStays({ observer: { traffic, last } }: LabCluster): Ca
 /** A node has accepted entries of a deposed leader. */
 export function appendOfOldTerm({ observer: { traffic, safety } }: LabCluster): Cause | undefined {
   const accepted = traffic.ofType("append").filter(({ reply }) => reply?.isYes);
-  const call = accepted.findLast(
+  const rpc = accepted.findLast(
     ({ to, atMs, request }) =>
       request.entries.length > 0 &&
       atMs > traffic.startedAt(to) &&
@@ -42,11 +42,11 @@ export function appendOfOldTerm({ observer: { traffic, safety } }: LabCluster): 
             one.endMs < atMs,
         )),
   );
-  if (call === undefined) return undefined;
+  if (rpc === undefined) return undefined;
   return {
     rule: "keeps-committed",
-    text: `At ${seconds(call.endMs)} ${call.to} accepted entries of ${call.from}${inTerm(call.request.term)}, although it knew a later term.`,
-    calls: [call],
-    hint: `The handler of ${call.request.route} must first refuse a call whose term is lower than the node's own.`,
+    text: `At ${seconds(rpc.endMs)} ${rpc.to} accepted entries of ${rpc.from}${inTerm(rpc.request.term)}, although it knew a later term.`,
+    rpcs: [rpc],
+    hint: `The handler of ${rpc.request.route} must first refuse a call whose term is lower than the node's own.`,
   };
 }

@@ -1,5 +1,5 @@
-import type { EndedCall } from "../calls/traffic.ts";
 import type { LabCluster } from "../cluster.ts";
+import type { EndedRpc } from "../rpcs/traffic.ts";
 import type { Cause } from "../rules.ts";
 import type { Sample } from "../status.ts";
 import { indexOf, logEnd } from "../status.ts";
@@ -13,10 +13,10 @@ export function doubleVote({ observer: { traffic } }: LabCluster): Cause | undef
   if (first === undefined || second === undefined) return undefined;
   const text = `${first.to} gave its vote${inTerm(first.request.term)} to ${first.from} at ${seconds(first.endMs)}, and to ${second.from} at ${seconds(second.endMs)}.`;
   if (traffic.startedAt(first.to, second.endMs) > first.endMs) {
-    return { rule: "survives-restart", text: `${text} It was restarted in between.`, calls: [first, second] };
+    return { rule: "survives-restart", text: `${text} It was restarted in between.`, rpcs: [first, second] };
   }
   const hint = `In the handler of ${second.request.route}, grant a vote only if votedFor is empty or this candidate, and set votedFor then. Only a higher term may clear it, not a heartbeat.`;
-  return { rule: "one-leader", text, hint, calls: [first, second] };
+  return { rule: "one-leader", text, hint, rpcs: [first, second] };
 }
 
 /** A candidate's vote for itself is no call. Only its request shows it. */
@@ -24,14 +24,14 @@ export function voteOfCandidate({ observer: { traffic } }: LabCluster): Cause | 
   const requests = traffic.ofType("vote");
   for (const vote of traffic.votes.toReversed()) {
     const { from, to, request, endMs } = vote;
-    const own = requests.find((call) => call.from === to && call.request.term === request.term);
+    const own = requests.find((rpc) => rpc.from === to && rpc.request.term === request.term);
     if (own === undefined || from === to) continue;
     const [firstMs, lastMs] = [Math.min(own.atMs, endMs), Math.max(own.atMs, endMs)];
     if (traffic.startedAt(to, lastMs) > firstMs) continue;
     return {
       text: `${to} gave its vote${inTerm(request.term)} to ${to} at ${seconds(own.atMs)}, and to ${from} at ${seconds(endMs)}. A candidate votes for itself.`,
       hint: `Set votedFor to the node's own id when it becomes a candidate. In the handler of ${request.route}, grant a vote only if votedFor is empty or this candidate.`,
-      calls: [own, vote],
+      rpcs: [own, vote],
     };
   }
   return undefined;
@@ -50,7 +50,7 @@ export function leaderWithoutVote({ observer: { traffic, last } }: LabCluster): 
 
 /** Candidates of one term are right to refuse each other. The fault is then in the election timer. */
 export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | undefined {
-  const { traffic, journal, patienceMs } = observer;
+  const { traffic, journal, waitTimeoutMs } = observer;
   const requests = traffic.ofType("vote");
   const last = requests.at(-1);
   if (last?.reply?.isYes !== false) return undefined;
@@ -61,14 +61,14 @@ export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | 
     phases.every((phase) => phase.state === "Candidate" && (phase.term ?? term) === term) &&
     !traffic.votes.some(({ request }) => request.term === term);
   const termBeganMs = requests.find(({ request }) => request.term === term)!.atMs;
-  if (isSplit && now - Math.max(sinceMs, termBeganMs) > patienceMs / 4) {
+  if (isSplit && now - Math.max(sinceMs, termBeganMs) > waitTimeoutMs / 4) {
     return {
       text: `${connectedIds.join(", ")} have been candidates${inTerm(term)} since ${seconds(sinceMs)}. Each has voted for itself, so the vote is split.`,
-      calls: [last],
+      rpcs: [last],
       hint: "Look at the election timer. A candidate that has not won must stand again in a new term: after a new random timeout it raises its term, votes for itself and asks again.",
     };
   }
-  const isRefusedByRival = ({ to, request, reply, endMs }: EndedCall): boolean =>
+  const isRefusedByRival = ({ to, request, reply, endMs }: EndedRpc): boolean =>
     reply?.isYes === false &&
     requests.some(
       (own) => own.from === to && own.request.term === request.term && own.atMs <= endMs + ASKS_WITHIN_MS,
@@ -78,7 +78,7 @@ export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | 
   if (earlier.length < 6 || !earlier.every(isRefusedByRival)) return undefined;
   return {
     text: "The nodes became candidates at the same time, term after term. Each had voted for itself, so the votes were split.",
-    calls: earlier.slice(-1),
+    rpcs: earlier.slice(-1),
     hint: "Look at the election timer. Each node must draw a new random timeout before it stands again in a new term, from a range that is much longer than a call.",
   };
 }
@@ -93,14 +93,14 @@ export function failedElections({ observer: { traffic, safety } }: LabCluster): 
     const { from, to, request } = wasted[0]!;
     return {
       text: `${to} gave ${from} its vote${inTerm(request.term)}, which made a majority, but ${from} was not seen to lead.`,
-      calls: [wasted[0]!],
+      rpcs: [wasted[0]!],
       hint: `Look where the candidate counts the replies of ${route}: its own vote counts, and 2 of 3 are enough. Then it must send heartbeats at once, and more often than the shortest election timeout.`,
     };
   }
   if (requests.length < 6 || requests.some(({ reply }) => reply?.isYes !== false)) return undefined;
   return {
     text: `The last ${requests.length} requests for a vote were refused, the last by ${last.to}${inTerm(last.request.term)}.`,
-    calls: [last],
+    rpcs: [last],
     hint: requests.every(({ request, reply }) => (reply!.term ?? 0) > request.term!)
       ? `The voters had a higher term, so they were right to refuse. Look where the candidate reads the reply of ${route}: it must take over a higher term.`
       : `In the handler of ${route}, a higher term must clear votedFor before the vote is decided, and a log that equals the node's own is new enough. Election timeouts must be random.`,
@@ -108,21 +108,21 @@ export function failedElections({ observer: { traffic, safety } }: LabCluster): 
 }
 
 export function voteForOldLog({ observer, writes }: LabCluster): Cause | undefined {
-  for (const { call, voter, candidate } of observer.votes.toReversed()) {
-    if (call.reply?.isYes !== true) continue;
+  for (const { rpc, voter, candidate } of observer.votes.toReversed()) {
+    if (rpc.reply?.isYes !== true) continue;
     const misses = (sample: Sample, command: string) =>
       sample.log !== null && indexOf(sample, command) === null;
-    const now = observer.last.get(call.from)!;
+    const now = observer.last.get(rpc.from)!;
     const missed = writes.find(
       ({ command }) => indexOf(voter, command) !== null && misses(candidate, command) && misses(now, command),
     );
     if (missed === undefined) continue;
-    const { route, term, lastLogIndex, lastLogTerm } = call.request;
+    const { route, term, lastLogIndex, lastLogTerm } = rpc.request;
     const isNamed = lastLogIndex !== null || lastLogTerm !== null;
     return {
       rule: "leader-is-complete",
-      calls: [call],
-      text: `${call.to} gave its vote${inTerm(term)} to ${call.from}, whose log ${endOf(candidate)}, while its own ${endOf(voter)}. ${call.from} lacked ${missed.command}.`,
+      rpcs: [rpc],
+      text: `${rpc.to} gave its vote${inTerm(term)} to ${rpc.from}, whose log ${endOf(candidate)}, while its own ${endOf(voter)}. ${rpc.from} lacked ${missed.command}.`,
       hint: `${isNamed ? "In" : "Send lastLogIndex and lastLogTerm with the request for a vote. Then, in"} the handler of ${route}, refuse a candidate whose last entry has a lower term than the node's own, or the same term and a lower index.`,
     };
   }

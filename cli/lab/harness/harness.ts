@@ -1,12 +1,12 @@
-import type { HttpMessage } from "../calls/http-reader.ts";
+import type { HttpMessage } from "../rpcs/http-reader.ts";
 
 /** The three nodes of a lab. */
 export const IDS: readonly string[] = ["A", "B", "C"];
 
 /** The calls from one node to another, with their replies. */
-export type CallDirection = readonly [from: string, to: string];
+export type RpcDirection = readonly [from: string, to: string];
 
-export const WAYS: readonly CallDirection[] = IDS.flatMap((from) =>
+export const WAYS: readonly RpcDirection[] = IDS.flatMap((from) =>
   IDS.filter((to) => to !== from).map((to) => [from, to] as const),
 );
 
@@ -18,7 +18,7 @@ export interface HarnessEvents {
   /** This command line runs the node. */
   ran(id: string, line: string): void;
   /** Returns what is to be called with the reply, or with null if the connection ends without one. */
-  called(from: string, to: string, request: HttpMessage): (reply: HttpMessage | null) => void;
+  recordRpc(from: string, to: string, request: HttpMessage): (reply: HttpMessage | null) => void;
   printed(id: string, line: string): void;
   /** A node has ended that the lab did not crash. `how`: its exit code or signal. */
   ended(id: string, how: string): void;
@@ -35,7 +35,7 @@ export interface LabHarness {
   /** From now on these nodes are cut off from all others, and the rest is connected. */
   isolate(ids: readonly string[]): Promise<void>;
   /** Until the next `isolate`, calls pass only in these directions. */
-  openOnly?(ways: readonly CallDirection[]): Promise<void>;
+  openOnly?(ways: readonly RpcDirection[]): Promise<void>;
   /** Absent where the host does not allow it. */
   readonly steering?: Steering | undefined;
   close(): Promise<void>;
@@ -44,7 +44,7 @@ export interface LabHarness {
 /** Lets the lab decide the order of events in an election. */
 export interface Steering {
   /** Blocks further calls in a direction once a reply has come back in it, and reports that moment. */
-  closeAfterReply(way: CallDirection, onReply: () => void): void;
+  closeAfterReply(way: RpcDirection, onReply: () => void): void;
   /** Stops a node's processes, or lets them go on. */
   pause(id: string, isPaused: boolean): void;
 }

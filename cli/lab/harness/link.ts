@@ -3,21 +3,21 @@ import type { Server, Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
-import type { HttpMessage } from "../calls/http-reader.ts";
-import { HttpReader } from "../calls/http-reader.ts";
+import type { HttpMessage } from "../rpcs/http-reader.ts";
+import { HttpReader } from "../rpcs/http-reader.ts";
 
 export interface LinkEvents {
   connected(): void;
   /** The called node has sent bytes. */
   answered?(): void;
   /** Returns what is to be called with the reply. If absent, the link reads nothing, and waits for no call. */
-  readonly called?: ((request: HttpMessage) => (reply: HttpMessage | null) => void) | undefined;
+  readonly recordRpc?: ((request: HttpMessage) => (reply: HttpMessage | null) => void) | undefined;
 }
 
 /** `silent`: connections are accepted, and nothing passes. */
 export type LinkState = "open" | "refusing" | "silent";
 
-const CALL_ENDS_WITHIN_MS = 2000;
+const RPC_ENDS_WITHIN_MS = 2000;
 
 /**
  * The port by which one node calls another, with any protocol over TCP. It breaks no HTTP call off: Python's urllib
@@ -73,11 +73,11 @@ export class Link {
       caller.on("error", () => undefined).on("close", () => this.#silenced.delete(caller));
       return;
     }
-    const called = connect({ host: LOCAL_HOST, port: this.#target, allowHalfOpen: true, noDelay: true });
-    const connection = new LinkConnection(caller, called, this.#events);
+    const target = connect({ host: LOCAL_HOST, port: this.#target, allowHalfOpen: true, noDelay: true });
+    const connection = new LinkConnection(caller, target, this.#events);
     this.#connections.add(connection);
     caller.on("close", () => this.#connections.delete(connection));
-    called.prependListener("data", () => {
+    target.prependListener("data", () => {
       this.#events.answered?.();
       const onReply = this.#onReply;
       if (onReply === null) return;
@@ -92,7 +92,7 @@ export class Link {
 /** Passes bytes on in both directions, and reads them on the way. */
 class LinkConnection {
   readonly #caller: Socket;
-  readonly #called: Socket;
+  readonly #target: Socket;
   readonly #awaited: ((reply: HttpMessage | null) => void)[] = [];
   readonly #requests: HttpReader | undefined;
   readonly #replies = new HttpReader((reply) => this.#awaited.shift()?.(reply));
@@ -100,30 +100,30 @@ class LinkConnection {
   #isFinishing = false;
   #awaitsData = false;
 
-  constructor(caller: Socket, called: Socket, { called: onCall }: LinkEvents) {
+  constructor(caller: Socket, target: Socket, { recordRpc: onRpc }: LinkEvents) {
     this.#caller = caller;
-    this.#called = called;
-    this.#requests = onCall && new HttpReader((request) => this.#awaited.push(onCall(request)));
+    this.#target = target;
+    this.#requests = onRpc && new HttpReader((request) => this.#awaited.push(onRpc(request)));
     // A message is recorded before its receiver can act on it.
     if (this.#requests !== undefined) {
       caller.on("data", (chunk: Buffer) => this.#requests?.push(chunk));
-      called.on("data", (chunk: Buffer) => this.#replies.push(chunk)).on("end", () => this.#replies.end());
+      target.on("data", (chunk: Buffer) => this.#replies.push(chunk)).on("end", () => this.#replies.end());
     }
-    caller.pipe(called).pipe(caller);
-    for (const socket of [caller, called]) socket.on("error", () => this.#break());
+    caller.pipe(target).pipe(caller);
+    for (const socket of [caller, target]) socket.on("error", () => this.#break());
     caller.on("data", () => this.#hangUpIfDone());
-    called.on("data", () => {
+    target.on("data", () => {
       this.#awaitsData = false;
       this.#hangUpIfDone();
     });
-    called.on("end", () => this.#end());
+    target.on("end", () => this.#end());
   }
 
   /** Ends the connection after the call under way. */
   async finish(): Promise<void> {
     this.#isFinishing = true;
     this.#hangUpIfDone();
-    const late = sleep(CALL_ENDS_WITHIN_MS, "late", { ref: false });
+    const late = sleep(RPC_ENDS_WITHIN_MS, "late", { ref: false });
     if ((await Promise.race([this.#ended.promise, late])) === "late") this.#break();
   }
 
@@ -131,22 +131,22 @@ class LinkConnection {
     this.#awaitsData = true;
   }
 
-  get #isInCall(): boolean {
+  get #isInRpc(): boolean {
     const requests = this.#requests;
     if (requests === undefined || requests.hasGivenUp || this.#replies.hasGivenUp) return false;
     return this.#caller.bytesRead === 0 || requests.isInMessage || this.#awaited.length > 0;
   }
 
   #hangUpIfDone(): void {
-    if (!this.#isFinishing || this.#awaitsData || this.#isInCall) return;
+    if (!this.#isFinishing || this.#awaitsData || this.#isInRpc) return;
     this.#caller.unpipe().resume().end();
-    this.#called.destroy();
+    this.#target.destroy();
     this.#end();
   }
 
   #break(): void {
     this.#caller.destroy();
-    this.#called.destroy();
+    this.#target.destroy();
     this.#end();
   }
 

@@ -12,13 +12,13 @@ import { readTemplate } from "./template.ts";
 export interface FormTrial {
   readonly form: PeerForm;
   /** How many of its two peers the node has called. */
-  readonly peersCalled: number;
+  readonly peersDialled: number;
   readonly hasEnded: boolean;
 }
 
 const POLL_EVERY_MS = 20;
 /** A node asks its second peer at most this long after its first. */
-const SECOND_CALL_MS = 1000;
+const SECOND_RPC_MS = 1000;
 /** The share of the time in which only the forms with a host are tried. */
 const HEAD_START = 1 / 6;
 const REFUSAL = JSON.stringify({
@@ -43,9 +43,9 @@ export async function tryPeerForms(
 ): Promise<FormTrial[]> {
   const { ports, release } = await reservePorts(3 * forms.length);
   const trials: Awaited<ReturnType<typeof startTrial>>[] = [];
-  const hasCall = () => trials.some(({ called }) => called.size > 0);
+  const hasRpc = () => trials.some(({ dialled }) => dialled.size > 0);
   const isOpen = () =>
-    trials.some(({ hasEnded }) => !hasEnded) && trials.every(({ called }) => called.size < 2);
+    trials.some(({ hasEnded }) => !hasEnded) && trials.every(({ dialled }) => dialled.size < 2);
 
   async function tryFor(isBare: boolean, ms: number): Promise<void> {
     for (const [at, form] of forms.entries()) {
@@ -55,20 +55,20 @@ export async function tryPeerForms(
     }
     const startMs = performance.now();
     let endMs = startMs + ms;
-    for (let hadCall = false; isOpen() && performance.now() < endMs; await sleep(POLL_EVERY_MS)) {
+    for (let hadRpc = false; isOpen() && performance.now() < endMs; await sleep(POLL_EVERY_MS)) {
       signal.throwIfAborted();
       // A form that is read only in part reaches one peer. The right one may have drawn twice that election timeout.
-      if (!hadCall && hasCall()) endMs = 2 * performance.now() - startMs + SECOND_CALL_MS;
-      hadCall = hasCall();
+      if (!hadRpc && hasRpc()) endMs = 2 * performance.now() - startMs + SECOND_RPC_MS;
+      hadRpc = hasRpc();
     }
   }
 
   try {
     await tryFor(false, limitMs * HEAD_START);
-    if (!hasCall()) await tryFor(true, limitMs);
+    if (!hasRpc()) await tryFor(true, limitMs);
     return trials
-      .map(({ form, called, hasEnded }) => ({ form, peersCalled: called.size, hasEnded }))
-      .sort((a, b) => b.peersCalled - a.peersCalled || Number(a.hasEnded) - Number(b.hasEnded));
+      .map(({ form, dialled, hasEnded }) => ({ form, peersDialled: dialled.size, hasEnded }))
+      .sort((a, b) => b.peersDialled - a.peersDialled || Number(a.hasEnded) - Number(b.hasEnded));
   } finally {
     await Promise.all(trials.map((trial) => trial.close()));
     release();
@@ -77,10 +77,10 @@ export async function tryPeerForms(
 
 async function startTrial(template: string, form: PeerForm, id: string, directory: string, ports: number[]) {
   const [port, ...peerPorts] = ports;
-  const called = new Set<number>();
+  const dialled = new Set<number>();
   const servers = peerPorts.map((peerPort) =>
     createServer((request, reply) => request.resume().on("end", () => reply.end(REFUSAL)))
-      .on("connection", () => called.add(peerPort))
+      .on("connection", () => dialled.add(peerPort))
       .listen(peerPort, LOCAL_HOST),
   );
   await Promise.all(servers.map((server) => once(server, "listening")));
@@ -89,7 +89,7 @@ async function startTrial(template: string, form: PeerForm, id: string, director
   const run = runNode(readTemplate(template, form)({ id, port: port!, directory, peers }), () => undefined);
   const trial = {
     form,
-    called,
+    dialled,
     hasEnded: false,
     async close() {
       run.signal("SIGKILL");

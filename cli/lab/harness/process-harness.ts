@@ -2,7 +2,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
-import type { CallDirection, HarnessEvents, LabHarness } from "./harness.ts";
+import type { HarnessEvents, LabHarness, RpcDirection } from "./harness.ts";
 import { IDS, WAYS } from "./harness.ts";
 import type { LinkState } from "./link.ts";
 import { Link } from "./link.ts";
@@ -32,7 +32,7 @@ export async function openProcessHarness(
     const link = new Link(ports[IDS.length + at]!, portOf(to), {
       connected: () => events.connected(),
       answered: () => events.answered(from, to),
-      called: isOwn ? undefined : (request) => events.called(from, to, request),
+      recordRpc: isOwn ? undefined : (request) => events.recordRpc(from, to, request),
     });
     return { from, to, link };
   });
@@ -84,7 +84,7 @@ export async function openProcessHarness(
     await Promise.all([setLinks(), ...trees.map(({ ended }) => ended)]);
   }
 
-  async function openOnly(ways: readonly CallDirection[]): Promise<void> {
+  async function openOnly(ways: readonly RpcDirection[]): Promise<void> {
     openWays = ways;
     await setLinks();
   }

@@ -1,12 +1,12 @@
 import type { LabCluster } from "../cluster.ts";
 import { leaderOf } from "../convergence.ts";
-import { LabViolation, NoCalls } from "../rules.ts";
+import { LabViolation, NoRpcs } from "../rules.ts";
 import type { Sample } from "../status.ts";
 import { seconds } from "../words.ts";
 import { electedAt } from "./election-story.ts";
 
 /** From a candidate's new term to its first call. */
-const CALLS_WITHIN_MS = 1000;
+const RPCS_WITHIN_MS = 1000;
 
 /** Starts a fresh cluster, and resolves with its first leader. The lab's first election also shows what the program is like. */
 export async function foundCluster(cluster: LabCluster): Promise<Sample> {
@@ -15,7 +15,7 @@ export async function foundCluster(cluster: LabCluster): Promise<Sample> {
   let answeredMs = cluster.now;
   const leader = await cluster.found(async (first) => {
     answeredMs = cluster.now;
-    await awaitCalls(cluster, first);
+    await awaitRpcs(cluster, first);
     noteGaps(cluster, first);
   });
   cluster.electionTook(electedAt(cluster, leader) - answeredMs);
@@ -26,18 +26,18 @@ export async function foundCluster(cluster: LabCluster): Promise<Sample> {
 }
 
 /**
- * Waits for the first sign that the nodes reach each other. Throws `NoCalls` without one, unless /status shows that no node
+ * Waits for the first sign that the nodes reach each other. Throws `NoRpcs` without one, unless /status shows that no node
  * has even tried.
  */
-async function awaitCalls(cluster: LabCluster, first: readonly Sample[]): Promise<void> {
+async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise<void> {
   const { observer, findings, harness } = cluster;
   if (harness.openOnly === undefined) return;
-  const { traffic, journal, patienceMs } = observer;
+  const { traffic, journal, waitTimeoutMs } = observer;
   const sinceMs = cluster.now;
   const needsRpcs = first.some(({ isRoleInferred }) => isRoleInferred);
   const isReached = (samples: readonly Sample[]) =>
     needsRpcs
-      ? traffic.calls.some(({ request }) => request.type !== "other")
+      ? traffic.rpcs.some(({ request }) => request.type !== "other")
       : traffic.isAny || leaderOf(samples) !== undefined;
   const hasTried = (samples: readonly Sample[]) =>
     samples.some(({ term }, at) => (term ?? 0) > (first[at]!.term ?? 0)) ||
@@ -46,12 +46,12 @@ async function awaitCalls(cluster: LabCluster, first: readonly Sample[]): Promis
   const isEarly = findings.mayTryPeerForms;
   await observer.until(
     (samples) => isReached(samples) || hasTried(samples),
-    isEarly ? patienceMs / 2 : patienceMs,
+    isEarly ? waitTimeoutMs / 2 : waitTimeoutMs,
   );
-  if (await observer.until(isReached, isEarly ? CALLS_WITHIN_MS : patienceMs)) return;
+  if (await observer.until(isReached, isEarly ? RPCS_WITHIN_MS : waitTimeoutMs)) return;
   if (traffic.isAny) {
-    if (await observer.until(isReached, patienceMs)) return;
-    throw new NoCalls(
+    if (await observer.until(isReached, waitTimeoutMs)) return;
+    throw new NoRpcs(
       "the program has no GET /status, and the lab cannot read its calls as RequestVote and AppendEntries in JSON",
     );
   }
@@ -64,7 +64,7 @@ async function awaitCalls(cluster: LabCluster, first: readonly Sample[]): Promis
     hasStood ||
     [...observer.last.values()].some(({ role }) => role !== "Follower")
   ) {
-    throw new NoCalls(
+    throw new NoRpcs(
       "no call of a node reached a peer. Check that the nodes call the addresses that the command gives them",
     );
   }

@@ -67,12 +67,12 @@ export class LogTail {
   }
 
   /** The time for the next entry. It never decreases along the log, even if a leader's clock is behind. */
-  nextTime(wallTime: number): number {
-    return Math.max(this.#time, wallTime);
+  nextTime(entryTime: number): number {
+    return Math.max(this.#time, entryTime);
   }
 
-  /** Adds an entry from the core, and drops the entries from its index on. `wallTime`: for an entry that was made here. */
-  stage(entry: Entry, wallTime: number): LogEntry {
+  /** Adds an entry from the core, and drops the entries from its index on. `entryTime`: for an entry that was made here. */
+  stage(entry: Entry, entryTime: number): LogEntry {
     if (entry.index <= this.lastIndex) this.#truncate(entry.index);
     invariant(
       entry.index === this.lastIndex + 1,
@@ -80,7 +80,7 @@ export class LogTail {
       () => `${entry.index} after ${this.lastIndex}`,
     );
     const data =
-      (entry.data as Payload | undefined) ?? ownPayload(this.nextTime(wallTime), entry.configuration);
+      (entry.data as Payload | undefined) ?? ownPayload(this.nextTime(entryTime), entry.configuration);
     this.#time = Math.max(this.#time, data.time);
     const staged = stagedEntry(entry, data, this.#commands);
     this.#entries.push(staged);

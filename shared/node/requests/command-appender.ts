@@ -12,7 +12,7 @@ import { knownLevelOf, runnerOf } from "../state-machine/hooks.ts";
 import { STORAGE_FULL } from "./refusals.ts";
 
 type AppenderContext = Uses<
-  "applier" | "diskQuota" | "options" | "raft" | "reporter" | "schedule" | "tail" | "wallTime"
+  "applier" | "diskQuota" | "options" | "raft" | "reporter" | "schedule" | "tail" | "entryTime"
 >;
 type AppenderPeers = Pick<Peers, "majorityHasSpace">;
 
@@ -93,9 +93,9 @@ export class CommandAppender {
 
   /** Appends a change that is no client's. Returns false if it is to be tried again. Only while `isCurrent`. */
   appendOwn(prepare: (place: EntryPlace) => PreparedChange | null, now: number): boolean {
-    const { tail, wallTime } = this.#context;
+    const { tail, entryTime } = this.#context;
     const change = prepare(this.#place);
-    const own = { time: tail.nextTime(wallTime), origin: null };
+    const own = { time: tail.nextTime(entryTime), origin: null };
     return change !== null && this.#proposeChange(change, own, undefined, now).outcome === "appended";
   }
 

@@ -31,7 +31,7 @@ export class ProgramFitness {
     return problem === null || applier.isBehind || !this.#undecided.isEmpty ? null : problem;
   }
 
-  recordCaller(member: NodeId): void {
+  recordSender(member: NodeId): void {
     this.#successor = member;
   }
 

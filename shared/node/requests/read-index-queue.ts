@@ -22,7 +22,7 @@ interface ReadBatch {
 }
 
 /** A leader that does not confirm within this time is asked again. */
-const confirmationPatienceMs = 500;
+const confirmationTimeoutMs = 500;
 /**
  * From a refused attempt to the next. A leader that has stepped down refuses until its followers time out. Without a pause
  * each refusal would cause a billed call, and objects in one process would keep its timers from ever firing.
@@ -61,7 +61,7 @@ export class ReadIndexQueue {
   get #askAgainAt(): number {
     if (this.#isRefused) return this.#askedAt + refusalPauseMs;
     for (const { readIndex } of this.#batches.values()) {
-      if (readIndex === null) return this.#askedAt + confirmationPatienceMs;
+      if (readIndex === null) return this.#askedAt + confirmationTimeoutMs;
     }
     return Number.POSITIVE_INFINITY;
   }

@@ -8,14 +8,14 @@ import { DeadlineQueue } from "./deadline-queue.ts";
 import type { LeaderTimers } from "./leader-timers.ts";
 import { noLeaderError } from "./refusals.ts";
 
-type RenewalsContext = Uses<"applier" | "callBase" | "id" | "raft" | "schedule">;
+type RenewalsContext = Uses<"applier" | "rpcBase" | "id" | "raft" | "schedule">;
 type RenewalsPeers = Pick<Peers, "rpc" | "whyNoLeader">;
 
 /** After this time without an answer the leader is asked again. */
 const ASK_EVERY_MS = 250;
-const CALLS_PER_START = 2 ** 30;
+const RPCS_PER_START = 2 ** 30;
 /** Further renewals wait and share a call. Otherwise thousands of calls would pile up while there is no leader. */
-const MAX_CALLS = 16;
+const MAX_RPCS = 16;
 
 interface Renewal {
   readonly name: string;
@@ -29,7 +29,7 @@ interface Pending extends Renewal, Due {
   readonly group: Set<Pending>;
 }
 
-interface RenewalCall {
+interface RenewalRpc {
   readonly group: Set<Pending>;
   askAt: number;
   asked: NodeId | null;
@@ -43,7 +43,7 @@ export class Renewals {
   readonly #pending = new DeadlineQueue<Pending>();
   #unsent = new Set<Pending>();
   /** Unanswered calls, by their numbers. */
-  readonly #calls = new Map<number, RenewalCall>();
+  readonly #rpcs = new Map<number, RenewalRpc>();
   /** Each group is done when this entry is applied here. */
   readonly #answered = new Map<Set<Pending>, LogIndex>();
   #last: number;
@@ -53,7 +53,7 @@ export class Renewals {
     this.#peers = peers;
     this.#timers = timers;
     // A late response to an earlier incarnation must not match a call of this one.
-    this.#last = context.callBase * CALLS_PER_START;
+    this.#last = context.rpcBase * RPCS_PER_START;
   }
 
   /** How many wait. */
@@ -69,7 +69,7 @@ export class Renewals {
 
   get deadline(): number {
     let { deadline } = this.#pending;
-    for (const { askAt } of this.#calls.values()) deadline = Math.min(deadline, askAt);
+    for (const { askAt } of this.#rpcs.values()) deadline = Math.min(deadline, askAt);
     return deadline;
   }
 
@@ -77,16 +77,16 @@ export class Renewals {
   poll(now: number): void {
     if (this.count === 0) return;
     this.#expire(now);
-    if (this.#unsent.size > 0 && this.#calls.size < MAX_CALLS) {
-      this.#calls.set(++this.#last, { group: this.#unsent, askAt: now, asked: null });
+    if (this.#unsent.size > 0 && this.#rpcs.size < MAX_RPCS) {
+      this.#rpcs.set(++this.#last, { group: this.#unsent, askAt: now, asked: null });
       this.#unsent = new Set();
     }
     const { leader } = this.#context.raft;
-    for (const [number, call] of this.#calls) {
-      if (call.askAt > now && call.asked === leader) continue;
-      call.askAt = now + ASK_EVERY_MS;
-      call.asked = leader;
-      if (leader !== null) this.#ask(leader, number, call);
+    for (const [number, rpc] of this.#rpcs) {
+      if (rpc.askAt > now && rpc.asked === leader) continue;
+      rpc.askAt = now + ASK_EVERY_MS;
+      rpc.asked = leader;
+      if (leader !== null) this.#ask(leader, number, rpc);
     }
   }
 
@@ -98,29 +98,29 @@ export class Renewals {
         noLeaderError("no leader has confirmed the renewal in time", "unknown", this.#peers.whyNoLeader()),
       );
     }
-    for (const [number, { group }] of this.#calls) if (group.size === 0) this.#calls.delete(number);
+    for (const [number, { group }] of this.#rpcs) if (group.size === 0) this.#rpcs.delete(number);
   }
 
-  #ask(leader: NodeId, call: number, { group }: RenewalCall): void {
+  #ask(leader: NodeId, rpcId: number, { group }: RenewalRpc): void {
     const { id } = this.#context;
     const timers = Array.from(group, ({ name }) => name);
-    if (leader === id) this.#timers.renew(timers, (index) => this.recordAnswer(call, index));
-    else this.#peers.rpc.post({ type: "RenewRequest", from: id, to: leader, call, timers }, false);
+    if (leader === id) this.#timers.renew(timers, (index) => this.recordAnswer(rpcId, index));
+    else this.#peers.rpc.post({ type: "RenewRequest", from: id, to: leader, call: rpcId, timers }, false);
   }
 
   /** Handles a peer's request. */
-  answer({ from, to, call, timers }: RenewRequest): void {
+  answer({ from, to, call: rpcId, timers }: RenewRequest): void {
     this.#timers.renew(timers, (index) => {
-      this.#peers.rpc.post({ type: "RenewResponse", from: to, to: from, call, index }, false);
+      this.#peers.rpc.post({ type: "RenewResponse", from: to, to: from, call: rpcId, index }, false);
       this.#context.schedule();
     });
   }
 
   recordAnswer(number: number, index: LogIndex): void {
-    const call = this.#calls.get(number);
-    if (call === undefined) return;
-    this.#calls.delete(number);
-    this.#answered.set(call.group, index);
+    const rpc = this.#rpcs.get(number);
+    if (rpc === undefined) return;
+    this.#rpcs.delete(number);
+    this.#answered.set(rpc.group, index);
     if (this.#unsent.size > 0) this.#context.schedule();
   }
 
@@ -140,7 +140,7 @@ export class Renewals {
   rejectAll(error: RaftLiteError): void {
     for (const { reject } of this.#pending.takeAll()) reject(error);
     this.#unsent.clear();
-    this.#calls.clear();
+    this.#rpcs.clear();
     this.#answered.clear();
   }
 }

@@ -10,12 +10,12 @@ import { readSnapshot } from "./snapshot.ts";
 type SenderContext = Uses<"applier" | "clock" | "id" | "log" | "options" | "raft" | "reporter" | "tail">;
 
 /** A reader that has sent no request for this long is dropped. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 /** The same timeout under disk pressure: for a reachable reader, and for an unreachable one. */
-const PRESSED_PATIENCE_MS = 5000;
-const UNREACHABLE_PATIENCE_MS = 500;
+const PRESSED_TIMEOUT_MS = 5000;
+const UNREACHABLE_TIMEOUT_MS = 500;
 /** How long a follower may take to start from its snapshot, and to ask for the entries after it. */
-const START_PATIENCE_MS = 600_000;
+const START_TIMEOUT_MS = 600_000;
 const MAX_BYTES = 1 << 20;
 
 /** A snapshot that a follower reads. */
@@ -106,15 +106,15 @@ export class SnapshotSender {
   /** Forgets readers that have gone. */
   expire(now: number): void {
     for (const [follower, { askedAt, index }] of this.#served) {
-      if (askedAt + (index === null ? PATIENCE_MS : START_PATIENCE_MS) <= now) this.#end(follower);
+      if (askedAt + (index === null ? TIMEOUT_MS : START_TIMEOUT_MS) <= now) this.#end(follower);
     }
   }
 
   /** Drops idle readers early, because they block compaction. A reader that returns keeps the entries that it has. */
   endIdle(now: number, canReach: (follower: NodeId) => boolean): void {
     for (const [follower, { askedAt, index }] of this.#served) {
-      const patienceMs = canReach(follower) ? PRESSED_PATIENCE_MS : UNREACHABLE_PATIENCE_MS;
-      if (index === null && askedAt + patienceMs <= now) this.#end(follower);
+      const timeoutMs = canReach(follower) ? PRESSED_TIMEOUT_MS : UNREACHABLE_TIMEOUT_MS;
+      if (index === null && askedAt + timeoutMs <= now) this.#end(follower);
     }
   }
 

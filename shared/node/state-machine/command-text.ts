@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
-import { members, parseJson } from "../../util/json.ts";
+import { fieldsOf, parseJson } from "../../util/json.ts";
 import { stateFromText, stateToText } from "../../util/state-text.ts";
 import type { ValueCopy } from "../../util/value-copy.ts";
 import { copyValue, MAX_ARGUMENT_DEPTH } from "../../util/value-copy.ts";
@@ -76,7 +76,7 @@ export function describeTyped(text: string): string {
 function show(written: unknown): string {
   if (typeof written !== "object" || written === null) return JSON.stringify(written);
   if (Array.isArray(written)) return `[${written.map(show)}]`;
-  const fields = Object.entries(members(written));
+  const fields = Object.entries(fieldsOf(written));
   const [tag, content] = fields[0] ?? [];
   if (Array.isArray(content)) {
     if (tag === "$set") return `Set(${content.map(show)})`;

@@ -14,7 +14,7 @@ const INSTANCE_ENDS_WHILE_ATTACHING = 984_783_580;
 /** In this one a connection is cut after three throttled attempts. */
 const CUT_AFTER_THROTTLING = 387_577_322;
 /** Runs of one command until it has come through. */
-const PATIENCE = 12;
+const MAX_ATTEMPTS = 12;
 
 let mocked: ReturnType<typeof mockClients> | undefined;
 afterEach(() => mocked?.restore());
@@ -75,7 +75,7 @@ async function insist(
   isThrough: (run: Run) => boolean,
 ) {
   const said: string[] = [];
-  for (let attempt = 1; attempt <= PATIENCE; attempt++) {
+  for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
     if (attempt <= 4 && random.chance(0.6)) {
       d.cloud.misbehaviour.crash = { call: random.int(1, 120), moment: random.pick(["before", "after"]) };
     }
@@ -89,7 +89,7 @@ async function insist(
     }
     d.comeBack(random.int(1_000, 60_000));
   }
-  throw new Error(`not through after ${PATIENCE} runs:\n${said.slice(-2).join("\n----\n")}`);
+  throw new Error(`not through after ${MAX_ATTEMPTS} runs:\n${said.slice(-2).join("\n----\n")}`);
 }
 
 describe("under any faults of AWS, the same cluster is made and destroyed", () => {

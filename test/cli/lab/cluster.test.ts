@@ -61,7 +61,7 @@ test("a node without /status that hangs is found, although its timer goes on cal
   const observer = new Observer(10_000, undefined, true);
   let term = 0;
   const asking = setInterval(
-    () => observer.called("A", "B", { line: "POST /vote HTTP/1.1", body: `{"term":${++term}}` }),
+    () => observer.recordRpc("A", "B", { line: "POST /vote HTTP/1.1", body: `{"term":${++term}}` }),
     20,
   );
   onTestFinished(() => {
@@ -72,7 +72,7 @@ test("a node without /status that hangs is found, although its timer goes on cal
   observer.watch("A", `http://127.0.0.1:${(server.address() as AddressInfo).port}`);
   await observer.until(() => true);
   isStuck = true;
-  observer.patienceMs = 300;
+  observer.waitTimeoutMs = 300;
   await expect(observer.watchFor(5000)).rejects.toMatchObject({ rule: "answers" });
 });
 
@@ -92,7 +92,7 @@ test("a slow election raises the patience, and a quick one does not lower it", a
   const cluster = await scripted(() => ({}));
   cluster.electionTook(5000);
   cluster.electionTook(100);
-  expect(cluster.observer.patienceMs).toBe(30_000);
+  expect(cluster.observer.waitTimeoutMs).toBe(30_000);
 });
 
 test.each([

@@ -26,7 +26,7 @@ function staged(url = "") {
     },
     refuse(from: string, to: string, term: number, voterTerm = term) {
       observer.journal.change(from, { state: "Candidate", term });
-      const onReply = observer.called(from, to, { line: "POST /vote HTTP/1.1", body: `{"term":${term}}` });
+      const onReply = observer.recordRpc(from, to, { line: "POST /vote HTTP/1.1", body: `{"term":${term}}` });
       onReply({ line: "HTTP/1.1 200 OK", body: `{"term":${voterTerm},"granted":false}` });
     },
     lead: (rule: RuleName = "elects-leader", evidence = "no leader") =>

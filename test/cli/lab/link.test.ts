@@ -15,7 +15,7 @@ async function linked() {
   const seen: string[] = [];
   const link = new Link(ports[0]!, ports[1]!, {
     connected: () => undefined,
-    called: (asked) => (reply) => seen.push(`${asked.body} ${reply?.body}`),
+    recordRpc: (asked) => (reply) => seen.push(`${asked.body} ${reply?.body}`),
   });
   const agent = new Agent({ keepAlive: true });
   onTestFinished(async () => {
@@ -24,7 +24,7 @@ async function linked() {
     await link.set("refusing");
     release();
   });
-  const call = (body: string) =>
+  const rpc = (body: string) =>
     new Promise<string>((resolve) => {
       request({ host: "127.0.0.1", port: link.port, method: "POST", agent }, (reply) => resolve(text(reply)))
         .on("error", (error: NodeJS.ErrnoException) => resolve(error.code!))
@@ -32,29 +32,29 @@ async function linked() {
     });
   const arrival = async () => (await once(server, "request"))[1] as ServerResponse;
   const isClosed = () => expect.poll(() => Object.keys(agent.freeSockets)).toEqual([]);
-  return { link, seen, call, arrival, isClosed };
+  return { link, seen, rpc, arrival, isClosed };
 }
 
 test("a link refuses until it is opened, and after it was cut", async () => {
-  const { link, call, arrival, isClosed } = await linked();
-  expect(await call("early")).toBe("ECONNREFUSED");
+  const { link, rpc, arrival, isClosed } = await linked();
+  expect(await rpc("early")).toBe("ECONNREFUSED");
   await link.set("open");
-  const calling = call("one");
+  const calling = rpc("one");
   (await arrival()).end("yes");
   expect(await calling).toBe("yes");
   await link.set("refusing");
   await isClosed();
-  expect(await call("late")).toBe("ECONNREFUSED");
+  expect(await rpc("late")).toBe("ECONNREFUSED");
 });
 
 test("a cut waits for the call under way, whose reply comes in parts", async () => {
-  const { link, seen, call, arrival, isClosed } = await linked();
+  const { link, seen, rpc, arrival, isClosed } = await linked();
   await link.set("open");
-  const calling = call("one");
+  const calling = rpc("one");
   const reply = await arrival();
   const cutting = link.set("refusing");
   reply.write("y");
-  expect(await call("two")).toBe("ECONNREFUSED");
+  expect(await rpc("two")).toBe("ECONNREFUSED");
   reply.end("es");
   expect(await calling).toBe("yes");
   await cutting;
@@ -63,15 +63,15 @@ test("a cut waits for the call under way, whose reply comes in parts", async () 
 });
 
 test("a link that closes after a reply passes that reply, and no further call", async () => {
-  const { link, call, arrival, isClosed } = await linked();
+  const { link, rpc, arrival, isClosed } = await linked();
   await link.set("open");
   let replies = 0;
   link.closeAfterReply(() => replies++);
-  const calling = call("vote?");
+  const calling = rpc("vote?");
   (await arrival()).end("yes");
   expect(await calling).toBe("yes");
   await isClosed();
-  expect([await call("heartbeat"), replies]).toEqual(["ECONNREFUSED", 1]);
+  expect([await rpc("heartbeat"), replies]).toEqual(["ECONNREFUSED", 1]);
 });
 
 test("a silent link holds connections until it is opened", async () => {

@@ -37,7 +37,7 @@ function see(message) {
   return message;
 }
 
-function call(peer, path, body) {
+function rpc(peer, path, body) {
   return new Promise((resolve, reject) => {
     request(`http://${peer}${path}`, { method: "POST", signal: AbortSignal.timeout(1000) }, resolve)
       .on("error", reject)
@@ -60,7 +60,7 @@ async function stand() {
   const asked = { term, from: id, length: log.length, lastTerm: termAt(log.length) };
   const ask = async (peer) => {
     // Of three nodes, one other is enough.
-    if (!(await call(peer, "/vote", asked))?.granted || role !== "candidate" || term !== asked.term) return;
+    if (!(await rpc(peer, "/vote", asked))?.granted || role !== "candidate" || term !== asked.term) return;
     role = "leader";
     away.clear();
     log.push({ term, command: null });
@@ -73,7 +73,7 @@ async function stand() {
 async function feed(peer, own, first) {
   for (let shared = first; term === own; await sleep(60)) {
     const { length } = log;
-    const reply = await call(peer, "/append", {
+    const reply = await rpc(peer, "/append", {
       term,
       shared,
       before: termAt(shared),

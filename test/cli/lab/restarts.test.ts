@@ -18,7 +18,7 @@ test("a node without /status that wins an old term at once is blamed for its los
   });
   const winFirstTerm = async (candidate: string, voter: string) => {
     for (const route of ["request_vote", "append_entries"]) {
-      const answer = observer.called(candidate, voter, {
+      const answer = observer.recordRpc(candidate, voter, {
         line: `POST /${route} HTTP/1.1`,
         body: '{"term":1}',
       });

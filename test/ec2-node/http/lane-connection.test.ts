@@ -34,7 +34,7 @@ async function serve(options: Partial<FastLaneOptions> = {}, answer = "5") {
     keepAliveMs: LONG_MS,
     bodyWithinMs: LONG_MS,
     lingerMs: LONG_MS,
-    unread: new UnreadAnswers({ patienceMs: LONG_MS }),
+    unread: new UnreadAnswers({ timeoutMs: LONG_MS }),
     ...options,
   });
   const open = new Set<Socket>();
@@ -133,7 +133,7 @@ describe("a connection is closed", () => {
 
   test("whose client does not read its answer", async () => {
     const { open, sockets, dial } = await serve(
-      { unread: new UnreadAnswers({ patienceMs: 100 }) },
+      { unread: new UnreadAnswers({ timeoutMs: 100 }) },
       "x".repeat(8 << 20),
     );
     const client = dial();

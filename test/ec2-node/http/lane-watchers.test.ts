@@ -251,7 +251,7 @@ describe("a transaction's long answer", () => {
       const body = new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
       return nodeHttpHost.respond(body, { status: 200, headers: { "raft-outcome": "applied" } });
     });
-    const unread = new UnreadAnswers({ patienceMs: 200 });
+    const unread = new UnreadAnswers({ timeoutMs: 200 });
     const { ask } = await serve({ hasFastLane: true, handler, unread });
     const client = ask(TRANSACTION);
     client.socket.pause();

@@ -31,8 +31,8 @@ afterEach(async () => {
   await server.close(0);
 });
 
-async function serve(hasFastLane: boolean, shortPatienceMs: number): Promise<void> {
-  const unread = new UnreadAnswers({ maxBytes: 20_000_000, shortPatienceMs });
+async function serve(hasFastLane: boolean, shortTimeoutMs: number): Promise<void> {
+  const unread = new UnreadAnswers({ maxBytes: 20_000_000, shortTimeoutMs });
   const handler = async (request: { readonly url: string }) => {
     const path = new URL(request.url).pathname as keyof typeof FORMS;
     return nodeHttpHost.respond(FORMS[path](), { status: 200, headers: {} });

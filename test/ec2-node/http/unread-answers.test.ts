@@ -57,7 +57,7 @@ function connection(writableLength: number, rest: { readonly encrypted?: true } 
 }
 
 test("while memory is short, only a client with unread bytes has the short timeout", async () => {
-  const unread = new UnreadAnswers({ maxBytes: 16 * PIECE, patienceMs: 120_000, shortPatienceMs: 5000 });
+  const unread = new UnreadAnswers({ maxBytes: 16 * PIECE, timeoutMs: 120_000, shortTimeoutMs: 5000 });
   const [stalled, reading, queued] = [connection(8 * PIECE), connection(PIECE), connection(0)];
   for (const socket of [stalled, reading, queued]) unread.begin(socket, new ReadableStream());
   await vi.advanceTimersByTimeAsync(1000);

@@ -195,12 +195,12 @@ describe("HttpTransport", () => {
     const asked = Promise.withResolvers<Socket>();
     const address = await harness.http((req) => asked.resolve(req.socket));
     const transport = harness.transport();
-    const call = transport.post(address, "{}", LONG_MS);
-    call.catch(() => undefined);
+    const rpc = transport.post(address, "{}", LONG_MS);
+    rpc.catch(() => undefined);
     const socket = await asked.promise;
     const closed = new Promise((resolve) => socket.once("close", resolve));
     transport.close();
-    await expect(call).rejects.toMatchObject({ failure: "broken" });
+    await expect(rpc).rejects.toMatchObject({ failure: "broken" });
     await expect(transport.post(address, "{}", LONG_MS)).rejects.toMatchObject({ failure: "broken" });
     await closed;
   });

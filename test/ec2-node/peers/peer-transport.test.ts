@@ -15,7 +15,7 @@ import { createHandler } from "../../../shared/http/handler.ts";
 import { RAFT_BODY_LIMIT_BYTES } from "../../../shared/http/limits.ts";
 import type { ExchangeReply } from "../../../shared/node/api.ts";
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
-import { MAX_PIPELINED_CALLS } from "../../../shared/node/ports.ts";
+import { MAX_PIPELINED_RPCS } from "../../../shared/node/ports.ts";
 import { EMPTY_STORE, fakeNode } from "../../shared/http/support.ts";
 import { RawClient } from "../http/raw-client.ts";
 import type { TransportHarness } from "./transport-conformance.ts";
@@ -244,7 +244,7 @@ describe("a stream", () => {
     const transport = harness.transport();
     try {
       const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-      for (let call = 0; call < 3; call++) {
+      for (let rpc = 0; rpc < 3; rpc++) {
         expect(await transport.post(address, "{}", 2_000)).toMatchObject({ status: 200, body: "{}" });
       }
       // node:http counts an upgrade without a handler as a request.
@@ -317,10 +317,10 @@ describe("a stream", () => {
     socket.write(`GET /raft HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: ${PEER_PROTOCOL}\r\n\r\n`);
     await once(socket, "data");
     socket.pause();
-    for (let calls = 0; calls < 100 && !harness.tagged[0]?.socket.destroyed; calls++) {
+    for (let rpcs = 0; rpcs < 100 && !harness.tagged[0]?.socket.destroyed; rpcs++) {
       socket.write(encodeFrame(0, "{}"));
       await expect
-        .poll(() => harness.heard.length > calls || harness.tagged[0]?.socket.destroyed, { timeout: LONG_MS })
+        .poll(() => harness.heard.length > rpcs || harness.tagged[0]?.socket.destroyed, { timeout: LONG_MS })
         .toBe(true);
     }
     expect(harness.heard.length).toBeLessThan(100);
@@ -384,7 +384,7 @@ describe("a stream", () => {
 
     test("keeps their order, and gives each its own reply", async () => {
       const { url, transport, answers, heard } = await held();
-      const bodies = Array.from({ length: MAX_PIPELINED_CALLS }, (_, at) =>
+      const bodies = Array.from({ length: MAX_PIPELINED_RPCS }, (_, at) =>
         `${at}`.padEnd(at % 2 ? 2 : 200_000),
       );
       expect(transport.pipelines(url, "entries")).toBe(false);
@@ -409,9 +409,9 @@ describe("a stream", () => {
 
     test("fails all of them with the first, and none as never sent", async () => {
       const { url, transport } = await held();
-      const calls = [50, LONG_MS].map((ms) => transport.post(url, `${ms}`, ms, "control"));
+      const rpcs = [50, LONG_MS].map((ms) => transport.post(url, `${ms}`, ms, "control"));
       const failed = { reason: { failure: "timeout" } };
-      expect(await Promise.allSettled(calls)).toMatchObject([failed, failed]);
+      expect(await Promise.allSettled(rpcs)).toMatchObject([failed, failed]);
       expect(transport.pipelines(url, "control")).toBe(false);
     });
 
@@ -440,9 +440,9 @@ describe("a stream", () => {
       });
       const transport = harness.transport();
       await transport.post(url, "", LONG_MS);
-      const call = transport.post(url, "", LONG_MS, "entries");
+      const rpc = transport.post(url, "", LONG_MS, "entries");
       expect(transport.pipelines(url, "entries")).toBe(false);
-      await call;
+      await rpc;
     });
   });
 
@@ -476,10 +476,10 @@ describe("a stream", () => {
 
     test("a call beyond the announced number ends it", async () => {
       const raw = await open(() => new Promise(() => undefined));
-      await raw.receive(new RegExp(`raft-lite-pipeline: ${MAX_PIPELINED_CALLS}\r\n`));
-      raw.send(...Array.from({ length: MAX_PIPELINED_CALLS + 1 }, () => encodeFrame(0, "call")));
+      await raw.receive(new RegExp(`raft-lite-pipeline: ${MAX_PIPELINED_RPCS}\r\n`));
+      raw.send(...Array.from({ length: MAX_PIPELINED_RPCS + 1 }, () => encodeFrame(0, "call")));
       await raw.end();
-      expect(harness.heard).toHaveLength(MAX_PIPELINED_CALLS);
+      expect(harness.heard).toHaveLength(MAX_PIPELINED_RPCS);
     });
 
     test("a refusal follows the replies to earlier calls", async () => {
@@ -557,9 +557,9 @@ test("a call whose time is over when its stream opens sets no negative timer", a
   const harness = new Harness();
   const { port } = await harness.node(async () => ({ status: 200, body: "{}" }));
   const timers = vi.spyOn(globalThis, "setTimeout");
-  const call = harness.transport().post(`http://127.0.0.1:${port}`, "{}", LONG_MS);
+  const rpc = harness.transport().post(`http://127.0.0.1:${port}`, "{}", LONG_MS);
   vi.spyOn(performance, "now").mockReturnValue(performance.now() + 2 * LONG_MS);
-  await call;
+  await rpc;
   await harness.close();
   expect(timers.mock.calls.filter(([, ms]) => ms! < 0)).toEqual([]);
 });

@@ -31,8 +31,8 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
       return harness;
     }
 
-    async function failure(call: Promise<unknown>): Promise<string> {
-      const error: unknown = await call.then(
+    async function failure(rpc: Promise<unknown>): Promise<string> {
+      const error: unknown = await rpc.then(
         () => expect.unreachable("the call was answered"),
         (reason: unknown) => reason,
       );

@@ -25,8 +25,8 @@ function opened<Kind extends Transport & { close(): void }>(transport: Kind): Ki
   return transport;
 }
 
-async function failure(call: Promise<unknown>): Promise<TransportError> {
-  return await call.then(
+async function failure(rpc: Promise<unknown>): Promise<TransportError> {
+  return await rpc.then(
     () => expect.unreachable("the call was answered"),
     (error: TransportError) => error,
   );
@@ -88,12 +88,12 @@ test.skipIf(process.platform !== "linux")(
   async () => {
     const port = await blackHole();
     const startedAt = performance.now();
-    const calls = TRANSPORTS.map(([, make]) =>
+    const rpcs = TRANSPORTS.map(([, make]) =>
       failure(
         opened<Transport & { close(): void }>(make()).post(`http://127.0.0.1:${port}`, LARGEST, LONG_MS),
       ),
     );
-    for (const error of await Promise.all(calls)) expect(error.failure).toBe("timeout");
+    for (const error of await Promise.all(rpcs)) expect(error.failure).toBe("timeout");
     expect(performance.now() - startedAt).toBeLessThan(LONG_MS / 3);
   },
 );

@@ -26,31 +26,31 @@ async function listening(sandbox: Sandbox) {
   let now = 0;
   vi.spyOn(performance, "now").mockImplementation(() => now);
   /** One connection at this second, until the listener has seen its end. */
-  const callAt = async (second: number, options: ConnectionOptions) => {
+  const rpcAt = async (second: number, options: ConnectionOptions) => {
     now = 1000 * second;
     const caller = connect({ host: "127.0.0.1", port, ...options });
     caller.on("error", () => {}).resume();
     const [socket] = await once(server, "connection");
     await new Promise((resolve) => socket.once("close", resolve));
   };
-  return { said, callAt, pem, port };
+  return { said, rpcAt, pem, port };
 }
 
 test("callers that give up in the handshake are reported only when that goes on", async ({ sandbox }) => {
-  const { said, callAt, pem } = await listening(sandbox);
+  const { said, rpcAt, pem } = await listening(sandbox);
   // This caller hangs up without an alert, as one does whose time is over.
   const hangsUp = { ca: foreign.cert };
-  for (const second of [0, 0.5, 1, 2]) await callAt(second, hangsUp);
-  await callAt(2.5, pem);
-  for (const second of [4, 6, 30, 31, 32]) await callAt(second, hangsUp);
+  for (const second of [0, 0.5, 1, 2]) await rpcAt(second, hangsUp);
+  await rpcAt(2.5, pem);
+  for (const second of [4, 6, 30, 31, 32]) await rpcAt(second, hangsUp);
   expect(said).toEqual([]);
-  await callAt(33, hangsUp);
+  await rpcAt(33, hangsUp);
   expect(said).toEqual([expect.stringContaining("a caller at 127.0.0.1 failed: it may trust another CA")]);
 });
 
 test("a handshake that OpenSSL refuses is reported at once", async ({ sandbox }) => {
-  const { said, callAt } = await listening(sandbox);
-  await callAt(0, { ca: own.cert, maxVersion: "TLSv1.2", ciphers: "AES128-SHA" });
+  const { said, rpcAt } = await listening(sandbox);
+  await rpcAt(0, { ca: own.cert, maxVersion: "TLSv1.2", ciphers: "AES128-SHA" });
   expect(said).toEqual([expect.stringContaining("The TLS handshake with a caller at 127.0.0.1 failed")]);
 });
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { MAX_PIPELINED_CALLS } from "../../../shared/node/ports.ts";
+import { MAX_PIPELINED_RPCS } from "../../../shared/node/ports.ts";
 import { MachineClock } from "../../../sim/cluster/machine-clock.ts";
 import type { Endpoint } from "../../../sim/cluster/network.ts";
 import { SimulatedNetwork } from "../../../sim/cluster/network.ts";
@@ -31,6 +31,6 @@ test("too many calls on a stream end the simulation, although a node catches a c
     for (let call = 0; call < count; call++) post().catch(() => {});
     while (await scheduler.step());
   };
-  await runCalls(MAX_PIPELINED_CALLS);
-  await expect(runCalls(MAX_PIPELINED_CALLS + 1)).rejects.toThrow("A pipelines too many calls");
+  await runCalls(MAX_PIPELINED_RPCS);
+  await expect(runCalls(MAX_PIPELINED_RPCS + 1)).rejects.toThrow("A pipelines too many calls");
 });

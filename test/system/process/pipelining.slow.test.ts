@@ -12,7 +12,7 @@ import { LIMIT_MS, until } from "../../support/process/until.ts";
 const ONE_WAY_MS = 20;
 const CLIENTS_PER_NODE = 8;
 const SEVERAL = 3;
-const PATIENT = { timeoutMs: LIMIT_MS };
+const LONG_TIMEOUT = { timeoutMs: LIMIT_MS };
 
 /** It does not detect duplicates, so a command that is applied twice shows. */
 const list = defineStateMachine({
@@ -74,7 +74,7 @@ test.for([
   ["with TLS", true],
 ] as const)("every command is applied once although pipelines break, %s", async ([, hasTls], { sandbox }) => {
   const { nodes, relays } = await distantCluster(sandbox, hasTls);
-  await Promise.all(nodes.map((node) => node.read(() => {}, PATIENT)));
+  await Promise.all(nodes.map((node) => node.read(() => {}, LONG_TIMEOUT)));
 
   let isLoaded = true;
   sandbox.atEnd(() => {
@@ -86,7 +86,7 @@ test.for([
     Array.from({ length: CLIENTS_PER_NODE }, async (_, client) => {
       for (let number = 0; isLoaded; number++) {
         const item = `item ${at} ${client} ${number}`;
-        positions.set(item, (await node.execute(list.commands.push(item), PATIENT)).result);
+        positions.set(item, (await node.execute(list.commands.push(item), LONG_TIMEOUT)).result);
         // Clients that are answered together would otherwise share one call forever.
         await new Promise((resolve) => setTimeout(resolve, (7 * (client + number)) % (2 * ONE_WAY_MS)));
       }
@@ -111,7 +111,7 @@ test.for([
   await Promise.all(clients);
 
   for (const node of nodes) {
-    const items = await node.read(({ state }) => [...state.items], PATIENT);
+    const items = await node.read(({ state }) => [...state.items], LONG_TIMEOUT);
     expect(items).toHaveLength(positions.size);
     expect(new Map(items.map((item, at) => [item, at + 1]))).toEqual(positions);
   }

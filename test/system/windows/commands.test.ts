@@ -13,7 +13,7 @@ import { hasWine, onDriveZ, Wine } from "./support/wine.ts";
 /** The commands in Node for Windows, under Wine. */
 
 const LAB_WITHIN_MS = 240_000;
-const PATIENT = ["--host", "127.0.0.1", "--election-timeout", LONG_ELECTION_TIMEOUT];
+const LONG_TIMEOUT = ["--host", "127.0.0.1", "--election-timeout", LONG_ELECTION_TIMEOUT];
 const urlOf = (port: number) => `http://127.0.0.1:${port}`;
 const statusAt = async (port: number) => JSON.parse((await call(`${urlOf(port)}/status`)).text);
 const healthy = (port: number) =>
@@ -117,10 +117,13 @@ describe.skipIf(!hasWine)("on Windows", () => {
     const restore = `npx raft-lite restore - --data-dir "R & D\\N" --id N --port ${port} < redirected`;
     const lines = await wine.typed(sandbox, restore).succeeds();
     await wine.raftLite(sandbox, "restore", "a backup", "--data-dir", "again", "--id", "N").succeeds();
-    const flags = ["--id", "N", "--port", `${port}`, "--data-dir", "R & D\\N", ...PATIENT];
+    const flags = ["--id", "N", "--port", `${port}`, "--data-dir", "R & D\\N", ...LONG_TIMEOUT];
     const leader = wine.raftLite(sandbox, "node", ...flags);
     await healthy(port);
-    const joiner = wine.typed(sandbox, `${/^ {2}(.* --join .*)$/m.exec(lines)![1]} ${PATIENT.join(" ")}`);
+    const joiner = wine.typed(
+      sandbox,
+      `${/^ {2}(.* --join .*)$/m.exec(lines)![1]} ${LONG_TIMEOUT.join(" ")}`,
+    );
     await until(
       "two voters",
       async () => (await call(`${urlOf(port)}/v1/members`)).text.split('"voter"').length === 3,

@@ -14,7 +14,7 @@ import type { Recorder } from "./recorder.ts";
 const maxThinkMs = 40;
 const maxPauseMs = 150;
 /** A client waits this much longer than the node said it would, then gives up. */
-const patienceMs = 400;
+const graceMs = 400;
 
 /** What all clients of a history share. */
 export interface ClientGround {
@@ -82,7 +82,7 @@ export class HttpClient {
       operation.type === "read" && operation.mode.type === "blocking" ? operation.mode.waitMs : 0;
     const options = {
       method,
-      timeoutMs: timeoutMs + heldMs + patienceMs,
+      timeoutMs: timeoutMs + heldMs + graceMs,
       ...(body !== undefined && { body }),
     };
     const reply = await call(`${node.url}${path}`, options).catch((error: NodeJS.ErrnoException) => error);

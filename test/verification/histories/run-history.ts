@@ -18,7 +18,7 @@ import { format } from "./recorded-history.ts";
 import { Recorder } from "./recorder.ts";
 
 const minAnswers = 500;
-const patientMs = 5000;
+const finalTimeoutMs = 5000;
 
 /** What came of a history; `transcript` is all that the nodes said. */
 export interface HistoryRun {
@@ -153,7 +153,7 @@ async function use(
 
 /** The end of a history: any lost write shows now. */
 export async function readAllAtEveryNode(
-  patient: HttpClient,
+  finalClient: HttpClient,
   nodes: readonly TestNode[],
   shape: StoreShape,
 ): Promise<void> {
@@ -161,7 +161,7 @@ export async function readAllAtEveryNode(
     for (const operation of readsOfAll(shape)) {
       await until(
         `an answer of ${node.id}`,
-        async () => (await patient.ask(node, operation, patientMs)).type === "ok",
+        async () => (await finalClient.ask(node, operation, finalTimeoutMs)).type === "ok",
       );
     }
   }

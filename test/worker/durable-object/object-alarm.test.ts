@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { BACKSTOP_MS, DEPTH_RESET_THRESHOLD } from "../../../worker/config/defaults.ts";
-import { ObjectAlarm } from "../../../worker/durable-object/alarm.ts";
+import { DurableObjectAlarm } from "../../../worker/durable-object/alarm.ts";
 
 const MINUTE = 60_000;
 let now = 0;
@@ -20,7 +20,12 @@ function alarmOver(stored: number | null = null, mayBeProgram = false) {
   };
   return {
     writes,
-    alarm: new ObjectAlarm(storage, stored, (error) => expect.unreachable(String(error)), mayBeProgram),
+    alarm: new DurableObjectAlarm(
+      storage,
+      stored,
+      (error) => expect.unreachable(String(error)),
+      mayBeProgram,
+    ),
   };
 }
 
@@ -59,46 +64,46 @@ describe("an object's alarm", () => {
 
   it("rings at once after a deep call, wakes nothing for that, and then serves its reason again", () => {
     const { alarm, writes } = alarmOver(now + MINUTE);
-    alarm.callDepth.record(DEPTH_RESET_THRESHOLD);
-    expect([alarm.callDepth.next, writes]).toEqual([DEPTH_RESET_THRESHOLD + 1, []]);
-    alarm.callDepth.record(DEPTH_RESET_THRESHOLD + 1);
-    alarm.callDepth.record(DEPTH_RESET_THRESHOLD + 3);
+    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD);
+    expect([alarm.requestDepth.next, writes]).toEqual([DEPTH_RESET_THRESHOLD + 1, []]);
+    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
+    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 3);
     expect(alarm.ring()).toBe(false);
-    expect([alarm.callDepth.next, writes]).toEqual([2, [0, MINUTE]]);
+    expect([alarm.requestDepth.next, writes]).toEqual([2, [0, MINUTE]]);
   });
 
-  it.each<[string, (alarm: ObjectAlarm) => void]>([
+  it.each<[string, (alarm: DurableObjectAlarm) => void]>([
     ["it rings", (alarm) => alarm.ring()],
-    ["a request comes", (alarm) => alarm.callDepth.recordRequest()],
-    ["a shallow call comes", (alarm) => alarm.callDepth.record(DEPTH_RESET_THRESHOLD - 1)],
+    ["a request comes", (alarm) => alarm.requestDepth.recordRequest()],
+    ["a shallow call comes", (alarm) => alarm.requestDepth.record(DEPTH_RESET_THRESHOLD - 1)],
   ])("holds back a call that would be too deep until %s", async (_, restart) => {
     const { alarm } = alarmOver();
-    const call = () => alarm.callDepth.withinDepthLimit(async () => alarm.callDepth.next);
-    alarm.callDepth.record(13);
+    const call = () => alarm.requestDepth.withinDepthLimit(async () => alarm.requestDepth.next);
+    alarm.requestDepth.record(13);
     expect(await call()).toBe(14);
-    alarm.callDepth.record(14);
-    const stated = alarm.callDepth.next;
+    alarm.requestDepth.record(14);
+    const stated = alarm.requestDepth.next;
     // Otherwise each held call would cost its receiver an alarm too.
     expect(stated).toBeLessThanOrEqual(DEPTH_RESET_THRESHOLD);
     const held = call();
-    alarm.callDepth.record(DEPTH_RESET_THRESHOLD);
+    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD);
     await Promise.resolve();
     restart(alarm);
-    expect(await held).toBe(alarm.callDepth.next);
+    expect(await held).toBe(alarm.requestDepth.next);
     expect(await held).toBeLessThanOrEqual(stated);
   });
 
   it("rings at once for the depth also after the clock was set back", () => {
     const { alarm, writes } = alarmOver();
-    alarm.callDepth.record(DEPTH_RESET_THRESHOLD + 1);
+    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     now -= 60 * MINUTE;
-    alarm.callDepth.record(DEPTH_RESET_THRESHOLD + 2);
+    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 2);
     expect(writes).toEqual([0, 0]);
   });
 
   it("wakes the node if its reason has come due while it was set for the depth", () => {
     const { alarm } = alarmOver(now + 10);
-    alarm.callDepth.record(DEPTH_RESET_THRESHOLD + 1);
+    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     now += 10;
     expect(alarm.ring()).toBe(true);
   });
@@ -175,7 +180,7 @@ describe("the program's time in an object's alarm", () => {
   it("is not taken for a reset of the depth when both are due", () => {
     const { alarm } = alarmOver();
     alarm.setProgramTime(now);
-    alarm.callDepth.record(DEPTH_RESET_THRESHOLD + 1);
+    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     expect(alarm.ring()).toBe(true);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { readConfig } from "../../../worker/config/config.ts";
 import { Addresses } from "../../../worker/peers/addresses.ts";
-import { disagreements } from "../../../worker/peers/membership-mismatches.ts";
+import { membershipMismatches } from "../../../worker/peers/membership-mismatches.ts";
 
 const C_URL = "https://c.example";
 const peer = (id: string | null, address: string) => ({
@@ -15,7 +15,7 @@ const MEMBERS = {
 
 function messages(RAFT_NODES: string, raft = MEMBERS): string[] {
   const config = readConfig({ RAFT_NODES, RAFT_SECRET: "s".repeat(32) });
-  return disagreements(config.nodes, new Addresses(config), "A", raft).map(({ message }) => message);
+  return membershipMismatches(config.nodes, new Addresses(config), "A", raft).map(({ message }) => message);
 }
 
 describe("RAFT_NODES and the log", () => {

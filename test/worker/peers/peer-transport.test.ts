@@ -4,10 +4,10 @@ import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { packExchange } from "../../../shared/node/wire/wire-packed.ts";
 import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
 import { readConfig } from "../../../worker/config/config.ts";
-import { ObjectCallDepth } from "../../../worker/durable-object/call-depth.ts";
+import { DepthTracker } from "../../../worker/durable-object/request-depth.ts";
 import { Addresses } from "../../../worker/peers/addresses.ts";
-import { ObjectTransport } from "../../../worker/peers/peer-transport.ts";
-import type { PeerObject } from "../../../worker/platform/platform-types.ts";
+import { DurableObjectTransport } from "../../../worker/peers/peer-transport.ts";
+import type { PeerStub } from "../../../worker/platform/platform-types.ts";
 import { leaderOf, statusOf, stubOf } from "../support/cluster.ts";
 
 const config = readConfig({});
@@ -16,13 +16,13 @@ const B = addresses.of("B");
 const LONG_MS = 10_000;
 
 /** A transport to objects that do what `exchange` says; counts the stubs made. */
-function transportTo(exchange: PeerObject["exchange"]) {
+function transportTo(exchange: PeerStub["exchange"]) {
   const made: string[] = [];
   const stubOf = (id: string) => {
     made.push(id);
     return { exchange };
   };
-  return { made, transport: new ObjectTransport({ addresses, stubOf, secret: undefined }) };
+  return { made, transport: new DurableObjectTransport({ addresses, stubOf, secret: undefined }) };
 }
 
 describe("calls between objects", () => {
@@ -65,18 +65,18 @@ describe("calls between objects", () => {
   });
 
   it("wait at the limit of depth, and are dropped if they time out there", async () => {
-    const callDepth = new ObjectCallDepth(() => {});
+    const requestDepth = new DepthTracker(() => {});
     const exchange = vi.fn(async (body: ExchangeBody) => ({ status: 200, body }));
-    const transport = new ObjectTransport({
+    const transport = new DurableObjectTransport({
       addresses,
       stubOf: () => ({ exchange }),
       secret: undefined,
-      callDepth,
+      requestDepth,
     });
-    callDepth.record(16);
+    requestDepth.record(16);
     await expect(transport.post(B, "expired", 1)).rejects.toMatchObject({ failure: "timeout" });
     const held = transport.post(B, "held", LONG_MS);
-    callDepth.recordAlarm();
+    requestDepth.recordAlarm();
     expect(await held).toEqual({ status: 200, body: "held" });
     expect(exchange).toHaveBeenCalledOnce();
   });
@@ -118,7 +118,7 @@ describe("calls to nodes elsewhere", () => {
       return promise;
     });
     try {
-      const transport = new ObjectTransport({ addresses: mixed, stubOf, secret: "s" });
+      const transport = new DurableObjectTransport({ addresses: mixed, stubOf, secret: "s" });
       const first = Array.from({ length: 6 }, (_, at) => transport.post(C, String(at), LONG_MS));
       const givenUp = transport.post(C, "given up", 5);
       const last = transport.post(C, "last", LONG_MS);
@@ -148,26 +148,26 @@ describe("addresses", () => {
   it("are what RAFT_URL makes them, and objects are still called as such", () => {
     const own = new Addresses(readConfig({ RAFT_URL: "https://edge.example" }));
     expect(own.of("B")).toBe("https://edge.example/B");
-    expect(own.objectAt("https://edge.example/B")).toBe("B");
-    expect(own.objectAt(B)).toBe("B");
+    expect(own.nodeIdAt("https://edge.example/B")).toBe("B");
+    expect(own.nodeIdAt(B)).toBe("B");
     expect(own.shown(own.of("B"), "http://h:1")).toBe("https://edge.example/B");
   });
 
   it("of nodes elsewhere are their URLs", () => {
     const mixed = new Addresses(readConfig({ RAFT_NODES: "A=do,C=http://c.example:8002", RAFT_SECRET: "s" }));
     expect(mixed.of("C")).toBe("http://c.example:8002");
-    expect(mixed.objectAt(mixed.of("C"))).toBeNull();
+    expect(mixed.nodeIdAt(mixed.of("C"))).toBeNull();
     expect(mixed.peersOf("A")).toEqual([{ id: "C", address: "http://c.example:8002" }]);
   });
 
   it("of objects lead to them, whether or not RAFT_NODES names them: they may be members", () => {
     const settings = { RAFT_NODES: "A=do,C=https://edge.example/C", RAFT_SECRET: "s" };
     const own = new Addresses(readConfig({ ...settings, RAFT_URL: "https://edge.example" }));
-    expect(own.objectAt("http://object/D")).toBe("D");
-    expect(own.objectAt("https://edge.example/D")).toBe("D");
-    expect(own.objectAt("https://edge.example/C")).toBeNull();
+    expect(own.nodeIdAt("http://object/D")).toBe("D");
+    expect(own.nodeIdAt("https://edge.example/D")).toBe("D");
+    expect(own.nodeIdAt("https://edge.example/C")).toBeNull();
     for (const path of ["", "/", "/other/D", "/status"]) {
-      expect(own.objectAt(`https://edge.example${path}`)).toBeNull();
+      expect(own.nodeIdAt(`https://edge.example${path}`)).toBeNull();
     }
   });
 });

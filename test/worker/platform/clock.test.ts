@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import type { Transport } from "../../../shared/node/ports.ts";
 import { LEADER_RECHECK_MS } from "../../../worker/config/defaults.ts";
-import { objectHost } from "../../../worker/durable-object/host.ts";
+import { durableObjectHost } from "../../../worker/durable-object/host.ts";
 import { NodeChoice } from "../../../worker/front/node-choice.ts";
 
 const HOUR = 3_600_000;
@@ -14,7 +14,7 @@ const step = (byMs: number) => vi.setSystemTime(Date.now() + byMs);
 
 function host() {
   const space = () => ({ used: 0, quota: 1, free: 1 });
-  return objectHost({} as Transport, () => {}, space, { next: 1, record() {} });
+  return durableObjectHost({} as Transport, () => {}, space, { next: 1, record() {} });
 }
 
 it("without a deadline the clock follows the wall clock forward, and goes on after a step back", () => {

@@ -1,7 +1,7 @@
 import { DurableObject } from "cloudflare:workers";
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
-import { ObjectNode } from "../../../worker/durable-object/node.ts";
+import { EdgeNode } from "../../../worker/durable-object/node.ts";
 
 /** What is wrong with an object's storage. */
 interface Faults {
@@ -62,7 +62,7 @@ function faulty(ctx: DurableObjectState): DurableObjectState {
 
 /** A cluster of one, over a storage that fails on demand. */
 export class FaultyObject extends DurableObject {
-  readonly #node: ObjectNode<KeyValueStore>;
+  readonly #node: EdgeNode<KeyValueStore>;
 
   constructor(ctx: DurableObjectState, env: { FAULTY: object }) {
     super(ctx, env);
@@ -80,7 +80,7 @@ export class FaultyObject extends DurableObject {
       faultsOf(name).openings++;
       return new KeyValueStore();
     };
-    this.#node = new ObjectNode(faulty(ctx), settings, { binding: "RAFT", createMachine, fetch: undefined });
+    this.#node = new EdgeNode(faulty(ctx), settings, { binding: "RAFT", createMachine, fetch: undefined });
   }
 
   override fetch(request: Request) {

@@ -16,7 +16,7 @@ import { memberMakers } from "./staged-member.ts";
 const { STAGED } = env as unknown as { STAGED: DurableObjectNamespace<StagedMember> };
 
 /** A call to a member, as the namespace has seen it. */
-export interface SeenCall {
+export interface SeenRpc {
   /** `Worker`, or the id of a member. */
   readonly from: string;
   readonly to: Id;
@@ -45,13 +45,13 @@ class Base {}
  */
 export class Stage<Machine extends GroupMachine = never> {
   readonly groups: RaftMachineGroups<typeof Base, Machine>;
-  readonly calls: SeenCall[] = [];
+  readonly calls: SeenRpc[] = [];
   /** The members whose constructor throws. */
   readonly broken = new Set<string>();
   /** The members whose next instances start as if they were opened by their ids. */
   readonly nameless = new Set<string>();
   /** Makes each call. */
-  intercept: (call: SeenCall, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
+  intercept: (call: SeenRpc, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
   /** Settings of the members' next instances, as after a deployment. */
   deployed: Settings = {};
   readonly #prefix = crypto.randomUUID();

@@ -78,7 +78,7 @@ export class Discovery {
     }
     for (const slot of this.#known.configuration?.slots ?? []) {
       if (slot.id !== null) continue;
-      const address = this.#known.asCalled(slot.address);
+      const address = this.#known.asDialled(slot.address);
       if (this.#list.at(address) === undefined) addresses.push(address);
     }
     // A removed learner gets no more messages, so it asks why.
@@ -213,7 +213,7 @@ export class Discovery {
     if (this.findsOnlyItself()) return null;
     // A listed node that is in a cluster proves that there is one: this node is to join it, not to found another.
     if (others.some(({ clusterId }) => clusterId !== null)) return null;
-    const self: Member = { id, storeId, address: this.#known.asCalled(this.#self.peerAddress) };
+    const self: Member = { id, storeId, address: this.#known.asDialled(this.#self.peerAddress) };
     const slots = others.map((listed): Slot => {
       const { address, found, problem } = listed;
       return found && problem === null && this.#countsSameSize(listed)
@@ -277,7 +277,7 @@ export class Discovery {
     // The earlier member with that id was refused here, and the later one is neither stored nor was found here.
     const later = this.#known.configuration && findNode(this.#known.configuration, id);
     const isElsewhere =
-      later && later.storeId !== found?.storeId && this.#known.asCalled(later.address) !== address;
+      later && later.storeId !== found?.storeId && this.#known.asDialled(later.address) !== address;
     if (problem?.code === "wrong-store" && isElsewhere) return true;
     // A later member with that id may be elsewhere.
     return !this.isMember(id) || problem?.code === "wrong-id" || problem?.code === "two-ids-at-one-address";

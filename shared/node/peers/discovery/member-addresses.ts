@@ -2,8 +2,8 @@ import { findNode, nodesOf } from "../../../raft/configuration.ts";
 import type { Configuration, LogIndex, Member, NodeId } from "../../../raft/types.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { Introduction } from "../../wire/messages.ts";
+import { asSeenFrom, isDurableObjectAddress } from "./durable-object-addresses.ts";
 import { announcedAddress, baseUrlOf } from "./moved-peers.ts";
-import { asSeenFrom, isObject } from "./object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
 /** The addresses that a leader stores in the configuration. Nodes that join have no others, so each must have answered. */
@@ -31,7 +31,7 @@ export function candidatesOf(
     directory.known.listedAddressOf(other.id),
     ...announced.map((text) => announcedAddress({ text, from }, null)),
   ];
-  return [...new Set(all.flatMap((address) => (address ? directory.known.asCalled(address) : [])))];
+  return [...new Set(all.flatMap((address) => (address ? directory.known.asDialled(address) : [])))];
 }
 
 /**
@@ -45,11 +45,11 @@ export async function correctionsFor(
   probe: AddressProbe,
 ): Promise<MemberAddress[]> {
   const nodes = nodesOf(raft.configuration!);
-  const reachedAt = baseUrlOf(directory.known.asCalled(dialled));
-  if (reachedAt === null || isObject(reachedAt)) return [];
-  if (nodes.some(({ address }) => isObject(address))) {
+  const reachedAt = baseUrlOf(directory.known.asDialled(dialled));
+  if (reachedAt === null || isDurableObjectAddress(reachedAt)) return [];
+  if (nodes.some(({ address }) => isDurableObjectAddress(address))) {
     return nodes
-      .filter(({ address }) => isObject(address))
+      .filter(({ address }) => isDurableObjectAddress(address))
       .map((node) => {
         const known = node.id === id ? directory.likelyAddress : directory.known.addressOf(node.id)!;
         return { id: node.id, address: asSeenFrom(reachedAt, id, known) };
@@ -130,7 +130,7 @@ export class OutdatedAddresses {
 
   #check({ id, storeId, address: stored }: Member): AddressCheck | null {
     const address = this.#reachedAsAnnounced(id);
-    if (address === null || !mayReplace(this.#directory.known.asCalled(stored), address)) return null;
+    if (address === null || !mayReplace(this.#directory.known.asDialled(stored), address)) return null;
     const known = this.#checks.find(
       (one) => one.id === id && one.stored === stored && one.address === address,
     );
@@ -143,7 +143,7 @@ export class OutdatedAddresses {
     check.state = "probing";
     if (isInDoubt(check)) this.#inDoubt.attempts++;
     const leads = async (to: string) =>
-      (await this.#probe(this.#directory.known.asCalled(to), storeId)) === null;
+      (await this.#probe(this.#directory.known.asDialled(to), storeId)) === null;
     const isValid = await leads(check.stored);
     check.failures = !isValid && (await leads(check.address)) ? (check.failures ?? 0) + 1 : 0;
     check.state = isValid ? "valid" : "open";
@@ -157,8 +157,8 @@ export class OutdatedAddresses {
       return address === directory.known.moved.announcedBy(id) ? address : null;
     }
     const text = this.#context.options.announcedAddress?.();
-    const address = directory.calledAt && baseUrlOf(directory.known.asCalled(directory.calledAt));
-    return text && address?.endsWith(directory.known.asCalled(text)) ? address : null;
+    const address = directory.dialledAt && baseUrlOf(directory.known.asDialled(directory.dialledAt));
+    return text && address?.endsWith(directory.known.asDialled(text)) ? address : null;
   }
 }
 

@@ -9,11 +9,11 @@ import type { PeerDirectory } from "./peer-directory.ts";
  * forever. One that has given up therefore stays quiet, unless it does not accept the caller's messages yet. It still
  * answers, and votes. A bound voter makes no such calls without a leader, so it always wakes.
  */
-export function wakeForCaller(
+export function wakeForSender(
   context: Uses<"raft" | "wake">,
   directory: PeerDirectory,
-  caller: Introduction,
+  sender: Introduction,
 ): void {
-  if (!context.raft.hasGivenUp || directory.own.isBoundVoter || !directory.acceptsMessagesOf(caller))
+  if (!context.raft.hasGivenUp || directory.own.isBoundVoter || !directory.acceptsMessagesOf(sender))
     context.wake();
 }

@@ -4,7 +4,7 @@ import { RELEASE } from "../../../release.ts";
 import type { Histories, Introduction, JoinOptions } from "../../wire/messages.ts";
 
 /** The most unidentified callers whose dialled address is kept. No peer list is longer. */
-const maxUnknownCallers = 32;
+const maxUnknownSenders = 32;
 
 export interface SelfOptions {
   readonly id: NodeId;
@@ -117,7 +117,7 @@ export class SelfIntroduction {
   recordDialled(peer: NodeId, address: string, isKnown: () => boolean): void {
     if (this.#learnedAddress !== null || !URL.canParse(address)) return;
     if (isKnown()) this.#learnedAddress = address;
-    else if (this.#dialledBy.size < maxUnknownCallers) this.#dialledBy.set(peer, address);
+    else if (this.#dialledBy.size < maxUnknownSenders) this.#dialledBy.set(peer, address);
   }
 
   recordFound(peer: NodeId): void {

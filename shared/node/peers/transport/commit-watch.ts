@@ -13,7 +13,7 @@ type CommitWatchContext = Uses<
 const STUCK_AFTER_TIMEOUTS = 2;
 
 /** What the leader's last call said, and the address that it went to. */
-interface LeaderCall {
+interface LeaderRpc {
   readonly id: NodeId;
   readonly to: string;
   readonly writeProblem: string | undefined;
@@ -34,7 +34,7 @@ export class CommitWatch {
   #waiting: { readonly since: number; readonly index: LogIndex } | null = null;
   /** The problem that outgoing calls report. It is computed once for each heartbeat, not for each call. */
   #announced: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
-  #lastLeaderCall: LeaderCall | null = null;
+  #lastLeaderRpc: LeaderRpc | null = null;
 
   constructor(context: CommitWatchContext, known: KnownPeers, health: PeerHealth) {
     this.#context = context;
@@ -63,10 +63,10 @@ export class CommitWatch {
   }
 
   /** A member has called with messages. */
-  recordCall(head: RequestHead): void {
+  recordRpc(head: RequestHead): void {
     if (head.id !== this.#context.raft.leader) return;
     const { id, to, writeProblem, callProblem } = head;
-    this.#lastLeaderCall = { id, to, writeProblem, callProblem };
+    this.#lastLeaderRpc = { id, to, writeProblem, callProblem };
   }
 
   /** Why writes cannot commit, in one line; null when nothing is known against it. */
@@ -86,8 +86,8 @@ export class CommitWatch {
     return refused.length === 0 ? null : refused.join(", ");
   }
 
-  #notes(): LeaderCall | null {
-    return this.#lastLeaderCall?.id === this.#context.view.leader ? this.#lastLeaderCall : null;
+  #notes(): LeaderRpc | null {
+    return this.#lastLeaderRpc?.id === this.#context.view.leader ? this.#lastLeaderRpc : null;
   }
 
   #ownProblem(): string | null {

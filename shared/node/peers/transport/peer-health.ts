@@ -1,6 +1,6 @@
 import type { NodeId } from "../../../raft/types.ts";
 import { sizeText } from "../../../text/size-text.ts";
-import { members, parseJson } from "../../../util/json.ts";
+import { fieldsOf, parseJson } from "../../../util/json.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { TransportReply } from "../../ports.ts";
 import { TransportError } from "../../ports.ts";
@@ -22,7 +22,7 @@ const FORGOTTEN_AFTER_MS = 30_000;
 /** A refusal that is not repeated within this time is no longer shown: the call that met it was given up. */
 const REFUSAL_SHOWN_MS = 10_000;
 
-export interface CallFailure {
+export interface RpcFailure {
   /** To follow the address in a sentence: "refuses connections". */
   readonly problem: string;
   /** There was a response, and it is not the usual one for a node that is down. */
@@ -30,7 +30,7 @@ export interface CallFailure {
   readonly isAnswer: boolean;
 }
 
-export interface FailedCall {
+export interface FailedRpc {
   /** It had entries or commands. */
   readonly hasPayload: boolean;
   /** Of its request. */
@@ -72,7 +72,7 @@ export class PeerHealth {
     if (peer !== undefined) this.#context.reporter.report({ type: "peer-reached", peer, address });
   }
 
-  recordFailure(address: string, { problem, isRefusal, isAnswer }: CallFailure, call: FailedCall): void {
+  recordFailure(address: string, { problem, isRefusal, isAnswer }: RpcFailure, rpc: FailedRpc): void {
     const now = this.#context.clock.now();
     const outage = this.#outageAt(address) ?? {
       since: now,
@@ -87,9 +87,9 @@ export class PeerHealth {
     outage.lastAt = now;
     outage.isPassed = false;
     outage.isAnswer = isAnswer;
-    outage.isOfPayload &&= call.hasPayload;
+    outage.isOfPayload &&= rpc.hasPayload;
     const hasSize = isRefusal || outage.isOfPayload;
-    outage.problem = hasSize ? `${problem} (a call of ${sizeText(call.bytes())})` : problem;
+    outage.problem = hasSize ? `${problem} (a call of ${sizeText(rpc.bytes())})` : problem;
     if (outage.isReported) return;
     if (now - outage.since < (isRefusal ? REFUSAL_REPORTED_AFTER_MS : REPORTED_AFTER_MS)) return;
     const peer = this.#peerAt(address);
@@ -127,12 +127,12 @@ export class PeerHealth {
 
 /** The code of a node's error; null for the reply of something else. */
 export function errorCodeOf({ body }: TransportReply): string | null {
-  const { code } = members(typeof body === "string" ? parseJson(body) : undefined);
+  const { code } = fieldsOf(typeof body === "string" ? parseJson(body) : undefined);
   return typeof code === "string" && /^[a-z-]{1,40}$/.test(code) ? code : null;
 }
 
 /** For a reply that is no exchange. */
-export function failureOfReply(reply: TransportReply): CallFailure {
+export function failureOfReply(reply: TransportReply): RpcFailure {
   const { status } = reply;
   const problem = `answers with status ${status}`;
   // A proxy's answer for a node that is gone, or that of a node that does not run.
@@ -143,7 +143,7 @@ export function failureOfReply(reply: TransportReply): CallFailure {
 }
 
 /** For a call that ended without a reply. */
-export function failureOfError(error: unknown): CallFailure {
+export function failureOfError(error: unknown): RpcFailure {
   return { problem: problemOf(error), isRefusal: false, isAnswer: false };
 }
 

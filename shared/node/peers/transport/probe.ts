@@ -13,8 +13,8 @@ export function probe(
   head: RequestHead,
   storeId: string,
 ): Promise<string | null> {
-  const call = encodeExchange({ ...head, messages: [] });
-  return options.host.transport.post(head.to, call, 2 * options.timings.electionTimeoutMinMs).then(
+  const request = encodeExchange({ ...head, messages: [] });
+  return options.host.transport.post(head.to, request, 2 * options.timings.electionTimeoutMinMs).then(
     (reply) => mismatchOf(reply, head.id, storeId),
     (error: unknown) => failureOfError(error).problem,
   );

@@ -18,7 +18,7 @@ import { settled, Waiting } from "./waiting.ts";
 export type Trace = NodeEvent["trace"];
 
 /** A call on its way. */
-export interface Call {
+export interface Rpc {
   readonly from: Machine;
   readonly address: string;
   readonly body: string;
@@ -33,7 +33,7 @@ export interface Surroundings {
   readonly scheduler: Scheduler;
   readonly random: Random;
   /** Carries one call; `settle` is handed how it ends, once. */
-  post(call: Call, settle: (end: End) => void): void;
+  post(rpc: Rpc, settle: (end: End) => void): void;
 }
 
 /** What a turn of the node loop takes: that it is not nothing keeps a loop that never rests from hanging a test. */

@@ -45,19 +45,19 @@ export function stored({ storage }: Machine, key: "applied" | "committed"): numb
   );
 }
 
-export interface SeenCall {
+export interface SeenRpc {
   readonly from: string;
   readonly to: string | undefined;
   readonly types: readonly string[];
 }
 
 /** Collects the calls from here on. */
-export function watchCalls(world: World): SeenCall[] {
-  const calls: SeenCall[] = [];
+export function watchRpcs(world: World): SeenRpc[] {
+  const rpcs: SeenRpc[] = [];
   world.fate = ({ from, body }, to) => {
     const { messages } = JSON.parse(body) as { messages: { type: string }[] };
-    calls.push({ from: from.id, to: to?.id, types: messages.map(({ type }) => type) });
+    rpcs.push({ from: from.id, to: to?.id, types: messages.map(({ type }) => type) });
     return "arrives";
   };
-  return calls;
+  return rpcs;
 }

@@ -5,7 +5,7 @@ import { TransportError } from "../../../../shared/node/ports.ts";
 import type { RaftLimits } from "../../../../shared/raft/core.ts";
 import { Scheduler } from "../../../../sim/cluster/scheduler.ts";
 import { Random } from "../../../../sim/random.ts";
-import type { Call, End, Surroundings } from "./machine.ts";
+import type { End, Rpc, Surroundings } from "./machine.ts";
 import { addressOf, Machine } from "./machine.ts";
 import type { Waiting } from "./waiting.ts";
 import { settled } from "./waiting.ts";
@@ -44,7 +44,7 @@ export class World implements Surroundings {
   /** By its address: where a balancer sends the next call. */
   readonly balancers = new Map<string, () => string>();
   /** Decides on every call whose link is not cut. */
-  fate: (call: Call, to: Machine | undefined) => Fate = () => "arrives";
+  fate: (rpc: Rpc, to: Machine | undefined) => Fate = () => "arrives";
 
   /** Machines that list each other; none is started. */
   constructor(
@@ -123,8 +123,8 @@ export class World implements Surroundings {
     this.fate = () => "arrives";
   }
 
-  post(call: Call, settle: (end: End) => void): void {
-    const { from, address, body, timeoutMs } = call;
+  post(rpc: Rpc, settle: (end: End) => void): void {
+    const { from, address, body, timeoutMs } = rpc;
     let isOver = false;
     const finish = (end: End) => {
       if (isOver) return;
@@ -141,7 +141,7 @@ export class World implements Surroundings {
     const there = this.machines.filter((machine) => machine.address === target);
     const to = there.find(({ isUp }) => isUp) ?? there[0];
     const isCut = to !== undefined && this.cut.has(`${from.id}>${to.id}`);
-    const fate = isCut ? "lost" : this.fate(call, to);
+    const fate = isCut ? "lost" : this.fate(rpc, to);
     if (fate === "lost") return;
     if (typeof fate === "object" && "reply" in fate) {
       answer(fate.reply);

@@ -6,7 +6,7 @@ import { leader, sent, spans } from "../support/solo.ts";
 /** How followers learn that entries are committed (paper 5.3), where the news may wait for entries to ride on. */
 
 const noticeMs = 2;
-const patient = () => leader({ settings: { commitNoticeMs: noticeMs } });
+const delayingLeader = () => leader({ settings: { commitNoticeMs: noticeMs } });
 
 /** Proposes one entry and has A hold it: it commits. Returns what is sent then. */
 function commitOne(node: Solo): ReturnType<Solo["step"]> {
@@ -24,7 +24,7 @@ test("without a delay for commit notices, a commit is announced at once", () => 
 
 describe("with a delay for commit notices", () => {
   test("a commit notice that goes out late does not count as a late wake of the leader", () => {
-    const node = patient();
+    const node = delayingLeader();
     node.timeout();
     commitOne(node);
     // Later than a heartbeat after the news was due, and not a heartbeat after the next heartbeat was.
@@ -35,7 +35,7 @@ describe("with a delay for commit notices", () => {
   });
 
   test("a commit is announced with the next entries", () => {
-    const node = patient();
+    const node = delayingLeader();
     node.timeout();
     expect(commitOne(node).send).toEqual([]);
     const committed = node.view.commitIndex;
@@ -45,7 +45,7 @@ describe("with a delay for commit notices", () => {
   });
 
   test("without new entries, a commit is announced once, after the delay", () => {
-    const node = patient();
+    const node = delayingLeader();
     node.timeout();
     const at = node.now;
     commitOne(node);
@@ -58,7 +58,7 @@ describe("with a delay for commit notices", () => {
   });
 
   test("each follower gets the commit index when it holds the entry, within the same time", () => {
-    const node = patient();
+    const node = delayingLeader();
     node.timeout();
     commitOne(node);
     const at = node.now;
@@ -81,7 +81,7 @@ describe("with a delay for commit notices", () => {
   });
 
   test("only the follower whose client waits for the entry is notified at once", () => {
-    const node = patient();
+    const node = delayingLeader();
     node.timeout();
     node.step({ type: "propose", proposals: [{ size: 1 }], awaitedBy: "A" });
     node.persist();
@@ -95,7 +95,7 @@ describe("with a delay for commit notices", () => {
   });
 
   test("a follower that reads is notified at once of what its read must see", () => {
-    const node = patient();
+    const node = delayingLeader();
     node.timeout();
     // A does not hold the entry yet when it asks.
     node.propose();

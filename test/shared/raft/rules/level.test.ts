@@ -5,7 +5,7 @@ import { leader, sent } from "../support/solo.ts";
 
 /** The cluster's level rises when every member that still takes part can read the entries of the new level. */
 
-const patienceMs = 600_000;
+const timeoutMs = 600_000;
 const raise = (node: Solo, ...knownBy: readonly string[]) =>
   node.step({ type: "level", level: 2, knownBy: ["N", ...knownBy] });
 const asksForQuiet = ({ work }: Solo) => sent(work, "AppendEntries").some(({ quiesce }) => quiesce);
@@ -56,7 +56,7 @@ test("the level does not rise before the leader's first commit, or during a hand
 
 test("a member that is long dead does not keep the level down; one that was heard lately does", () => {
   const node = leader();
-  beat(node, patienceMs - 1000, "A");
+  beat(node, timeoutMs - 1000, "A");
   raise(node, "A");
   expect(levelOf(node)).toBe(undefined);
   beat(node, 2000, "A");
@@ -66,7 +66,7 @@ test("a member that is long dead does not keep the level down; one that was hear
 
 test("a minority never raises it, however long the others are away", () => {
   const node = leader({ peers: ["A", "B", "C", "D"] });
-  beat(node, 2 * patienceMs, "A", "B");
+  beat(node, 2 * timeoutMs, "A", "B");
   raise(node, "A");
   expect(levelOf(node)).toBe(undefined);
   raise(node, "A", "B");
@@ -75,7 +75,7 @@ test("a minority never raises it, however long the others are away", () => {
 
 test("the cluster stays awake while it waits for a dead member, since each wake starts the wait again", () => {
   const node = leader({ settings: { quiesceAfterMs: 10_000 } });
-  while (levelOf(node) === undefined && node.now < 2 * patienceMs) {
+  while (levelOf(node) === undefined && node.now < 2 * timeoutMs) {
     beat(node, 1, "A");
     expect(asksForQuiet(node)).toBe(false);
     raise(node, "A");
@@ -91,7 +91,7 @@ test.each([
   do {
     raise(node, ...knownBy);
     beat(node, 1, ...alive);
-  } while (!asksForQuiet(node) && node.now < patienceMs);
+  } while (!asksForQuiet(node) && node.now < timeoutMs);
   expect(asksForQuiet(node)).toBe(true);
 });
 

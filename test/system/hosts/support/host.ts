@@ -14,7 +14,7 @@ import type { NetworkInterface } from "./vpc.ts";
 const BY_ID = "/dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /** A test must not wait ten minutes for something that will not come. */
-const PATIENCE_SECONDS = "20";
+const TIMEOUT_SECONDS = "20";
 
 export interface Outcome {
   readonly code: number;
@@ -65,13 +65,7 @@ export class Host {
 
   /** Words before a command that is to run on this host. */
   get #enter(): string[] {
-    const environment = [
-      "env",
-      "-i",
-      `PATH=${PATH}`,
-      `RAFT_PATIENCE_SECONDS=${PATIENCE_SECONDS}`,
-      "LC_ALL=C",
-    ];
+    const environment = ["env", "-i", `PATH=${PATH}`, `RAFT_PATIENCE_SECONDS=${TIMEOUT_SECONDS}`, "LC_ALL=C"];
     return ["-t", String(this.#pid), "-m", "-p", "-n", "-u", "-i", "-C", "-r", "-w", ...environment];
   }
 

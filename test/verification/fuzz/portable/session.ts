@@ -23,7 +23,7 @@ import { fill } from "./tokens.ts";
 /** A client that has said that more is coming waits so long before it goes away. */
 const BREAK_OFF_MS = 60;
 /** Beyond what a request itself asks for, in the target's time. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 
 /** One run: requests one after the other, readers waiting beside them, and what must be so after each. */
 export class Session {
@@ -76,7 +76,7 @@ export class Session {
       return null;
     }
     if (framing.type === "cut") return await this.#breakOff(expectation, pending, request);
-    const limitMs = ("timeoutMs" in expectation ? expectation.timeoutMs : 0) + PATIENCE_MS;
+    const limitMs = ("timeoutMs" in expectation ? expectation.timeoutMs : 0) + TIMEOUT_MS;
     await this.#target.until(() => pending.reply !== null || pending.failure !== undefined, limitMs);
     const reply = replyOf(pending, limitMs);
     this.#sample = await ClusterSample.take(this.#target);
@@ -305,7 +305,7 @@ export class Session {
 
 /** Waits until one leads that all follow, in that term at least, and all have applied all there is. */
 async function converged(target: Target, term = 0): Promise<ClusterSample> {
-  const end = target.now() + 30 * PATIENCE_MS;
+  const end = target.now() + 30 * TIMEOUT_MS;
   for (;;) {
     const sample = await ClusterSample.take(target);
     const { leader } = sample;

@@ -16,13 +16,13 @@ const entries = (first: number, count: number, size = 100): AppendEntries =>
     entriesOf(Array(count).fill(1), first).map((one) => ({ ...one, size })),
   );
 const vote = (term: number): RequestVote => requestVote("A", term, [5, 1]);
-const forward = (call: number, bytes: number): Forward => ({
+const forward = (rpc: number, bytes: number): Forward => ({
   type: "Forward",
   from: "A",
   to: "N",
   boot: 1,
-  call,
-  commands: [{ sequence: call, floor: 1, schema: 1, bytes: new Uint8Array(bytes) }],
+  call: rpc,
+  commands: [{ sequence: rpc, floor: 1, schema: 1, bytes: new Uint8Array(bytes) }],
 });
 
 function link(...messages: readonly NodeMessage[]): PeerLink {
@@ -48,24 +48,24 @@ describe("lanes", () => {
 
   test("a lane's messages wait for its call in flight, and not for the other lane's", () => {
     const made = link(entries(7, 1), heartbeat());
-    const call = { lane: "entries", startedAt: 0, bytes: 100 } as const;
-    made.window.begin(call, false);
-    expect(made.callAt("entries")).toBe(Number.POSITIVE_INFINITY);
-    expect(made.callAt("control")).toBeLessThan(0);
-    made.window.end(call, true, 1);
-    expect(made.callAt("entries")).toBeLessThan(0);
+    const rpc = { lane: "entries", startedAt: 0, bytes: 100 } as const;
+    made.window.begin(rpc, false);
+    expect(made.rpcAt("entries")).toBe(Number.POSITIVE_INFINITY);
+    expect(made.rpcAt("control")).toBeLessThan(0);
+    made.window.end(rpc, true, 1);
+    expect(made.rpcAt("entries")).toBeLessThan(0);
   });
 
   test("a link is empty when it has no message to send and no call in flight", () => {
     const made = link(heartbeat());
-    const call = { lane: "control", startedAt: 0, bytes: 0 } as const;
+    const rpc = { lane: "control", startedAt: 0, bytes: 0 } as const;
     expect(made.isEmpty).toBe(false);
     made.take("control");
-    made.window.begin(call, false);
+    made.window.begin(rpc, false);
     expect(made.isEmpty).toBe(false);
-    made.window.end(call, true, 1);
+    made.window.end(rpc, true, 1);
     expect(made.isEmpty).toBe(true);
-    expect(made.callAt("control")).toBe(Number.POSITIVE_INFINITY);
+    expect(made.rpcAt("control")).toBe(Number.POSITIVE_INFINITY);
   });
 
   test("a call takes 4,096 entries at most", () => {

@@ -1,10 +1,10 @@
-import { members, parseJson } from "../../../shared/util/json.ts";
+import { fieldsOf, parseJson } from "../../../shared/util/json.ts";
 import type { LabEntry } from "../status.ts";
-import { fieldsOf, readEntry, whole } from "../status.ts";
+import { fieldReader, readEntry, whole } from "../status.ts";
 import type { HttpMessage } from "./http-reader.ts";
 
 /** A call between two nodes, by the paper's Figure 2. Indexes are in the program's numbering. null: it has no such field. */
-export interface Rpc {
+export interface RpcRequest {
   readonly type: "vote" | "pre-vote" | "append" | "other";
   /** For people, as `POST /append_entries`. */
   readonly route: string;
@@ -28,9 +28,9 @@ const ENVELOPES = ["data", "args", "params", "payload", "result"];
 const YES_FIELDS = ["votegranted", "granted", "vote", "success", "accepted", "ack", "ok"];
 
 /** Reads a request under the names that students give its route and its fields. */
-export function readRpc({ line, body }: HttpMessage): Rpc {
+export function readRpc({ line, body }: HttpMessage): RpcRequest {
   const json = parseJson(body);
-  const field = fieldsOf(flattened(json));
+  const field = fieldReader(flattened(json));
   const number = (...names: string[]) => whole(names.map(field).find((value) => value !== undefined));
   const route = line.replace(/(\?.*)? HTTP\S+$/, "");
   const term = number("term", "currentterm", "leaderterm", "candidateterm");
@@ -51,7 +51,7 @@ export function readRpc({ line, body }: HttpMessage): Rpc {
 export function readReply({ line, body }: HttpMessage): RpcReply {
   const json = parseJson(body);
   const all = flattened(json);
-  const field = fieldsOf(all);
+  const field = fieldReader(all);
   const isFlag = (value: unknown) => typeof value === "boolean";
   const flags = [json, ...Object.values(all)].filter(isFlag);
   const flag = YES_FIELDS.map(field).find(isFlag) ?? (flags.length === 1 ? flags[0] : null);
@@ -62,12 +62,12 @@ export function readReply({ line, body }: HttpMessage): RpcReply {
 }
 
 function flattened(json: unknown): Record<string, unknown> {
-  const outer = members(json);
-  return Object.assign({}, ...ENVELOPES.map((name) => members(outer[name])), outer);
+  const outer = fieldsOf(json);
+  return Object.assign({}, ...ENVELOPES.map((name) => fieldsOf(outer[name])), outer);
 }
 
 /** A call that is taken for the wrong type would give false evidence, so a doubtful one is `other`. */
-function typeOf(route: string, field: (name: string) => unknown): Rpc["type"] {
+function typeOf(route: string, field: (name: string) => unknown): RpcRequest["type"] {
   const has = (...names: string[]) => names.some((name) => field(name) !== undefined);
   const named = ["type", "rpc", "method", "action"].map(field).filter((one) => typeof one === "string");
   const name = [route, ...named].join(" ");

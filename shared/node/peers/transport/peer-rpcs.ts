@@ -4,16 +4,16 @@ import { TransportError } from "../../ports.ts";
 import type { ExchangeHead, ExchangeResponse, NodeMessage, RequestHead } from "../../wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
 import { KnownHeads, packExchange, unpackResponse } from "../../wire/wire-packed.ts";
-import type { PartContext } from "./call-parts.ts";
-import { PartSender } from "./call-parts.ts";
-import type { CallFailure, PeerHealth } from "./peer-health.ts";
+import type { PeerHealth, RpcFailure } from "./peer-health.ts";
 import { errorCodeOf, failureOfError, failureOfReply } from "./peer-health.ts";
 import { hasPayload } from "./peer-link.ts";
+import type { PartContext } from "./rpc-parts.ts";
+import { PartSender } from "./rpc-parts.ts";
 
-export type CallContext = Uses<"id"> & PartContext;
+export type RpcContext = Uses<"id"> & PartContext;
 
 /** `refusal`: a node refuses this one. `error`: any other status but 200, from a node or from an intermediary. */
-export type CallEnd =
+export type RpcEnd =
   | { readonly type: "exchange"; readonly response: ExchangeResponse }
   | { readonly type: "refusal" | "error"; readonly reply: TransportReply }
   | { readonly type: "unreadable"; readonly reply: TransportReply; readonly error: unknown };
@@ -22,14 +22,14 @@ export type CallEnd =
  * Makes one call to a peer and reads the reply. Records whether it got through, and has later calls split if that
  * helps.
  */
-export class PeerCalls {
-  readonly #context: CallContext;
+export class PeerRpcs {
+  readonly #context: RpcContext;
   readonly #health: PeerHealth;
   readonly #parts: PartSender;
   readonly #knownReplies = new KnownHeads();
   #closed = false;
 
-  constructor(context: CallContext, health: PeerHealth) {
+  constructor(context: RpcContext, health: PeerHealth) {
     this.#context = context;
     this.#health = health;
     this.#parts = new PartSender(context);
@@ -41,17 +41,17 @@ export class PeerCalls {
     messages: readonly NodeMessage[],
     timeoutMs: number,
     lane?: Lane,
-  ): Promise<CallEnd> {
+  ): Promise<RpcEnd> {
     const address = head.to;
     const { transport } = this.#context.options.host;
     const isPacked = transport.carriesBytes?.(address) || (lane && transport.pipelines?.(address, lane));
     const body = encode(head, messages, isPacked === true);
-    const call = { hasPayload: hasPayload(messages), bytes: () => this.#parts.requestBytes(address, body) };
-    const fail = async (failure: CallFailure, mayBeSize: boolean) => {
+    const rpc = { hasPayload: hasPayload(messages), bytes: () => this.#parts.requestBytes(address, body) };
+    const fail = async (failure: RpcFailure, mayBeSize: boolean) => {
       if (this.#closed) return;
-      if (mayBeSize && typeof body === "string" && (await this.#parts.shrink(head, call.bytes(), timeoutMs)))
+      if (mayBeSize && typeof body === "string" && (await this.#parts.shrink(head, rpc.bytes(), timeoutMs)))
         return;
-      if (!this.#closed) this.#health.recordFailure(address, failure, call);
+      if (!this.#closed) this.#health.recordFailure(address, failure, rpc);
     };
     let reply: TransportReply;
     try {
@@ -63,13 +63,13 @@ export class PeerCalls {
     }
     const end = this.#read(reply);
     if (end.type === "exchange" || end.type === "refusal")
-      this.#health.recordSuccess(address, call.hasPayload);
+      this.#health.recordSuccess(address, rpc.hasPayload);
     // A call that a node has answered was not too large.
     else await fail(failureOfReply(reply), reply.status === 413 || errorCodeOf(reply) === null);
     return end;
   }
 
-  #read(reply: TransportReply): CallEnd {
+  #read(reply: TransportReply): RpcEnd {
     const { status, body } = reply;
     if (status !== 200) {
       const isRefusal = (status === 401 || status === 403) && errorCodeOf(reply) !== null;

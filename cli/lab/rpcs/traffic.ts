@@ -1,17 +1,17 @@
 import type { Exchange } from "../exchange.ts";
 import { messageText } from "../exchange.ts";
 import type { HttpMessage } from "./http-reader.ts";
-import type { Rpc, RpcReply } from "./rpc.ts";
+import type { RpcReply, RpcRequest } from "./rpc.ts";
 import { readReply, readRpc } from "./rpc.ts";
 
-export interface PeerCall {
+export interface PeerRpc {
   readonly from: string;
   readonly to: string;
   readonly atMs: number;
-  readonly request: Rpc;
+  readonly request: RpcRequest;
 }
 
-export interface EndedCall extends PeerCall {
+export interface EndedRpc extends PeerRpc {
   readonly endMs: number;
   /** null: the connection ended without one. */
   readonly reply: RpcReply | null;
@@ -20,44 +20,44 @@ export interface EndedCall extends PeerCall {
   readonly exchange: Exchange;
 }
 
-export interface CallListener {
-  began(call: PeerCall): void;
-  ended(call: EndedCall): void;
+export interface RpcListener {
+  began(rpc: PeerRpc): void;
+  ended(rpc: EndedRpc): void;
 }
 
-const MAX_CALLS = 20_000;
+const MAX_RPCS = 20_000;
 
 /** The calls that have passed the lab's links. */
 export class Traffic {
   /** Some node has connected to a peer, by any protocol. */
   isAny = false;
   /** In the order of their ends. */
-  readonly calls: EndedCall[] = [];
+  readonly rpcs: EndedRpc[] = [];
   readonly #now: () => number;
-  readonly #listener: CallListener;
+  readonly #listener: RpcListener;
   readonly #answeredMs = new Map<string, number>();
   readonly #starts: { readonly id: string; readonly atMs: number }[] = [];
 
-  constructor(now: () => number, listener: CallListener) {
+  constructor(now: () => number, listener: RpcListener) {
     this.#now = now;
     this.#listener = listener;
   }
 
   /** Returns what is to be called with the reply. */
   record(from: string, to: string, message: HttpMessage): (reply: HttpMessage | null) => void {
-    const call = { from, to, atMs: this.#now(), request: readRpc(message) };
-    this.#listener.began(call);
+    const rpc = { from, to, atMs: this.#now(), request: readRpc(message) };
+    this.#listener.began(rpc);
     return (reply) => {
       const status = reply && Number(reply.line.split(" ")[1]);
       const exchange = {
-        atMs: call.atMs,
+        atMs: rpc.atMs,
         from,
         to,
-        request: messageText(call.request.route, message.body),
+        request: messageText(rpc.request.route, message.body),
         reply: reply ? messageText(`HTTP ${status}`, reply.body) : "the connection ended without a reply",
       };
-      const ended = { ...call, endMs: this.#now(), reply: reply && readReply(reply), status, exchange };
-      if (this.calls.push(ended) > MAX_CALLS) this.calls.splice(0, MAX_CALLS / 2);
+      const ended = { ...rpc, endMs: this.#now(), reply: reply && readReply(reply), status, exchange };
+      if (this.rpcs.push(ended) > MAX_RPCS) this.rpcs.splice(0, MAX_RPCS / 2);
       this.#listener.ended(ended);
     };
   }
@@ -80,21 +80,21 @@ export class Traffic {
     return this.#starts.findLast((start) => start.id === id && start.atMs <= untilMs)?.atMs ?? 0;
   }
 
-  ofType(type: Rpc["type"]): EndedCall[] {
-    return this.calls.filter(({ request }) => request.type === type);
+  ofType(type: RpcRequest["type"]): EndedRpc[] {
+    return this.rpcs.filter(({ request }) => request.type === type);
   }
 
   /** The votes that were granted. */
-  get votes(): EndedCall[] {
+  get votes(): EndedRpc[] {
     return this.ofType("vote").filter(({ reply }) => reply?.isYes === true);
   }
 
-  votesFor(id: string, term: number | null): EndedCall[] {
+  votesFor(id: string, term: number | null): EndedRpc[] {
     return this.votes.filter(({ from, request }) => from === id && request.term === term);
   }
 
   /** The newest two votes that one node gave to different candidates in one term. */
-  doubleVote(): readonly [first: EndedCall, second: EndedCall] | undefined {
+  doubleVote(): readonly [first: EndedRpc, second: EndedRpc] | undefined {
     const { votes } = this;
     for (const second of votes.toReversed()) {
       const first = votes.find(
@@ -106,7 +106,7 @@ export class Traffic {
   }
 
   /** The AppendEntries that a node has got since its last start. */
-  appendsTo(id: string): EndedCall[] {
+  appendsTo(id: string): EndedRpc[] {
     const sinceMs = this.startedAt(id);
     return this.ofType("append").filter(({ to, atMs }) => to === id && atMs >= sinceMs);
   }

@@ -1,17 +1,17 @@
 import { expect, test } from "vitest";
-import { CallWindow } from "../../../../../shared/node/peers/transport/call-window.ts";
-import { MAX_PIPELINED_CALLS } from "../../../../../shared/node/ports.ts";
+import { RpcWindow } from "../../../../../shared/node/peers/transport/rpc-window.ts";
+import { MAX_PIPELINED_RPCS } from "../../../../../shared/node/ports.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-function begin(window: CallWindow, startedAt: number, { bytes = 0, isOrdered = true } = {}) {
-  const call = { lane: "entries", startedAt, bytes } as const;
-  window.begin(call, isOrdered);
-  return call;
+function begin(window: RpcWindow, startedAt: number, { bytes = 0, isOrdered = true } = {}) {
+  const rpc = { lane: "entries", startedAt, bytes } as const;
+  window.begin(rpc, isOrdered);
+  return rpc;
 }
 
-function measured(roundTripMs: number): CallWindow {
-  const window = new CallWindow();
+function measured(roundTripMs: number): RpcWindow {
+  const window = new RpcWindow();
   window.end(begin(window, 0), true, roundTripMs);
   return window;
 }
@@ -25,19 +25,19 @@ test("a lane to a distant peer begins a call every eighth of the round trip", ()
 
 test.each([
   ["a near peer", measured(3), {}],
-  ["a peer that has not answered yet", new CallWindow(), {}],
+  ["a peer that has not answered yet", new RpcWindow(), {}],
   ["a transport that keeps no order", measured(80), { isOrdered: false }],
   ["a large call", measured(80), { bytes: 300_000 }],
-])("a lane has one call in flight with %s", (_what, window, call) => {
-  begin(window, 100, call);
+])("a lane has one call in flight with %s", (_what, window, rpc) => {
+  begin(window, 100, rpc);
   expect(window.opensAt("entries")).toBe(NEVER);
 });
 
 test("a full lane opens when a call ends", () => {
   const window = measured(80);
-  const calls = Array.from({ length: MAX_PIPELINED_CALLS }, (_, at) => begin(window, 100 + 10 * at));
+  const rpcs = Array.from({ length: MAX_PIPELINED_RPCS }, (_, at) => begin(window, 100 + 10 * at));
   expect(window.opensAt("entries")).toBe(NEVER);
-  window.end(calls[0]!, true, 300);
+  window.end(rpcs[0]!, true, 300);
   expect(window.opensAt("entries")).toBeLessThan(300);
 });
 
@@ -55,9 +55,9 @@ test("a slow call does not make a peer distant, but two seconds of them do", () 
   const window = measured(1);
   const opensAfter = (at: number) => {
     window.end(begin(window, at), true, at + 80);
-    const call = begin(window, at + 80);
+    const rpc = begin(window, at + 80);
     const opensAt = window.opensAt("entries");
-    window.end(call, true, at + 160);
+    window.end(rpc, true, at + 160);
     return opensAt;
   };
   expect([100, 1000, 2100].map(opensAfter)).toEqual([NEVER, NEVER, 2190]);

@@ -15,33 +15,33 @@
  * A refused call that names no incarnation stays open: an earlier incarnation of the leader may have appended the
  * command. So does a call to the first release, whose refusals name no incarnation.
  */
-export interface OpenCall {
-  readonly call: number;
+export interface OpenRpc {
+  readonly rpcId: number;
   /** The leader's incarnation that the call names. */
   readonly toRun: string | undefined;
 }
 
 /** Shared by all commands that arrive at the leader, which is where most do. */
-export const noCalls: readonly OpenCall[] = [];
+export const noRpcs: readonly OpenRpc[] = [];
 
 /** The call never left this node. */
-export function withoutCall(calls: readonly OpenCall[], call: number): readonly OpenCall[] {
-  return calls.filter((open) => open.call !== call);
+export function withoutRpc(rpcs: readonly OpenRpc[], rpcId: number): readonly OpenRpc[] {
+  return rpcs.filter((open) => open.rpcId !== rpcId);
 }
 
 /** A leader has refused the command. `run`: the incarnation that its response names. */
 export function withoutRefused(
-  calls: readonly OpenCall[],
-  call: number,
+  rpcs: readonly OpenRpc[],
+  rpcId: number,
   run: string | undefined,
-): readonly OpenCall[] {
-  return run === undefined ? calls : calls.filter((open) => open.call !== call || open.toRun !== run);
+): readonly OpenRpc[] {
+  return run === undefined ? rpcs : rpcs.filter((open) => open.rpcId !== rpcId || open.toRun !== run);
 }
 
 /** `proposed`: this node has appended it as leader. */
 export function outcomeOf(command: {
   readonly proposed: boolean;
-  readonly openCalls: readonly OpenCall[];
+  readonly openRpcs: readonly OpenRpc[];
 }): "none" | "unknown" {
-  return command.proposed || command.openCalls.length > 0 ? "unknown" : "none";
+  return command.proposed || command.openRpcs.length > 0 ? "unknown" : "none";
 }

@@ -1,26 +1,26 @@
 import type { Lane } from "../../ports.ts";
-import { MAX_PIPELINED_CALLS } from "../../ports.ts";
+import { MAX_PIPELINED_RPCS } from "../../ports.ts";
 
 /** To a nearer peer calls go one at a time: the wait is short, and it fills the calls, which saves processor time. */
 const FAR_ROUND_TRIP_MS = 4;
 /** A lane spreads its calls over the round trip, so a message waits an eighth of it at most. */
-const CALLS_PER_ROUND_TRIP = 8;
+const RPCS_PER_ROUND_TRIP = 8;
 /** Behind more payload no call is pipelined. On a slow link it would wait for seconds. */
 export const MAX_BYTES_AHEAD = 256 << 10;
 /** The round trip is that of the quickest call in this period and the one before. Slower calls waited for a disk or a processor. */
 const ROUND_TRIP_PERIOD_MS = 1000;
 
-export interface CallInFlight {
+export interface RpcInFlight {
   readonly lane: Lane;
   readonly startedAt: number;
   readonly bytes: number;
 }
 
 interface LaneState {
-  calls: number;
+  rpcs: number;
   bytes: number;
   /** When the newest call began. */
-  calledAt: number;
+  sentAt: number;
   /** The newest call went on a stream that takes further ones, in order. */
   isOrdered: boolean;
   /** A call has failed since the newest one began. */
@@ -28,26 +28,26 @@ interface LaneState {
 }
 
 /** The calls in flight to one peer. Decides when a lane may begin another. */
-export class CallWindow {
+export class RpcWindow {
   readonly #lanes: Record<Lane, LaneState> = { entries: idleLane(), control: idleLane() };
   #quickestMs = Number.POSITIVE_INFINITY;
   #quickestBeforeMs = Number.POSITIVE_INFINITY;
   #periodEndsAt = Number.NEGATIVE_INFINITY;
 
   get isEmpty(): boolean {
-    return this.#lanes.entries.calls === 0 && this.#lanes.control.calls === 0;
+    return this.#lanes.entries.rpcs === 0 && this.#lanes.control.rpcs === 0;
   }
 
-  hasCalls(lane: Lane): boolean {
-    return this.#lanes[lane].calls > 0;
+  hasRpcs(lane: Lane): boolean {
+    return this.#lanes[lane].rpcs > 0;
   }
 
   /** From when on the lane may begin a call. Infinity: only after one has ended. */
   opensAt(lane: Lane): number {
-    const { calls, bytes } = this.#lanes[lane];
-    if (calls === 0) return Number.NEGATIVE_INFINITY;
+    const { rpcs, bytes } = this.#lanes[lane];
+    if (rpcs === 0) return Number.NEGATIVE_INFINITY;
     const pacedUntil = this.pacedUntil(lane);
-    const hasRoom = calls < MAX_PIPELINED_CALLS && bytes <= MAX_BYTES_AHEAD;
+    const hasRoom = rpcs < MAX_PIPELINED_RPCS && bytes <= MAX_BYTES_AHEAD;
     return hasRoom && Number.isFinite(pacedUntil) ? pacedUntil : Number.POSITIVE_INFINITY;
   }
 
@@ -56,19 +56,19 @@ export class CallWindow {
    * known, because no call has succeeded since the last failure.
    */
   pacedUntil(lane: Lane): number {
-    const { calledAt, isOrdered } = this.#lanes[lane];
+    const { sentAt, isOrdered } = this.#lanes[lane];
     const roundTripMs = Math.min(this.#quickestMs, this.#quickestBeforeMs);
     if (roundTripMs === Number.POSITIVE_INFINITY) return roundTripMs;
     if (!isOrdered || roundTripMs < FAR_ROUND_TRIP_MS) return Number.NEGATIVE_INFINITY;
-    return calledAt + roundTripMs / CALLS_PER_ROUND_TRIP;
+    return sentAt + roundTripMs / RPCS_PER_ROUND_TRIP;
   }
 
   /** `isOrdered`: see `Transport.pipelines`. */
-  begin({ lane, startedAt, bytes }: CallInFlight, isOrdered: boolean): void {
+  begin({ lane, startedAt, bytes }: RpcInFlight, isOrdered: boolean): void {
     const state = this.#lanes[lane];
-    state.calls++;
+    state.rpcs++;
     state.bytes += bytes;
-    state.calledAt = startedAt;
+    state.sentAt = startedAt;
     state.isOrdered = isOrdered;
     state.hasFailed = false;
   }
@@ -78,9 +78,9 @@ export class CallWindow {
     return this.#lanes[lane].hasFailed;
   }
 
-  end({ lane, startedAt, bytes }: CallInFlight, succeeded: boolean, now: number): void {
+  end({ lane, startedAt, bytes }: RpcInFlight, succeeded: boolean, now: number): void {
     const state = this.#lanes[lane];
-    state.calls--;
+    state.rpcs--;
     state.bytes -= bytes;
     if (!succeeded) {
       state.hasFailed = true;
@@ -98,5 +98,5 @@ export class CallWindow {
 }
 
 function idleLane(): LaneState {
-  return { calls: 0, bytes: 0, calledAt: Number.NEGATIVE_INFINITY, isOrdered: false, hasFailed: false };
+  return { rpcs: 0, bytes: 0, sentAt: Number.NEGATIVE_INFINITY, isOrdered: false, hasFailed: false };
 }

@@ -1,5 +1,5 @@
-import type { CallDepth } from "../../shared/node/ports.ts";
-import { DEPTH_RESET_THRESHOLD, MAX_CALL_DEPTH } from "../config/defaults.ts";
+import type { RequestDepth } from "../../shared/node/ports.ts";
+import { DEPTH_RESET_THRESHOLD, MAX_REQUEST_DEPTH } from "../config/defaults.ts";
 
 /** An alarm is the first event of its chain, while a request has already passed through the Worker. */
 const DEPTH_OF_ALARM = 1;
@@ -10,11 +10,11 @@ const DEPTH_OF_REQUEST = 2;
  * that call each other in turn get ever deeper, and the platform refuses a call beyond a depth of 16. An alarm restarts
  * the count.
  */
-export class ObjectCallDepth implements CallDepth {
+export class DepthTracker implements RequestDepth {
   readonly #requestAlarm: () => void;
   #depth = DEPTH_OF_REQUEST;
   /** Resumes the calls that wait because of the depth. */
-  readonly #heldCalls: (() => void)[] = [];
+  readonly #heldRequests: (() => void)[] = [];
 
   /** `requestAlarm`: makes the object's alarm ring at once. */
   constructor(requestAlarm: () => void) {
@@ -23,18 +23,18 @@ export class ObjectCallDepth implements CallDepth {
 
   /** For a call that `withinDepthLimit` holds back, this is the greatest depth at which it may leave. */
   get next(): number {
-    return this.#depth < MAX_CALL_DEPTH ? this.#depth + 1 : DEPTH_RESET_THRESHOLD;
+    return this.#depth < MAX_REQUEST_DEPTH ? this.#depth + 1 : DEPTH_RESET_THRESHOLD;
   }
 
   /** Makes a call to another object. If it would be too deep, it waits until the count has restarted. */
-  withinDepthLimit<Result>(call: () => Promise<Result>): Promise<Result> {
-    if (this.#depth < MAX_CALL_DEPTH) return call();
-    return new Promise<void>((resume) => this.#heldCalls.push(resume)).then(call);
+  withinDepthLimit<Result>(send: () => Promise<Result>): Promise<Result> {
+    if (this.#depth < MAX_REQUEST_DEPTH) return send();
+    return new Promise<void>((resume) => this.#heldRequests.push(resume)).then(send);
   }
 
   record(depth: number): void {
     this.#depth = depth;
-    if (depth < DEPTH_RESET_THRESHOLD) for (const resume of this.#heldCalls.splice(0)) resume();
+    if (depth < DEPTH_RESET_THRESHOLD) for (const resume of this.#heldRequests.splice(0)) resume();
     if (depth > DEPTH_RESET_THRESHOLD) this.#requestAlarm();
   }
 

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "vitest";
-import type { HttpMessage } from "../../../cli/lab/calls/http-reader.ts";
-import { HttpReader } from "../../../cli/lab/calls/http-reader.ts";
-import { Inference } from "../../../cli/lab/calls/inference.ts";
-import { readReply, readRpc } from "../../../cli/lab/calls/rpc.ts";
-import { Traffic } from "../../../cli/lab/calls/traffic.ts";
 import type { LabCluster } from "../../../cli/lab/cluster.ts";
 import { doubleVote, voteOfCandidate } from "../../../cli/lab/failures/vote-causes.ts";
+import type { HttpMessage } from "../../../cli/lab/rpcs/http-reader.ts";
+import { HttpReader } from "../../../cli/lab/rpcs/http-reader.ts";
+import { Inference } from "../../../cli/lab/rpcs/inference.ts";
+import { readReply, readRpc } from "../../../cli/lab/rpcs/rpc.ts";
+import { Traffic } from "../../../cli/lab/rpcs/traffic.ts";
 
 const post = (path: string, body: unknown) => ({ line: `POST ${path} HTTP/1.1`, body: JSON.stringify(body) });
 const reply = (body: unknown, status = 200) => ({ line: `HTTP/1.0 ${status} X`, body: JSON.stringify(body) });
@@ -71,16 +71,16 @@ describe("the calls of a program without /status", () => {
     const inference = new Inference();
     let now = 0;
     const traffic = new Traffic(() => now++, inference);
-    const call = (way: string, request: HttpMessage, answer: object) =>
+    const rpc = (way: string, request: HttpMessage, answer: object) =>
       traffic.record(way[0]!, way[1]!, request)(reply(answer));
     const append = (way: string, fields: object, success = true, term = 1) => {
       const empty = { term, prevLogIndex: -1, prevLogTerm: 0, leaderCommit: -1, entries: [] };
-      call(way, post("/append", { ...empty, ...fields }), { term, success });
+      rpc(way, post("/append", { ...empty, ...fields }), { term, success });
     };
-    call("AB", post("/vote", { term: 1 }), { term: 1, granted: true });
+    rpc("AB", post("/vote", { term: 1 }), { term: 1, granted: true });
     append("AB", {});
     inference.expect(X.command);
-    return { inference, traffic, call, append };
+    return { inference, traffic, rpc, append };
   }
 
   test("show roles, and who has accepted a write", () => {
@@ -96,19 +96,19 @@ describe("the calls of a program without /status", () => {
   });
 
   test("a deposed leader's entries replace nothing, whatever the reply is", () => {
-    const { inference, call, append } = elected();
+    const { inference, rpc, append } = elected();
     inference.expect("SET lost=1");
     append("CB", { entries: [{ ...X, term: 2 }] }, true, 2);
-    call("AB", post("/append", { term: 1, entries: ["SET lost=1"] }), { status: "stale" });
+    rpc("AB", post("/append", { term: 1, entries: ["SET lost=1"] }), { status: "stale" });
     expect(inference.logOf("B")?.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
   });
 
   test.each([{ success: true }, { success: true, term: 1 }, { success: true, term: 2 }])(
     "the reply %j to a deposed leader is no copy of its entry",
     (answer) => {
-      const { inference, call, append } = elected();
+      const { inference, rpc, append } = elected();
       append("CB", {}, true, 2);
-      call("AB", post("/append", { term: 1, entries: [X] }), answer);
+      rpc("AB", post("/append", { term: 1, entries: [X] }), answer);
       append("CA", { entries: [{ term: 2 }] }, true, 2);
       append("AB", { entries: [X] }, true, 3);
       expect(inference.violation?.message).toMatch(/^A keeps an entry that conflicts/);
@@ -156,10 +156,10 @@ describe("the calls of a program without /status", () => {
   });
 
   test("a second vote in a term is found, a repeated one is not", () => {
-    const { traffic, call } = elected();
-    call("AB", post("/vote", { term: 1 }), { granted: true });
+    const { traffic, rpc } = elected();
+    rpc("AB", post("/vote", { term: 1 }), { granted: true });
     expect(traffic.doubleVote()).toBeUndefined();
-    call("CB", post("/vote", { term: 1 }), { granted: true });
+    rpc("CB", post("/vote", { term: 1 }), { granted: true });
     expect(traffic.doubleVote()?.map(({ from }) => from)).toEqual(["A", "C"]);
   });
 
@@ -169,10 +169,10 @@ describe("the calls of a program without /status", () => {
     ["restart, vote", "survives-restart"],
     ["restart, vote, restart", "survives-restart"],
   ])("a vote and then %s in the same term breaks %s", (steps, rule) => {
-    const { traffic, call } = elected();
+    const { traffic, rpc } = elected();
     for (const step of steps.split(", ")) {
       if (step === "restart") traffic.started("B");
-      else call("CB", post("/vote", { term: 1 }), { granted: true });
+      else rpc("CB", post("/vote", { term: 1 }), { granted: true });
     }
     expect(doubleVote({ observer: { traffic } } as LabCluster)?.rule).toBe(rule);
   });
@@ -182,9 +182,9 @@ describe("the calls of a program without /status", () => {
     ["in a later term", 2, false, false],
     ["after a restart", 1, true, false],
   ])("a candidate's vote for another %s", (_, term, isRestarted, isSecond) => {
-    const { traffic, call } = elected();
+    const { traffic, rpc } = elected();
     if (isRestarted) traffic.started("A");
-    call("CA", post("/vote", { term }), { granted: true });
+    rpc("CA", post("/vote", { term }), { granted: true });
     expect(voteOfCandidate({ observer: { traffic } } as LabCluster)?.text).toEqual(
       isSecond ? expect.stringMatching(/^A gave its vote in term 1 to A at .*, and to C at /) : undefined,
     );

@@ -4,8 +4,8 @@ import { LabViolation } from "../rules.ts";
 import type { LabEntry } from "../status.ts";
 import { isCommand, isNoOp } from "../status.ts";
 import { inTerm, seconds } from "../words.ts";
-import type { Rpc } from "./rpc.ts";
-import type { EndedCall, PeerCall } from "./traffic.ts";
+import type { RpcRequest } from "./rpc.ts";
+import type { EndedRpc, PeerRpc } from "./traffic.ts";
 
 /** What a node's calls and replies have shown since its start. */
 export interface InferredRole {
@@ -13,7 +13,7 @@ export interface InferredRole {
   term: number | null;
   /** When it last called or replied. */
   heardMs: number;
-  firstVoteRequest: Rpc | null;
+  firstVoteRequest: RpcRequest | null;
   /** Its log has at least this many entries. */
   logLength: number | null;
 }
@@ -47,7 +47,7 @@ export class Inference {
   readonly #nodes = new Map<string, InferredNode>();
   readonly #commands = new Map<string, KnownCommand>();
   /** Requests whose receiver had already shown a later term. A success in reply to one proves no copy. */
-  readonly #outdated = new WeakSet<Rpc>();
+  readonly #outdated = new WeakSet<RpcRequest>();
   #hasAppends = false;
   #hasCarried = false;
   #hasUnreadable = false;
@@ -84,13 +84,13 @@ export class Inference {
   }
 
   /** The length of a candidate's log. null: the request does not show it. */
-  lengthIn({ lastLogIndex }: Rpc): number | null {
+  lengthIn({ lastLogIndex }: RpcRequest): number | null {
     const empty = this.#empty.lastLogIndex;
     return lastLogIndex === null || empty === undefined ? null : lastLogIndex - empty;
   }
 
   /** How many entries a call takes the follower to have. null: the call or the program's numbering does not show it. */
-  entriesBefore({ prevLogIndex }: Rpc): number | null {
+  entriesBefore({ prevLogIndex }: RpcRequest): number | null {
     const empty = this.#empty.prevLogIndex;
     return prevLogIndex === null || empty === undefined ? null : prevLogIndex - empty;
   }
@@ -103,8 +103,8 @@ export class Inference {
       .map(([cmd, { term }]) => ({ term, cmd }));
   }
 
-  began(call: PeerCall): void {
-    const { from, to, request } = call;
+  began(rpc: PeerRpc): void {
+    const { from, to, request } = rpc;
     if (request.term !== null && request.term < (this.#node(to).term ?? 0)) this.#outdated.add(request);
     const carried = this.#carriedBy(request);
     const hasCommands = !request.entries.every(isNoOp);
@@ -114,12 +114,12 @@ export class Inference {
       known.holders.add(from);
       known.term ??= entry.term ?? request.term;
     }
-    if (request.type === "vote") this.#askedForVote(call);
-    if (request.type === "append") this.#sentAppend(call);
+    if (request.type === "vote") this.#askedForVote(rpc);
+    if (request.type === "append") this.#sentAppend(rpc);
   }
 
-  ended(call: EndedCall): void {
-    const { from, to, request, reply, endMs } = call;
+  ended(rpc: EndedRpc): void {
+    const { from, to, request, reply, endMs } = rpc;
     const carried = this.#carriedBy(request);
     const ownTerm = reply?.term ?? this.#node(to).term ?? 0;
     const isRefused =
@@ -139,7 +139,7 @@ export class Inference {
     if (term === null || term < (node.term ?? 0)) return;
     if (
       term !== node.term ||
-      (request.type === "append" && term === request.term && !isRefusedBy(node, call))
+      (request.type === "append" && term === request.term && !isRefusedBy(node, rpc))
     ) {
       this.#enter(node, "Follower", term);
     }
@@ -148,7 +148,7 @@ export class Inference {
     if (request.type === "append" && reply.isYes && entryTerm !== null) node.confirmed = { entryTerm, term };
   }
 
-  #askedForVote({ from, request, atMs }: PeerCall): void {
+  #askedForVote({ from, request, atMs }: PeerRpc): void {
     const node = this.#node(from);
     const term = request.term!;
     node.heardMs = atMs;
@@ -167,8 +167,8 @@ export class Inference {
     this.violation ??= keptConflict(from, confirmed.entryTerm, lastLogTerm, shown);
   }
 
-  #sentAppend(call: PeerCall): void {
-    const { from, request, atMs } = call;
+  #sentAppend(rpc: PeerRpc): void {
+    const { from, request, atMs } = rpc;
     const { prevLogIndex, prevLogTerm, leaderCommit } = request;
     const node = this.#node(from);
     const term = request.term!;
@@ -179,20 +179,20 @@ export class Inference {
     if (!this.#hasAppends && isLogEmpty) this.#empty.prevLogIndex = prevLogIndex;
     this.#hasAppends = true;
     this.#recordLength(node, request);
-    this.#checkCommit(call);
-    this.#checkReplaced(node, call);
+    this.#checkCommit(rpc);
+    this.#checkReplaced(node, rpc);
     if (term < (node.term ?? 0)) return;
     const hasStood = node.term === term && node.role !== "Follower";
     if (hasStood || ++node.unexplainedAppends > STRAY_APPENDS) this.#enter(node, "Leader", term);
   }
 
   /** From heartbeats alone: programs differ in what prevLogIndex means beside entries. */
-  #recordLength(node: InferredNode, request: Rpc): void {
+  #recordLength(node: InferredNode, request: RpcRequest): void {
     if (request.entries.length === 0) node.logLength = this.entriesBefore(request) ?? node.logLength;
   }
 
   /** A node that has confirmed a newer leader's log cannot hold an older entry that no other node ever had. */
-  #checkReplaced({ confirmed }: InferredNode, { from, request, atMs }: PeerCall): void {
+  #checkReplaced({ confirmed }: InferredNode, { from, request, atMs }: PeerRpc): void {
     if (confirmed === null || request.term! <= confirmed.term) return;
     const kept = this.#carriedBy(request).find(
       ({ known, entry }) => !known.hasCopy && entry.term !== null && entry.term < confirmed.entryTerm,
@@ -202,7 +202,7 @@ export class Inference {
     this.violation ??= keptConflict(from, confirmed.entryTerm, kept.entry.term!, shown);
   }
 
-  #checkCommit({ from, request, atMs }: PeerCall): void {
+  #checkCommit({ from, request, atMs }: PeerRpc): void {
     const { prevLogIndex, leaderCommit, term } = request;
     if (this.#commitOffset === null || prevLogIndex === null || leaderCommit === null) return;
     const lastCommitted = leaderCommit - this.#commitOffset - prevLogIndex - 1;
@@ -220,7 +220,7 @@ export class Inference {
     Object.assign(node, { role, term, unexplainedAppends: 0 });
   }
 
-  #carriedBy({ entries }: Rpc) {
+  #carriedBy({ entries }: RpcRequest) {
     return entries.flatMap((entry, at) =>
       [...this.#commands]
         .filter(([command]) => isCommand(entry, command))
@@ -259,6 +259,6 @@ function keptConflict(id: string, confirmedTerm: number, keptTerm: number, shown
  * A leader that refuses a rival of its own term remains the leader. A follower may refuse its leader because of its
  * log.
  */
-function isRefusedBy({ role }: InferredNode, { reply }: EndedCall): boolean {
+function isRefusedBy({ role }: InferredNode, { reply }: EndedRpc): boolean {
   return role === "Leader" && reply?.isYes !== true;
 }

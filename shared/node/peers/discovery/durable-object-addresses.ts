@@ -1,16 +1,16 @@
 import { baseUrlOf } from "./moved-peers.ts";
 
 /** The placeholder for the URL of a Worker that does not know its own. Its objects reach each other without one. */
-export const OBJECT_BASE = "http://object";
+export const DURABLE_OBJECT_BASE = "http://object";
 
-export function isObject(address: string): boolean {
-  return address.startsWith(`${OBJECT_BASE}/`);
+export function isDurableObjectAddress(address: string): boolean {
+  return address.startsWith(`${DURABLE_OBJECT_BASE}/`);
 }
 
 /** `address` for a caller that has reached node `self` at `dialled`: the Worker's URL in place of its placeholder. */
 export function asSeenFrom(dialled: string, self: string, address: string): string {
-  const reachedAt = isObject(address) ? baseUrlOf(dialled) : null;
+  const reachedAt = isDurableObjectAddress(address) ? baseUrlOf(dialled) : null;
   if (reachedAt === null) return address;
   const base = reachedAt.endsWith(`/${self}`) ? reachedAt.slice(0, -self.length - 1) : reachedAt;
-  return base + address.slice(OBJECT_BASE.length);
+  return base + address.slice(DURABLE_OBJECT_BASE.length);
 }

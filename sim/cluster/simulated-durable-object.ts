@@ -17,7 +17,9 @@ export function createMachine<Machine extends StateMachine>(
   options: MachineOptions<Machine>,
   world: World,
 ): SimulatedMachine<Machine> {
-  return options.isObject ? new SimulatedObject(options, world) : new SimulatedMachine(options, world);
+  return options.runsAsDurableObject
+    ? new SimulatedDurableObject(options, world)
+    : new SimulatedMachine(options, world);
 }
 
 /** How a replaced instance ends. Times are milliseconds. */
@@ -32,7 +34,9 @@ interface ReplacedInstanceEnd {
  * A Durable Object and its platform. An instance is started only by a call, a client's request or the alarm, and these
  * wait for the start. An object that has crashed is down until `start`.
  */
-export class SimulatedObject<Machine extends StateMachine = StateMachine> extends SimulatedMachine<Machine> {
+export class SimulatedDurableObject<
+  Machine extends StateMachine = StateMachine,
+> extends SimulatedMachine<Machine> {
   readonly alarm: PlatformAlarm;
   /** The object is started whenever it has no instance, as if a client kept asking for its status. */
   isKeptRunning = false;
@@ -179,6 +183,6 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
   }
 }
 
-export function objectsAmong(machines: readonly SimulatedMachine[]): SimulatedObject[] {
-  return machines.filter((machine) => machine instanceof SimulatedObject);
+export function durableObjectsAmong(machines: readonly SimulatedMachine[]): SimulatedDurableObject[] {
+  return machines.filter((machine) => machine instanceof SimulatedDurableObject);
 }
