@@ -28,6 +28,12 @@ function rowsOf(page: string): { heading: string; names: string[]; text: string 
   });
 }
 
+/** Pairs each command with each flag among `words`. `text` describes these flags. */
+function flagsOf(commands: string[], words: string[], text: string): { name: string; text: string }[] {
+  const flags = words.filter((word) => /^--?\w/.test(word)).map((word) => word.split(" ")[0]!);
+  return commands.flatMap((command) => flags.map((flag) => ({ name: `${command} ${flag}`, text })));
+}
+
 describe("docs/reference/cli.md", () => {
   const page = read("docs/reference/cli.md");
   const rows = rowsOf(page);
@@ -62,8 +68,10 @@ describe("docs/reference/cli.md", () => {
 
   /** A table of flags holds for the commands that its heading names in backticks. */
   const flagRows = rows.flatMap(({ heading, names, text }) => {
-    const flags = names.filter((name) => name.startsWith("-")).map((name) => name.split(" ")[0]!);
-    return quoted(heading).flatMap((command) => flags.map((flag) => ({ name: `${command} ${flag}`, text })));
+    if (!["## Other flags", "### EC2"].includes(heading)) return flagsOf(quoted(heading), names, text);
+    // In these two tables a row names commands, and then their flags with semicolons between them.
+    const descriptions = text.split(" | ")[1]!.split("; ");
+    return descriptions.flatMap((description) => flagsOf(names, quoted(description), description));
   });
 
   const flagsOfCode = () =>
@@ -74,7 +82,7 @@ describe("docs/reference/cli.md", () => {
     );
 
   test("lists the commands", () => {
-    const listed = rows.filter(({ heading }) => heading === "## Commands").map(({ names }) => names[0]!);
+    const listed = rows.filter(({ heading }) => heading === "## Commands").flatMap(({ names }) => names);
     const runnable = [...commands].filter(
       ([, command]) => command.commands.length === 0 || command.options.length > 0,
     );
