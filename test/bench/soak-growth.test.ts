@@ -20,7 +20,7 @@ function grown(at: (minute: number) => Partial<Footprint>): string[] {
   return grownIn(Array.from({ length: 180 }, (_, round) => ({ ...LEVEL, ...at(round / 4) })));
 }
 
-test("a leak is found", () => {
+test("steady growth of memory, descriptors or sessions is reported as a leak", () => {
   expect(grown((minute) => ({ heap: (10 + minute) * MB }))).toEqual(["heap"]);
   expect(grown((minute) => ({ resident: (200 + 3 * minute) * MB }))).toEqual(["resident"]);
   expect(grown((minute) => ({ descriptors: 60 + minute, sessions: 2 * minute }))).toEqual([
@@ -29,19 +29,22 @@ test("a leak is found", () => {
   ]);
 });
 
-test.for([1, 4, 7, 11, 14])("a saw-tooth of %d minutes is no leak, and hides none", (period) => {
-  const withLeak = (perMinute: number) => (minute: number) => ({
-    database: (8 + (16 * (minute % period)) / period + perMinute * minute) * MB,
-  });
-  expect(grown(withLeak(0))).toEqual([]);
-  expect(grown(withLeak(1))).toEqual(["database"]);
-});
+test.for([1, 4, 7, 11, 14])(
+  "a saw-tooth with a period of %d minutes is not reported as a leak, and does not hide a real leak",
+  (period) => {
+    const withLeak = (perMinute: number) => (minute: number) => ({
+      database: (8 + (16 * (minute % period)) / period + perMinute * minute) * MB,
+    });
+    expect(grown(withLeak(0))).toEqual([]);
+    expect(grown(withLeak(1))).toEqual(["database"]);
+  },
+);
 
-test("a figure above its cap is named", () => {
+test("a measurement above its cap is reported by name", () => {
   expect(aboveCaps(LEVEL)).toEqual([]);
   expect(aboveCaps({ ...LEVEL, writeAheadLog: 20 * MB })).toEqual(["writeAheadLog is 20000000"]);
 });
 
-test("caches may fill in the first third", () => {
+test("growth in the first third of a soak run, while caches fill, is not reported as a leak", () => {
   expect(grown((minute) => ({ heap: 5 * Math.min(minute, 15) * MB }))).toEqual([]);
 });

@@ -32,19 +32,22 @@ describe("exit code 0", () => {
     ["backup --help", "--data-dir"],
     ["restore --help", "--id"],
     ["help node", "--peers"],
-  ])("%s, with help on stdout", async (line, word) => {
+  ])("raft-lite %s prints help on stdout and exits with 0", async (line, word) => {
     const { code, stdout, stderr } = await run(...line.split(" "));
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout).toContain("Usage: raft-lite");
     expect(stdout).toContain(word);
   });
 
-  test.each(["--version", "version", "node --version"])("%s", async (line) => {
-    expect(await run(...line.split(" "))).toMatchObject({
-      code: 0,
-      stdout: expect.stringMatching(/^\d+\.\d+\.\d+\n$/),
-    });
-  });
+  test.each(["--version", "version", "node --version"])(
+    "raft-lite %s prints the version and exits with 0",
+    async (line) => {
+      expect(await run(...line.split(" "))).toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(/^\d+\.\d+\.\d+\n$/),
+      });
+    },
+  );
 });
 
 describe("exit code 2, one line and the usage on stderr", () => {
@@ -83,7 +86,7 @@ describe("exit code 2, one line and the usage on stderr", () => {
     [["restore", "file", "--id", "A"], "--data-dir"],
     [["restore", "file", "--data-dir", "x", "--id", "status"], '"status" is the name of a route'],
     [["\u001b[31mfoo"], "unknown command '\\u001b[31mfoo'"],
-  ])("%j", async (args, message) => {
+  ])("the arguments %j give exit code 2 and the usage on stderr", async (args, message) => {
     const { code, stdout, stderr } = await run(...args);
     expect(code).toBe(2);
     expect(stdout).toBe("");
@@ -108,14 +111,14 @@ describe("exit code 1, one line on stderr", () => {
     [["start", "--port", "1", "--nodes", "1", "--data-dir", "/dev/null/x"], "/dev/null/x"],
     [["restore", "/nowhere/file", "--data-dir", "/nowhere/data", "--id", "A"], "cannot read /nowhere/file"],
     [["backup", "/nowhere/file", "--data-dir", "/nowhere/data"], "/nowhere/data holds no node's data"],
-  ])("%j", async (args, message) => {
+  ])("the arguments %j give exit code 1 and one line on stderr", async (args, message) => {
     const { code, stderr } = await run(...args);
     expect(code).toBe(1);
     expect(stderr).toMatch(/^raft-lite: [^\n]*\n$/);
     expect(stderr).toContain(message);
   });
 
-  test("a command for a node that does not run", async () => {
+  test("sending a command to a node that is not running exits with 1", async () => {
     const host = `127.0.0.1:${reserved.ports[0]}`;
     const { code, stderr } = await run("command", "SET x=5", "--url", host);
     expect(code).toBe(1);
@@ -123,7 +126,7 @@ describe("exit code 1, one line on stderr", () => {
     expect(stderr).toContain(`cannot reach ${host}: nobody listens there`);
   });
 
-  test("status without a quorum, with its table on stdout", async () => {
+  test("status without a quorum prints its table and exits with 1", async () => {
     const [first, second] = reserved.ports.map((port) => `127.0.0.1:${port}`) as [string, string];
     const { code, stdout, stderr } = await run("status", first, `http://${second}/`);
     expect({ code, stderr }).toEqual({ code: 1, stderr: "" });

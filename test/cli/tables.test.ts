@@ -67,7 +67,7 @@ function away(node: string): NodeReport {
 const leaderA = () => said("A", { state: "Leader", lags: { B: 0, C: 12 } });
 
 describe("the table of a cluster", () => {
-  test("shows role, term, leader, log, commit and lag of each node", () => {
+  test("the status table shows role, term, leader, log, commit and lag of each node", () => {
     expect(clusterTable([leaderA(), said("B"), said("C")])).toEqual([
       "node  role      term  leader  log  commit  lag  address",
       "A     Leader    3     A       5    4       0    http://127.0.0.1:8000",
@@ -76,13 +76,13 @@ describe("the table of a cluster", () => {
     ]);
   });
 
-  test("shows who does not answer, and how far behind the leader thinks it is", () => {
+  test("the status table shows an unreachable node with the lag that the leader reports", () => {
     expect(clusterTable([leaderA(), said("B"), away("C")]).at(-1)).toBe(
       "C     -         -     -       -    -       12   http://127.0.0.1:8002  (nobody listens there)",
     );
   });
 
-  test("says why a node does not take part", () => {
+  test("the status table explains why a node is not participating", () => {
     const table = clusterTable([leaderA(), said("B", { problem: "its list has 5 nodes,\u001b[0m ours 3" })]);
     expect(table.at(-1)).toBe("B: its list has 5 nodes,\\u001b[0m ours 3");
   });
@@ -108,11 +108,11 @@ describe("a quorum", () => {
     ["no node answers", [away("A"), away("B"), away("C")], false],
     ["one follower asked, in touch with its leader", [said("B")], true],
     ["one follower asked, out of touch", [said("B", { healthy: false })], false],
-  ])("%s: %#", (_name, reports, quorum) => {
+  ])("the quorum is assessed correctly for: %s (case %#)", (_name, reports, quorum) => {
     expect(assessCluster(reports).quorum).toBe(quorum);
   });
 
-  test("is not made of nodes of different clusters, even if one of these is sound", () => {
+  test("nodes of different clusters are never reported as a quorum, even if one cluster is healthy", () => {
     const of = (clusterId: string) => ({ raft: { clusterId } });
     const reports = [
       said("A", { state: "Leader", ...of("one") }),
@@ -125,11 +125,11 @@ describe("a quorum", () => {
     });
   });
 
-  test("has no learner in it", () => {
+  test("a learner does not count toward a quorum", () => {
     expect(assessCluster([leaderA(), said("D", { raft: { learner: true } }), away("B")]).quorum).toBe(false);
   });
 
-  test("is inferred from the followers under a leader that does not report whether it can commit", () => {
+  test("the quorum is inferred from the followers if the leader does not report whether it can commit", () => {
     const behind = { raft: { lacksEntries: true } };
     expect(assessCluster([leaderA(), said("B", behind), said("C")]).quorum).toBe(true);
     expect(assessCluster([leaderA(), said("B", behind), said("C", behind)])).toMatchObject({
@@ -138,7 +138,7 @@ describe("a quorum", () => {
     });
   });
 
-  test("is a majority of different nodes, not of addresses", () => {
+  test("a node that is listed twice counts once toward a quorum", () => {
     expect(assessCluster([leaderA(), leaderA(), away("B")]).quorum).toBe(false);
   });
 
@@ -169,7 +169,7 @@ test("a reply that is not a node's status is not read as one", () => {
   }
 });
 
-test("a table's columns are aligned and its cells are safe", () => {
+test("a text table aligns its columns and escapes control characters", () => {
   expect(
     textTable([
       ["a", "long"],
@@ -178,7 +178,7 @@ test("a table's columns are aligned and its cells are safe", () => {
   ).toEqual(["a     long", "x\\ny  b"]);
 });
 
-describe("what a command answers", () => {
+describe("printing a command's result", () => {
   test.each([
     ["OK", "OK"],
     ["a\u001b[0m\n", "a\\u001b[0m\\n"],
@@ -192,12 +192,12 @@ describe("what a command answers", () => {
     );
   });
 
-  test("an unknown outcome that the node's message states is not repeated", () => {
+  test("an error message mentions an unknown outcome only once", () => {
     const detail = "no majority confirmed the command in time; it may have been carried out, or may yet be";
     expect(failure("http://h:1", { status: 503, body: { detail, outcome: "unknown" } }).message).toBe(detail);
   });
 
-  test("a failure says what the node says, and what became of the command", () => {
+  test("a failed command's message has the node's error and whether the command was executed", () => {
     const body = { code: "no-leader", detail: "there is no leader", outcome: "none" };
     expect(failure("http://h:1", { status: 503, body }).message).toBe(
       "there is no leader (it was not carried out)",

@@ -81,7 +81,7 @@ describe("docs/reference/cli.md", () => {
       ),
     );
 
-  test("lists the commands", () => {
+  test("the CLI reference lists every command", () => {
     const listed = rows.filter(({ heading }) => heading === "## Commands").flatMap(({ names }) => names);
     const runnable = [...commands].filter(
       ([, command]) => command.commands.length === 0 || command.options.length > 0,
@@ -105,11 +105,11 @@ describe("docs/reference/cli.md", () => {
     }
   });
 
-  test("lists the flags of each command, each once", () => {
+  test("the CLI reference lists every flag of each command exactly once", () => {
     expect(flagRows.map(({ name }) => name).sort()).toEqual(sorted(flagsOfCode().map(({ name }) => name)));
   });
 
-  test("gives each flag its variable and its default", () => {
+  test("the CLI reference gives each flag's environment variable and default", () => {
     for (const { name, option } of flagsOfCode()) {
       const text = flagRows.find((row) => row.name === name)?.text ?? "";
       if (option.envVar !== undefined) expect(quoted(text), name).toContain(option.envVar);
@@ -129,7 +129,7 @@ describe("docs/reference/cli.md", () => {
     return names.filter((name) => !constants.includes(name));
   }
 
-  test("lists the variables", () => {
+  test("the CLI reference lists every environment variable", () => {
     const ofFlags = flagsOfCode().flatMap(({ option }) => option.envVar ?? []);
     const inFirstCells = rows.flatMap(({ names }) => names).filter((name) => /^[A-Z][A-Z0-9_]+$/.test(name));
     const besideFlags = flagRows.flatMap(({ text }) => matches(text, /`(RAFT_[A-Z_]+)`/g));
@@ -138,7 +138,7 @@ describe("docs/reference/cli.md", () => {
     expect(existing).toEqual(expect.arrayContaining(matches(page, /\b(RAFT_[A-Z_]*[A-Z])\b/g)));
   });
 
-  test("lists the Worker's variables in a table of their own", () => {
+  test("the CLI reference lists the Worker's variables in a separate table", () => {
     const listed = rows.filter(({ heading }) => heading.includes("Worker")).flatMap(({ names }) => names);
     expect(sorted(listed)).toEqual(sorted(variablesIn("worker/")));
   });
@@ -149,16 +149,16 @@ describe("docs/reference/errors.md", () => {
   const table = read(TABLE).replace(/`status-\$\{number\}`/, '"status-N"');
   const codes = matches(table, /^ {2}\| "([^"]+)"/gm);
 
-  test("lists the codes of the table", () => {
+  test("the error reference lists exactly the codes in error-codes.ts", () => {
     const listed = rowsOf(read("docs/reference/errors.md")).flatMap(({ names }) => names);
     expect(sorted(listed)).toEqual(codes.toSorted());
   });
 
-  test.each(["shared", "ec2-node", "worker"])("the compiler refuses other codes in %s", (folder) => {
+  test.each(["shared", "ec2-node", "worker"])("the compiler rejects unlisted error codes in %s", (folder) => {
     expect(read(`${folder}/tsconfig.json`)).toContain('"../scripts/only-listed-codes.d.ts"');
   });
 
-  test("the sources make every code of the table", () => {
+  test("every listed error code is produced somewhere in the sources", () => {
     // Comments, comparisons and types name a code without making it.
     const mentions = /^\s*(?:\/?\*|\/\/).*|(?:[!=]==|case|(?<!\|)\|) "[a-z-]+"|"[a-z-]+" \|(?!\|)/gm;
     const text = [...sources.values()].join("\n").replace(read(TABLE), "").replace(mentions, "");

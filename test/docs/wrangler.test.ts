@@ -36,7 +36,7 @@ function classOf(toml: string): string {
   return /^class_name = "(\w+)"$/m.exec(toml)![1]!;
 }
 
-test("the pages have settings to check", () => {
+test("the expected number of wrangler settings is found in the docs", () => {
   expect([guides, examples, advice, variants].map(({ length }) => length)).toEqual([2, 2, 4, 2]);
 });
 

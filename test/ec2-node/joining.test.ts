@@ -41,12 +41,12 @@ async function reported(course: Course, { stays = false, lag = 0 } = {}): Promis
   return traces;
 }
 
-test("a node gives up when no cluster has answered for 30 s", async () => {
+test("a joining node gives up when no cluster has responded for 30 s", async () => {
   await expect(reported({})).rejects.toMatchObject({ code: "no-cluster" });
   expect(Math.round(time.now / 1000)).toBe(30);
 });
 
-test("a snapshot may take longer than that", async () => {
+test("a joining node keeps waiting for a snapshot that takes more than 30 s", async () => {
   expect(await reported({ leader: 1, data: 120, vote: 120 })).toEqual([{ type: "joined", role: "voter" }]);
 });
 
@@ -55,11 +55,11 @@ test("a node whose leader dies during the snapshot gives up 30 s later", async (
   expect(Math.round(time.now / 1000)).toBe(80);
 });
 
-test("a member that starts before there is a leader says nothing about joining", async () => {
+test("an existing member that starts before there is a leader logs nothing about joining", async () => {
   expect(await reported({ leader: 60, data: 0, vote: 0 })).toEqual([]);
 });
 
-test("a learner that is started without --learner says once that it is one", async () => {
+test("a learner that is started without --learner logs its role once", async () => {
   expect(await reported({ leader: 0, data: 0 })).toEqual([
     { type: "joining", lag: 0 },
     { type: "joined", role: "learner" },

@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { startNode } from "../../ec2-node/start-node.ts";
 import { test } from "../support/process/sandbox-test.ts";
 
-test("startNode advises its own options, and no flags", async ({ sandbox }) => {
+test("startNode's errors name its options, not command-line flags", async ({ sandbox }) => {
   const dataDir = join(sandbox.directory, "A");
   await using node = await startNode({ id: "A", port: 0, dataDir });
   await expect(startNode({ id: "A", port: 0, dataDir })).rejects.toThrow(

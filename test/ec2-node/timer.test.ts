@@ -15,7 +15,7 @@ function timerWith(skew = 0): { timer: SystemTimer; now: () => number } {
   return { timer: new SystemTimer({ now, wallTime: () => 0 }), now };
 }
 
-test("wakes once, not before the deadline", () => {
+test("the timer fires once, and not before the deadline", () => {
   const { timer } = timerWith();
   const wake = vi.fn();
   timer.set(100.5, wake);
@@ -25,7 +25,7 @@ test("wakes once, not before the deadline", () => {
   expect(wake).toHaveBeenCalledTimes(1);
 });
 
-test("does not wake the node early if the platform's timer fires early", () => {
+test("the timer does not wake the node early if setTimeout fires early", () => {
   const { timer, now } = timerWith(3);
   const wokenAt: number[] = [];
   timer.set(100, () => wokenAt.push(now()));
@@ -34,7 +34,7 @@ test("does not wake the node early if the platform's timer fires early", () => {
   expect(wokenAt[0]).toBeGreaterThanOrEqual(100);
 });
 
-test("a later deadline replaces the earlier one, and none can be cleared", () => {
+test("setting the timer replaces its previous deadline, and the timer can be cleared", () => {
   const { timer } = timerWith();
   const first = vi.fn();
   const second = vi.fn();
@@ -48,7 +48,7 @@ test("a later deadline replaces the earlier one, and none can be cleared", () =>
   expect(first).not.toHaveBeenCalled();
 });
 
-test("a deadline that has passed wakes soon, and never within the call", () => {
+test("a deadline in the past fires soon, but never synchronously", () => {
   const { timer } = timerWith();
   const wake = vi.fn();
   timer.set(-5, wake);
@@ -57,7 +57,7 @@ test("a deadline that has passed wakes soon, and never within the call", () => {
   expect(wake).toHaveBeenCalledTimes(1);
 });
 
-test("deadlines beyond what setTimeout can count are kept", () => {
+test("a deadline beyond setTimeout's maximum delay fires on time", () => {
   const { timer } = timerWith();
   const wake = vi.fn();
   const sixtyDays = 60 * 24 * 3600 * 1000;

@@ -7,7 +7,7 @@ import { entryFiles, publicApi } from "./support/public-api.ts";
 /**
  * A change here is a change of what programs rely on. When it is meant: `npx vitest run --project unit test/package -u`.
  */
-test("what the package offers is what public-api.txt says", async () => {
+test("the package's public API matches public-api.txt", async () => {
   await expect(publicApi(entryFiles())).toMatchFileSnapshot("public-api.txt");
 });
 
@@ -39,7 +39,7 @@ function load(entry: string): Loaded {
   return { files: [...files], others: [...others].sort() };
 }
 
-describe("importing an entry brings along no more than it needs", () => {
+describe("an entry point imports only the modules that it needs", () => {
   const files = entryFiles();
 
   test.each([
@@ -51,11 +51,11 @@ describe("importing an entry brings along no more than it needs", () => {
     ["raft-lite/client", []],
     ["raft-lite/http", ["itty-router"]],
     ["raft-lite/worker", ["itty-router"]],
-  ])("%s runs everywhere", (name, packages) => {
+  ])("%s imports no platform-specific module", (name, packages) => {
     expect(load(files[name]!).others).toEqual(packages);
   });
 
-  test("raft-lite/node-host needs Node, and nothing of the command line's library", () => {
+  test("raft-lite/node-host imports no dependency of the CLI", () => {
     const { others } = load(files["raft-lite/node-host"]!);
     expect(others.filter((name) => !name.startsWith("node:"))).toEqual(["itty-router", "srvx/node"]);
   });
@@ -66,7 +66,7 @@ describe("importing an entry brings along no more than it needs", () => {
     expect(loaded.files.filter((file) => /\/(node|http|raft|store)\//.test(file))).toEqual([]);
   });
 
-  test("neither host nor simulator fails to import where SQLite is behind a flag", () => {
+  test("raft-lite/node-host and raft-lite/sim do not statically import node:sqlite, which may need a flag", () => {
     for (const name of ["raft-lite/node-host", "raft-lite/sim"]) {
       expect(load(files[name]!).others).not.toContain("node:sqlite");
     }
@@ -83,7 +83,7 @@ describe("importing an entry brings along no more than it needs", () => {
   });
 });
 
-test("every entry exists, and every file of exports/ is one", () => {
+test("every entry point's file exists, and every file in exports/ is an entry point", () => {
   const files = Object.values(entryFiles());
   expect(files.filter((file) => !existsSync(file))).toEqual([]);
   expect(files).toHaveLength(11);

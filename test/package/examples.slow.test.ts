@@ -37,13 +37,17 @@ async function found(create: () => Machine, seeds: readonly number[]): Promise<s
 const SEEDS = Array.from({ length: 12 }, (_, n) => n + 1);
 
 describe("the simulated tally", () => {
-  test.each(SEEDS)("keeps its promises with the seed %i", { timeout: 120_000 }, async (seed) => {
-    expect(await trySeed(seed)).toBeNull();
-  });
+  test.each(SEEDS)(
+    "the tally example passes the simulation with seed %i",
+    { timeout: 120_000 },
+    async (seed) => {
+      expect(await trySeed(seed)).toBeNull();
+    },
+  );
 });
 
-describe("the checker finds a tally that", () => {
-  test("loses an item now and then, on all nodes alike", async () => {
+describe("the linearizability checker on a faulty tally", () => {
+  test("the checker detects a state machine that loses the same items on all nodes", async () => {
     const forgetful = withApply(() => (machine, entry) => {
       const result = machine.apply(entry);
       const wasPush = textOf(entry).startsWith("push") && entry.index % 50 === 0;
@@ -53,7 +57,7 @@ describe("the checker finds a tally that", () => {
     expect(await found(forgetful, [1, 2, 3])).toMatch(/linearizability: .* was answered with/);
   });
 
-  test("executes again what was sent again", async () => {
+  test("the checker detects a state machine that executes retried commands twice", async () => {
     const repeating = withApply(() => (machine, entry) => {
       machine.state.newest.clear();
       return machine.apply(entry);
@@ -61,7 +65,7 @@ describe("the checker finds a tally that", () => {
     expect(await found(repeating, [1, 2, 3, 4, 5, 6])).toMatch(/linearizability: /);
   });
 
-  test("gives back the newest item first", async () => {
+  test("the checker detects a queue that returns the newest item first", async () => {
     const stack = withApply(() => (machine, entry) => {
       if (textOf(entry).startsWith("shift")) machine.state.queue.reverse();
       return machine.apply(entry);
@@ -70,8 +74,8 @@ describe("the checker finds a tally that", () => {
   });
 });
 
-describe("the simulator finds a tally that", () => {
-  test("is not determined by the log alone", async () => {
+describe("the simulator on a faulty tally", () => {
+  test("the simulator detects a non-deterministic state machine", async () => {
     let made = 0;
     const moody = withApply(() => {
       const mood = made++;
@@ -83,7 +87,7 @@ describe("the simulator finds a tally that", () => {
     expect(await found(moody, [1, 2])).toMatch(/state-machine-safety: /);
   });
 
-  test("forgets that it keeps nothing", async () => {
+  test("the simulator detects an in-memory state machine that does not declare itself volatile", async () => {
     const pretending = withApply(() => (machine, entry) => machine.apply(entry), false);
     // Whichever sees it first: the nodes' states that differ, or a client's answer.
     const problem = await found(pretending, [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);

@@ -22,7 +22,7 @@ interface Locked {
   readonly bin?: { readonly node?: string };
 }
 
-test("npm ci brings a Node to the usual machines, and fails on none for the lack of one", () => {
+test("npm ci installs a pinned Node on the common platforms, and does not fail on others", () => {
   const { packages } = JSON.parse(readFileSync("package-lock.json", "utf8"));
   const nodes = Object.values<Locked>(packages).filter(({ bin }) => bin?.node !== undefined);
   expect(nodes.map(({ os, cpu }) => `${os} ${cpu}`).sort()).toEqual([
@@ -36,7 +36,7 @@ test("npm ci brings a Node to the usual machines, and fails on none for the lack
     expect([optional, dev, hasInstallScript]).toEqual([true, true, undefined]);
 });
 
-test("where none is pinned and the user's own is too old, npm ci says so", () => {
+test("without a pinned Node, npm ci reports that the user's Node is too old", () => {
   const words = ["--no-experimental-strip-types", "scripts/prepare.js"];
   expect(spawnSync(process.execPath, words, { encoding: "utf8" })).toMatchObject({
     status: 1,
@@ -45,14 +45,14 @@ test("where none is pinned and the user's own is too old, npm ci says so", () =>
 });
 
 test.runIf(process.platform === "linux")(
-  "the Node that units of earlier releases start is still there",
+  "the Node path in systemd units of earlier releases still works",
   () => {
     const { stdout } = spawnSync(resolve("node_modules/node/bin/node"), ["--version"], { encoding: "utf8" });
     expect(stdout).toMatch(/^v24\./);
   },
 );
 
-test.runIf(process.platform === "linux")("a pinned Node that cannot run gives way to the user's own", () => {
+test.runIf(process.platform === "linux")("the user's own Node is used if the pinned Node cannot run", () => {
   const home = mkdtempSync(join(tmpdir(), "raft-lite-alpine-"));
   onTestFinished(() => rmSync(home, { recursive: true }));
   for (const file of ["package.json", "scripts/prepare.js", "scripts/pinned-node"])

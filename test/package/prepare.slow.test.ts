@@ -58,7 +58,7 @@ test.for([
   expect(stderr).toMatch(/^raft-lite[^\n]*npm ci --include=dev[^\n]*\n$/);
 });
 
-test("a global install inside the clone says the same, also under a Node that runs no TypeScript", () => {
+test("a global install from inside the clone advises npm pack, even on a Node without TypeScript support", () => {
   const bare = mkdtempSync(join(directory, "bare-"));
   for (const file of ["package.json", "scripts"]) cpSync(file, join(bare, file), { recursive: true });
   const words = ["--no-experimental-strip-types", "scripts/prepare.js"];

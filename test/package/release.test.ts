@@ -8,6 +8,9 @@ test.each(["package.json", "package-lock.json"])("%s has the release's number", 
   expect(JSON.parse(read(file)).version).toBe(RELEASE);
 });
 
-test.each(["examples/seats/package.json", "docs/guides/embedding.md"])("%s names its tarball", (file) => {
-  expect(new Set(read(file).match(/raft-lite-[\d.]+tgz/g))).toEqual(new Set([`raft-lite-${RELEASE}.tgz`]));
-});
+test.each(["examples/seats/package.json", "docs/guides/embedding.md"])(
+  "%s refers to the current release's tarball",
+  (file) => {
+    expect(new Set(read(file).match(/raft-lite-[\d.]+tgz/g))).toEqual(new Set([`raft-lite-${RELEASE}.tgz`]));
+  },
+);

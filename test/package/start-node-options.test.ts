@@ -55,12 +55,12 @@ describe("other options", () => {
   const read = (options: Partial<StartNodeOptions>) =>
     readStartNodeOptions({ id: "A", dataDir: "d", ...options });
 
-  test("are named as options in an error, and not as flags", () => {
+  test("errors name startNode's options, not command-line flags", () => {
     expect(() => read({ replace: "B" })).toThrow(/^replace needs join URL/);
     expect(() => read({ learner: true })).toThrow(/^learner needs join URL/);
   });
 
-  test("default to those of the command line, except for the network", () => {
+  test("startNode's defaults match the CLI's, except for the network settings", () => {
     expect(read({})).toEqual({
       id: "A",
       port: 8000,
@@ -84,7 +84,7 @@ describe("other options", () => {
     expect(read({ trace: "elsewhere" }).traceDirectory).toBe("elsewhere");
   });
 
-  test("peers are read in every notation, without this node itself", () => {
+  test("the peers option accepts every address format, and drops the node itself", () => {
     const peers = ["A=127.0.0.1:8000", "B=10.0.0.2:8000", "http://10.0.0.3:8000/C", "127.0.0.1:8000"];
     expect(read({ peers }).peers).toEqual([
       { id: "B", address: "http://10.0.0.2:8000" },
@@ -93,11 +93,11 @@ describe("other options", () => {
     expect(read({ peers: [] }).peers).toEqual([]);
   });
 
-  test("the lab's timings are taken whole", () => {
+  test("labTimings are accepted unchanged", () => {
     expect(read({ timings: labTimings }).timings).toEqual(labTimings);
   });
 
-  test("missing timings follow from the others", () => {
+  test("omitted timings are derived from the given timings", () => {
     expect(read({ timings: { heartbeatMs: 200 } }).timings).toEqual({
       heartbeatMs: 200,
       electionTimeoutMinMs: 1000,

@@ -9,7 +9,9 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** The ceiling is set once for a release. A change does not raise it. */
 const MAX_BYTES = 850_000;
 
-test("the Worker deploys, without a network, and is small", { timeout: 120_000 }, () => {
+test("the Worker passes an offline wrangler deploy --dry-run and stays within its size limit", {
+  timeout: 120_000,
+}, () => {
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-"));
   try {
     const { status, stdout, stderr } = spawnSync(
@@ -28,7 +30,7 @@ test("the Worker deploys, without a network, and is small", { timeout: 120_000 }
   }
 });
 
-test("the compatibility date keeps objects with a pending timer in memory", () => {
+test("the compatibility date keeps Durable Objects with a pending timer in memory", () => {
   const [, date] = /^compatibility_date = "([\d-]+)"$/m.exec(
     readFileSync(join(ROOT, "wrangler.toml"), "utf8"),
   )!;

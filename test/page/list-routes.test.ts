@@ -42,7 +42,7 @@ const numbered = (count: number, name: (number: string) => string) =>
   Array.from({ length: count }, (_, at) => name(String(at).padStart(5, "0")));
 
 test.each(["with", "without"])(
-  "a store %s openList gives each key and folder once, in pages",
+  "the paginated list of a store %s openList returns each key and folder once",
   async (kind) => {
     const names = numbered(120, (number) => (Number(number) % 7 === 0 ? `a/${number}/` : `a/${number}`));
     const inner = names.flatMap((name) => (name.endsWith("/") ? [`${name}x`, `${name}y/z`] : name));
@@ -65,7 +65,7 @@ test.each(["with", "without"])(
   },
 );
 
-test("a search goes on where its last request stopped, and finds every match once", async () => {
+test("a paginated search resumes where the last request stopped, and finds every match once", async () => {
   const beginning = numbered(60, (number) => `needle${number}`);
   const { store } = benchWith([
     ...numbered(12_000, (number) => `b/${number}`),
@@ -92,7 +92,7 @@ test("a limited token sees the folders that lead to its keys, and nothing else",
   expect(await ask("key", { key: "other/1" })).toMatchObject({ code: "forbidden" });
 });
 
-test("one key comes with its lock, and with its whole value on request", async () => {
+test("the key route returns a key's lock, and its full value on request", async () => {
   const bench = benchWith([]);
   const value = `\ufeff${"é".repeat(5000)}`;
   bench.operations([put("..", value)]);
@@ -105,7 +105,7 @@ test("one key comes with its lock, and with its whole value on request", async (
   expect(await ask("key")).toMatchObject({ code: "bad-key" });
 });
 
-test("locks and sessions come in pages, also from another member", async () => {
+test("locks and sessions are paginated, also when relayed from another member", async () => {
   const bench = benchWith([]);
   const keys = numbered(110, (number) => `job/${number}`);
   const ids = keys.map((key) => lockKeys(bench, [key, `.raft-lite/receipts/${key}`]));

@@ -15,15 +15,18 @@ function led(): Player {
 
 const STARTS = ["nodes=3", "nodes=5", ...SCENARIOS.map(({ name }) => `scenario=${name}`)];
 
-test.each(STARTS)("whatever a user does to %s, its link opens the same moment", (start) => {
-  for (let seed = 1; seed <= 3; seed++) {
-    const player = played(start, seed, 25);
-    const opened = new Player(player.link, 0);
-    expect([opened.notice, opened.isPlaying]).toEqual([null, false]);
-    expect(opened.simulation.chronicle.timeline).toEqual(player.simulation.chronicle.timeline);
-    if (!start.includes("without-rule")) expect(player.simulation.chronicle.lostWrite).toBeNull();
-  }
-});
+test.each(STARTS)(
+  "after random user actions on %s, the simulator's link reproduces the same state",
+  (start) => {
+    for (let seed = 1; seed <= 3; seed++) {
+      const player = played(start, seed, 25);
+      const opened = new Player(player.link, 0);
+      expect([opened.notice, opened.isPlaying]).toEqual([null, false]);
+      expect(opened.simulation.chronicle.timeline).toEqual(player.simulation.chronicle.timeline);
+      if (!start.includes("without-rule")) expect(player.simulation.chronicle.lostWrite).toBeNull();
+    }
+  },
+);
 
 test("playing, stepping and going back pass through the same states", () => {
   const player = played("nodes=5", 7, 20);
@@ -54,7 +57,7 @@ test("the simulator's sentences show the control characters of a command as esca
   expect(JSON.stringify(timeline)).not.toContain("\u202e");
 });
 
-test("a choice in the past replaces the later ones", () => {
+test("a user action at an earlier time discards the later actions", () => {
   const player = led();
   player.choose({ type: "stop", node: "A" });
   player.goTo(2000);
@@ -67,24 +70,27 @@ test.each([
   ["drop", 0, 0],
   ["delay", 0, 1],
   ["repeat", 2, 2],
-] as const)("after %s an entry is answered %i times soon, and %i times later", (type, soon, later) => {
-  const player = led();
-  player.choose({ type: "send", node: "", command: "SET x=5" });
-  const { number, message } = player.simulation.network.packets.at(-1)!;
-  player.choose({ type, packet: number });
-  const receipts = new Set<number>();
-  const receiptsBy = (ms: number) => {
-    for (; player.simulation.nextMs <= ms; player.step()) {
-      for (const packet of player.simulation.network.packets) {
-        if (packet.isReceipt && packet.message.from === message.to) receipts.add(packet.number);
+] as const)(
+  "after the action %s on an entry's packet, the entry is acknowledged %i times soon and %i times later",
+  (type, soon, later) => {
+    const player = led();
+    player.choose({ type: "send", node: "", command: "SET x=5" });
+    const { number, message } = player.simulation.network.packets.at(-1)!;
+    player.choose({ type, packet: number });
+    const receipts = new Set<number>();
+    const receiptsBy = (ms: number) => {
+      for (; player.simulation.nextMs <= ms; player.step()) {
+        for (const packet of player.simulation.network.packets) {
+          if (packet.isReceipt && packet.message.from === message.to) receipts.add(packet.number);
+        }
       }
-    }
-    return receipts.size;
-  };
-  expect([receiptsBy(3140), receiptsBy(3450)]).toEqual([soon, later]);
-});
+      return receipts.size;
+    };
+    expect([receiptsBy(3140), receiptsBy(3450)]).toEqual([soon, later]);
+  },
+);
 
-test("a command waits for a leader, and a follower refuses one", () => {
+test("in the simulator, a command waits for a leader, and a follower rejects commands", () => {
   const player = new Player("seed=1", 0);
   player.choose({ type: "send", node: "", command: "SET x=5" });
   expect(player.simulation.clients.reply).toBe("SET x=5 waits for a leader.");
@@ -111,17 +117,17 @@ test.each([
   ["do=1:stop:A", /damaged/],
   ["scenario=figure-9", /does not have: figure-9/],
   ["x".repeat(MAX_LINK + 1), /too long/],
-])("%.20s gets a message, and the first lesson", (link, message) => {
+])("the invalid link %.20s shows a notice and opens the first lesson", (link, message) => {
   expect(new Player(link, 1)).toMatchObject({ notice: expect.stringMatching(message), isPlaying: true });
 });
 
-test("a link of another release opens with a warning, and none runs beyond the limit", () => {
+test("a link from another release opens with a warning, and a link beyond the time limit is rejected", () => {
   const { moment } = led();
   expect(new Player(writeLink({ ...moment, state: "other" }), 0).notice).toContain("another release");
   expect(readLink(writeLink({ ...moment, atMs: MAX_RUN_MS + 1 }), 0)).toMatch(/damaged/);
 });
 
-test("a choice that the link cannot hold is refused", () => {
+test("a user action that would make the link too long is refused", () => {
   const player = led();
   for (let count = 0; count < 100 && player.notice === null; count++) {
     player.choose({ type: "send", node: "", command: "é".repeat(40) });
@@ -130,7 +136,7 @@ test("a choice that the link cannot hold is refused", () => {
   expect(new Player(player.link, 0).notice).toBeNull();
 });
 
-test("the core and the broken rule are in the simulator's page alone", () => {
+test("the Raft core and the deliberately broken commit rule are bundled only into the simulator's page", () => {
   for (const word of ["only a leader commits by counting", "commitsByCount"]) {
     expect([SIM_HTML.includes(word), PAGE_HTML.includes(word)]).toEqual([true, false]);
   }
@@ -140,7 +146,7 @@ const RELEASED_LINKS: [link: string, states: string][] = JSON.parse(
   readFileSync(new URL("released-links.json", import.meta.url), "utf8"),
 );
 
-test.each(RELEASED_LINKS)("the link %.50s of b6b6f25 opens the same moment", (link, states) => {
+test.each(RELEASED_LINKS)("the link %.50s from release 0.3 opens the same state", (link, states) => {
   expect(statesOf(new Player(link, 0))).toBe(states);
 });
 
@@ -154,7 +160,7 @@ test("without a link the first lesson plays by itself to a leader within three s
   ]);
 });
 
-test("going on leads through all scenes of all lessons, and then to free play", () => {
+test("continuing visits every scene of every lesson, and ends in free play", () => {
   const player = new Player("", 5);
   const seen = new Set<string>();
   for (let presses = 0; presses < 200 && player.scenario !== null; presses++) {

@@ -34,7 +34,7 @@ function expectScenes(name: string, claims: readonly (readonly [said: RegExp, se
   return scenes;
 }
 
-test.each(SCENARIOS)("each scene of $name is short, and marks only what is there", ({ name }) => {
+test.each(SCENARIOS)("each scene of $name is short, and highlights only elements that exist", ({ name }) => {
   for (const { scene, simulation } of playersOf(name)) {
     const { nodes, clients, network, leader } = simulation;
     const things = {
@@ -56,7 +56,7 @@ test.each(SCENARIOS)("each scene of $name is short, and marks only what is there
   }
 });
 
-test("no pre-vote is drawn or told before its lesson", () => {
+test("no lesson before the pre-vote lesson shows or mentions a pre-vote", () => {
   const before = SCENARIOS.slice(
     0,
     SCENARIOS.findIndex(({ name }) => name === "pre-vote"),
@@ -65,7 +65,7 @@ test("no pre-vote is drawn or told before its lesson", () => {
   for (const { name } of before) expect(JSON.stringify(scenesOf(name))).not.toMatch(/pre-vote/i);
 });
 
-test("an election", () => {
+test("the election lesson's text matches the simulated states", () => {
   const [, quick, start, asked, voted, , last] = expectScenes("election", [
     [/choose a leader/, "F0:/0 F0:/0 F0:/0 ---"],
     [/^A leads/, "L1:1/0 F1:/0 F1:/0 AAA"],
@@ -85,7 +85,7 @@ test("an election", () => {
   ]);
 });
 
-test("a write", () => {
+test("the write lesson's text matches the simulated states", () => {
   const scenes = expectScenes("write", [
     [/client sends x=5.*one entry/, "L1:1/1 F1:1/1 F1:1/1 AAA A sending"],
     [/Only A has it/, "L1:11/1 F1:1/1 F1:1/1 AAA A waiting"],
@@ -102,7 +102,7 @@ test("a write", () => {
   ]);
 });
 
-test("a leader's crash", () => {
+test("the leader crash lesson's text matches the simulated states", () => {
   const [, silence] = expectScenes("leader-crash", [
     [/x=5 is committed/, "L1:11/2 F1:11/2 F1:11/2 AAA A ok"],
     [/heartbeats stop/, "-1:11/2 F1:11/2 F1:11/2 AAA"],
@@ -114,7 +114,7 @@ test("a leader's crash", () => {
   expect([silence!.packets, silence!.waits[1]! < silence!.waits[2]!]).toEqual([[], true]);
 });
 
-test("two against three", () => {
+test("the two-against-three lesson's text matches the simulated states", () => {
   const split = "F1:11/1 L2:122/3 F2:122/3 F2:122/3 F1:11/1 ABBBA A waiting,B ok";
   const healed = "F2:122/3 L2:122/3 F2:122/3 F2:122/3 F2:122/3 -BBB- A waiting,B ok";
   const scenes = expectScenes("two-against-three", [

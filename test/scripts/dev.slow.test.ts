@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
 
-/** `npm run dev`, where it does not come to nodes: test/system/edge runs whole clusters of it. */
+/** Tests `npm run dev` itself, without nodes. test/system/edge runs whole clusters with it. */
 const DEV = resolve(import.meta.dirname, "../../scripts/dev.ts");
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite dev-"));
@@ -35,7 +35,7 @@ async function run(words: readonly string[], onOutput: (text: string, child: Chi
   return { code, signal, stdout, stderr };
 }
 
-test.each(["--port N", "--port=N"])("a port in use is said in one line: %s", async (words) => {
+test.each(["--port N", "--port=N"])("npm run dev reports a port in use in one line: %s", async (words) => {
   const server = createServer();
   await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
   const { port } = server.address() as AddressInfo;
@@ -53,7 +53,7 @@ test.each<[string, RegExp, NodeJS.Signals]>([
   ["before it is ready", /Starting local server/, "SIGTERM"],
   ["as soon as it is ready", /Ready on/, "SIGTERM"],
   ["with its nodes running", /Nodes: /, "SIGINT"],
-])("stopping it %s is no failure", async (_, when, how) => {
+])("stopping npm run dev %s exits with 0", async (_, when, how) => {
   let isAsked = false;
   const { code, signal } = await run(["--port", "0"], (text, running) => {
     if (isAsked || !when.test(text)) return;
@@ -77,7 +77,7 @@ test("wrangler's errors are shown, but not the trace that esbuild may print duri
   expect(stderr).not.toContain("goroutine");
 });
 
-test("the line that starts afresh is quoted", async () => {
+test("the suggested command to delete the dev data quotes the path", async () => {
   const { stdout } = await run(
     ["--port", "0"],
     (text, running) => /Afresh: .*\n/.test(text) && running.kill(),

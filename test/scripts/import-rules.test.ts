@@ -50,7 +50,7 @@ describe("allowed imports", () => {
 
 describe("forbidden imports", () => {
   test.each([
-    // Who runs a node does without AWS.
+    // Running a node must not need the AWS SDK.
     ["ec2-node/host.ts", value("@aws-sdk/client-ec2"), "ec2-node may not import @aws-sdk/client-ec2"],
     ["cli/main.ts", value("@aws-sdk/client-ec2"), "cli may not import @aws-sdk/client-ec2"],
     // The library knows no command line.
@@ -140,7 +140,7 @@ describe("forbidden imports", () => {
   });
 });
 
-describe("the order inside a folder", () => {
+describe("the layer order inside a folder", () => {
   const order = ["port.ts", "low", ["left", "right"], "low/high", "."];
   const layers = [{ path: "house", order }];
 
@@ -170,14 +170,14 @@ describe("the order inside a folder", () => {
     }
   });
 
-  test("a folder that the order omits is refused", () => {
+  test("a folder that is missing from the layer order is rejected", () => {
     expect(refusedImports("house/attic/a.ts", "", layers)).toEqual([
       expect.stringContaining("lies in no layer"),
     ]);
   });
 });
 
-describe("every way to write an import is seen", () => {
+describe("every import syntax is checked", () => {
   test.each([
     `import "../node/node.ts";`,
     `export { a } from "../node/node.ts";`,
@@ -199,14 +199,14 @@ describe("every way to write an import is seen", () => {
     expect(refusedImports("shared/raft/raft.ts", source)).toEqual([]);
   });
 
-  test("the line is named", () => {
+  test("a forbidden import is reported with its file and line", () => {
     expect(refusedImports("shared/raft/raft.ts", `\n\n${value("node:fs")}`)).toEqual([
       "shared/raft/raft.ts:3: shared/raft may not import node:fs",
     ]);
   });
 });
 
-describe("what leads nowhere", () => {
+describe("imports and files outside all layers are rejected", () => {
   test.each([
     ["shared/raft/raft.ts", value("/etc/passwd.ts"), "absolute import"],
     ["shared/raft/raft.ts", value("../../../elsewhere.ts"), "out of the repository"],

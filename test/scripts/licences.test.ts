@@ -30,7 +30,9 @@ test("each package is named once, above its licence and its notices", ({ sandbox
   );
 });
 
-test("a package without the file shares that of its repository", ({ sandbox }) => {
+test("a package without a licence file uses the licence of another package from its repository", ({
+  sandbox,
+}) => {
   const modules = [moduleOf(sandbox, "@sdk/a", SDK), moduleOf(sandbox, "@sdk/b", SDK, { LICENSE: "Terms" })];
   expect(licencesOf(modules)).toBe("@sdk/a 1.0.0\n@sdk/b 1.0.0\n------------\n\nTerms\n");
 });
@@ -39,7 +41,10 @@ test.for([
   ["another repository", { ...SDK, repository: "other.git" }, SDK],
   ["another licence", { ...SDK, license: "MIT" }, SDK],
   ["no repository", { license: "MIT" }, { license: "MIT" }],
-] as const)("a package without the file is refused: %s", ([, own, other], { sandbox }) => {
-  const modules = [moduleOf(sandbox, "a", own), moduleOf(sandbox, "b", other, { LICENSE: "Terms" })];
-  expect(() => licencesOf(modules)).toThrow("a 1.0.0 has no file with its licence");
-});
+] as const)(
+  "a package without a licence file cannot use another package's: %s",
+  ([, own, other], { sandbox }) => {
+    const modules = [moduleOf(sandbox, "a", own), moduleOf(sandbox, "b", other, { LICENSE: "Terms" })];
+    expect(() => licencesOf(modules)).toThrow("a 1.0.0 has no file with its licence");
+  },
+);

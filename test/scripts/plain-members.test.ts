@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { buildBundle } from "../../scripts/build-bundle.ts";
 import { withPlainMembers } from "../../scripts/plain-members.ts";
 
-test("private members become plain, and stay apart from others of the same name", () => {
+test("#private members are rewritten to plain properties without name collisions", () => {
   const code = `
     const text = "µ😀 #a";
     class Base { #a = 1; a = 2; get #b() { return this.#a; } base() { return this?.#b; } }
@@ -27,7 +27,7 @@ test("a file with a brand check keeps its private members", () => {
   expect(withPlainMembers("a.ts", code)).toBe(code);
 });
 
-test("the node in EC2's bundle has plain members", { timeout: 60_000 }, async () => {
+test("the EC2 bundle's #private members are rewritten to plain properties", { timeout: 60_000 }, async () => {
   const archive = gunzipSync(await buildBundle());
   expect([archive.includes("this.storage$"), archive.includes("this.#pieces")]).toEqual([true, false]);
 });

@@ -39,7 +39,7 @@ test("typed values, the clock and random ids keep replicas equal", async () => {
 });
 
 test.each(["inState", "inResult"] as const)(
-  "a variable outside the state is reported with its command: %s",
+  "the simulator names the command that depends on a variable outside the state: %s",
   async (slip) => {
     const message = await violationWith(slip);
     expect(message).toContain(slip);

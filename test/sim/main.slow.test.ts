@@ -13,7 +13,7 @@ function sim(...args: string[]): Promise<{ code: number; stdout: string; stderr:
   });
 }
 
-test("one seed prints everything that happens, twice the same", async () => {
+test("sim --seed prints the full trace, identically on each run", async () => {
   const [first, second] = await Promise.all([sim("--seed", "5"), sim("--seed", "5")]);
   expect(first.code).toBe(0);
   expect(first.stdout).toBe(second.stdout);
@@ -31,7 +31,7 @@ test("several seeds print a line each, in seed order, whichever worker finishes 
   expect(stdout).toMatch(/\nseeds passed: 4\nseeds failed: 0\n$/);
 });
 
-test("wrong usage is one line, then the usage, and exit 2", async () => {
+test("a usage error in sim prints one line and the usage, and exits with 2", async () => {
   const { code, stdout, stderr } = await sim("--seed", "x");
   expect(code).toBe(2);
   expect(stdout).toBe("");

@@ -43,7 +43,7 @@ class Askers implements Clients<Machine, Operation<Machine>> {
   }
 }
 
-test("nodes that are upgraded one by one, through all faults, apply the log alike", async () => {
+test("nodes that are upgraded one at a time under faults apply the log identically", async () => {
   let squares = 0;
   for (let seed = 1; seed <= 12; seed++) {
     const clients = new Askers();

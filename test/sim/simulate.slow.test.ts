@@ -12,7 +12,7 @@ async function traced(seed: number): Promise<string> {
   return `${lines.join("\n")}\n${JSON.stringify(result)}`;
 }
 
-test("one seed twice is the same to the byte, and another seed is not", async () => {
+test("the same seed gives an identical trace, and another seed gives a different trace", async () => {
   const first = await traced(11);
   expect(first.length).toBeGreaterThan(100_000);
   expect(await traced(11)).toBe(first);
@@ -34,7 +34,7 @@ test("every run has at least 3,000 events and 500 answered operations", async ()
   }
 });
 
-test("a cluster of objects goes through evictions, replaced instances and alarms, the same each time", async () => {
+test("a simulation of Durable Objects covers evictions, replaced instances and alarms, deterministically", async () => {
   const result = await runSeed(4, { objects: true });
   expect(result.failure).toBeNull();
   const events = ["resumed terms", "replaced instances", "alarms", "caught up by an alarm", "gave up"];
@@ -44,7 +44,7 @@ test("a cluster of objects goes through evictions, replaced instances and alarms
   expect(await runSeed(4, { objects: true })).toEqual(result);
 });
 
-test.each([0, 1, 3])("quiet objects give the space of deleted data back: seed %i", async (seed) => {
+test.each([0, 1, 3])("quiet Durable Objects reclaim the space of deleted data: seed %i", async (seed) => {
   expect((await runSpace(seed, { objects: true })).failure).toBeNull();
 });
 
@@ -104,11 +104,11 @@ async function violationOf(
   return undefined;
 }
 
-test("a user's own state machine runs through it", async () => {
+test("a custom state machine passes the simulation", async () => {
   expect(await violationOf(() => new Counter(), [1, 2, 3, 4])).toBeUndefined();
 });
 
-test("state-machine-safety: one whose results are not determined by the log is caught", async () => {
+test("a non-deterministic state machine violates state-machine-safety", async () => {
   let made = 0;
   class Moody extends Counter {
     readonly #mood = made++;
@@ -120,7 +120,7 @@ test("state-machine-safety: one whose results are not determined by the log is c
   expect(await violationOf(() => new Moody(), [3])).toBe("state-machine-safety");
 });
 
-test("state-machine-safety: one that forgets to store what it applied is caught", async () => {
+test("a state machine that does not flush its state violates state-machine-safety", async () => {
   class Forgetful extends Counter {
     override flush(): void {}
   }
@@ -128,7 +128,7 @@ test("state-machine-safety: one that forgets to store what it applied is caught"
   expect(await violationOf(() => new Forgetful(), [1, 2, 3, 4, 5], 0.3)).toBe("state-machine-safety");
 });
 
-test("node-does-not-fail: one that throws is caught", async () => {
+test("a state machine that throws violates node-does-not-fail", async () => {
   class Fragile extends Counter {
     override apply(entry: LogEntry): number {
       if (entry.index > 50) throw new RangeError("too much");
@@ -138,7 +138,7 @@ test("node-does-not-fail: one that throws is caught", async () => {
   expect(await violationOf(() => new Fragile(), [3])).toBe("node-does-not-fail");
 });
 
-test("linearizability: what the clients' checker refuses is reported", async () => {
+test("a history that the clients' checker rejects is reported as a linearizability violation", async () => {
   class Strict extends Adders {
     override judge(): string {
       return "no order explains it";
@@ -149,12 +149,15 @@ test("linearizability: what the clients' checker refuses is reported", async () 
   expect(violation?.message).toContain("no order explains it");
 });
 
-test.each([-1, 1.5, 2 ** 31, Number.NaN, "7" as unknown as number])("%s is no seed", async (seed) => {
-  await expect(simulate(() => new Counter(), new Adders(), { seed })).rejects.toMatchObject({
-    code: "bad-seed",
-  });
-});
+test.each([-1, 1.5, 2 ** 31, Number.NaN, "7" as unknown as number])(
+  "simulate rejects the seed %s",
+  async (seed) => {
+    await expect(simulate(() => new Counter(), new Adders(), { seed })).rejects.toMatchObject({
+      code: "bad-seed",
+    });
+  },
+);
 
-test("a disk that is full until the faults end is no fault of liveness", async () => {
+test("a disk that stays full until the faults end is not a liveness violation", async () => {
   expect((await runSeed(3500, { objects: false })).failure).toBeNull();
 });

@@ -20,14 +20,14 @@ test.each([1, 3, 5])(
   },
 );
 
-test("pauses that are longer than an election takes are seen to depose leaders", async () => {
+test("pauses longer than the election timeout cause new elections", async () => {
   const pauses = { meanGapMs: 5000, lengthMs: [1500, 2500] } as const;
   const { laterElections, term } = await runSteady(1, 3, { ...idle, pauses }, 60_000);
   expect(laterElections).toBeGreaterThan(0);
   expect(term).toBeGreaterThan(1);
 });
 
-test("the same seed is the same run", async () => {
+test("a steady-state run is deterministic for its seed", async () => {
   const [first, second, other] = [
     await runSteady(3, 3, loaded(50), 2000),
     await runSteady(3, 3, loaded(50), 2000),

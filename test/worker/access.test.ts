@@ -18,8 +18,8 @@ const RAFT_ROUTES = [
   "install_snapshot",
 ];
 
-describe("the nodes' routes", () => {
-  it.each(RAFT_ROUTES)("are closed to the outside: %s", async (route) => {
+describe("the peer routes", () => {
+  it.each(RAFT_ROUTES)("the peer route %s is closed to external callers", async (route) => {
     await leaderOf();
     const before = await statusOf("A");
     const vote = { term: 1_000_000, candidateId: "B", clusterId: before.raft.clusterId };
@@ -63,7 +63,7 @@ function nodeUnder<Result>(
 
 const bearer = (credential: string) => ({ authorization: `Bearer ${credential}` });
 
-it("the addresses that a client is shown do not come from its own request", async () => {
+it("a client cannot change the addresses that it is shown with a raft-lite-path header", async () => {
   await leaderOf();
   const before = await ask("/A/v1/status/peers");
   const headers = { "raft-lite-path": "/elsewhere" };
@@ -73,7 +73,7 @@ it("the addresses that a client is shown do not come from its own request", asyn
 });
 
 describe("a secret", () => {
-  it("lets in only the callers that know it", async () => {
+  it("with RAFT_SECRET, the peer routes accept only callers that send the secret", async () => {
     await nodeUnder("guarded", { RAFT_SECRET: "s3cret", RAFT_CHAOS: "1" }, async (ask) => {
       for (const route of RAFT_ROUTES) {
         for (const headers of [{}, bearer("guess")]) {
@@ -90,7 +90,7 @@ describe("a secret", () => {
 });
 
 describe("a token", () => {
-  it("for app/ reads and writes nothing else, and gets what the page asks for", async () => {
+  it("a token for app/ can access no other keys, but can use the page's routes", async () => {
     const [admin, app] = ["a".repeat(25), "b".repeat(25)];
     const settings = { RAFT_TOKEN: `admin ${admin} all\napp ${app} write:app/`, RAFT_CHAOS: "1" };
     await nodeUnder("limited", settings, async (ask) => {
@@ -118,7 +118,7 @@ describe("a token", () => {
     });
   });
 
-  it("guards the clients' routes, chaos among them", async () => {
+  it("RAFT_TOKEN protects the client routes, including the chaos routes", async () => {
     const settings = { RAFT_TOKEN: "t0ken", RAFT_CHAOS: "1" };
     await nodeUnder("tokened", settings, async (ask) => {
       for (const [method, path] of [
@@ -133,32 +133,35 @@ describe("a token", () => {
   });
 });
 
-describe("a node elsewhere that redirects the client", () => {
-  it.each(["/C/command", "/command"])("gets no client's token passed on: %s", async (path) => {
-    const fetching = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response("moved"));
-    const stopped = {
-      fetch: async () => new Response("stopped", { headers: { [NOT_RUNNING_HEADER]: "1" } }),
-    };
-    const worker = createRaftWorker();
-    const env = {
-      RAFT_NODES: "A=do,C=https://c.example/raft",
-      RAFT_SECRET: "s3cret",
-      RAFT: { getByName: () => stopped },
-    };
-    const headers = { ...bearer("t0ken"), "content-length": "2" };
-    const request = new Request(`http://h${path}`, { method: "POST", body: "{}", headers });
-    const reply = await worker.fetch(request, env);
-    expect(await reply.text()).toBe("moved");
-    const [url, passedOn] = fetching.mock.calls[0] as [string, Request];
-    expect(url).toBe("https://c.example/raft/command");
-    expect(passedOn.redirect).toBe("manual");
-    expect(await passedOn.text()).toBe("{}");
-    fetching.mockRestore();
-  });
+describe("an external node that responds with a redirect", () => {
+  it.each(["/C/command", "/command"])(
+    "the Worker does not follow an external node's redirect with the client's token: %s",
+    async (path) => {
+      const fetching = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response("moved"));
+      const stopped = {
+        fetch: async () => new Response("stopped", { headers: { [NOT_RUNNING_HEADER]: "1" } }),
+      };
+      const worker = createRaftWorker();
+      const env = {
+        RAFT_NODES: "A=do,C=https://c.example/raft",
+        RAFT_SECRET: "s3cret",
+        RAFT: { getByName: () => stopped },
+      };
+      const headers = { ...bearer("t0ken"), "content-length": "2" };
+      const request = new Request(`http://h${path}`, { method: "POST", body: "{}", headers });
+      const reply = await worker.fetch(request, env);
+      expect(await reply.text()).toBe("moved");
+      const [url, passedOn] = fetching.mock.calls[0] as [string, Request];
+      expect(url).toBe("https://c.example/raft/command");
+      expect(passedOn.redirect).toBe("manual");
+      expect(await passedOn.text()).toBe("{}");
+      fetching.mockRestore();
+    },
+  );
 });
 
 describe("chaos", () => {
-  it("is off unless it is configured", async () => {
+  it("the chaos routes are disabled by default", async () => {
     await nodeUnder("calm", {}, async (ask) => {
       for (const name of ["stop", "start", "crash"]) {
         const reply = await ask(`/chaos/${name}`, { method: "POST" });
@@ -169,7 +172,7 @@ describe("chaos", () => {
     });
   });
 
-  it("takes only POST, and has no other routes", async () => {
+  it("the chaos routes accept only POST, and an unknown action gets 404", async () => {
     await leaderOf();
     expect((await ask("/A/chaos/stop")).status).toBe(405);
     expect((await post("/A/chaos/explode", "")).status).toBe(404);
@@ -180,7 +183,7 @@ describe("chaos", () => {
 describe("a bad configuration", () => {
   const settings = { RAFT_NODES: "A=mars" };
 
-  it("is what the Worker answers to every request", async () => {
+  it("a misconfigured Worker answers every request with the configuration error", async () => {
     const worker = createRaftWorker();
     const env = { ...settings, RAFT: testEnv.RAFT };
     for (const path of ["/", "/A/status", "/status", "/X"]) {
@@ -194,7 +197,7 @@ describe("a bad configuration", () => {
     }
   });
 
-  it("keeps a node from starting", async () => {
+  it("a bad configuration prevents a node from starting", async () => {
     await nodeUnder("lost", settings, async (ask) => {
       const reply = await ask("/status");
       expect(reply.status).toBe(500);

@@ -13,8 +13,8 @@ const changesOf = (id: string) =>
     (_, { storage }) => storage.sql.exec<{ n: number }>("SELECT total_changes() AS n").one().n,
   );
 
-describe("an object's storage", () => {
-  it("is not written to by heartbeats, and its alarm stays as it is", async () => {
+describe("a Durable Object's storage", () => {
+  it("heartbeats write no rows and do not change the Durable Object's alarm", async () => {
     await leaderOf();
     expect((await command("SET x=1")).status).toBe(200);
     // The followers hear of the commit, and say what they have to.
@@ -35,7 +35,7 @@ describe("an object's storage", () => {
     expect(await changesOf(await leaderOf())).toBeGreaterThan(Math.min(...before));
   });
 
-  it("has an alarm only while a session has a TTL", async () => {
+  it("a Durable Object has an alarm only while a session has a TTL", async () => {
     expect(await Promise.all(ids.map(alarmOf))).toEqual([null, null, null]);
     expect((await ask("/v1/session/create", { method: "PUT", body: '{"TTL":"1h"}' })).status).toBe(200);
     for (const id of ids) {
@@ -54,7 +54,7 @@ describe("an object's storage", () => {
 });
 
 describe("the alarm", () => {
-  it("is not set again as long as one is pending, however often the object loses its memory", async () => {
+  it("a pending alarm is not set again, however often the Durable Object restarts", async () => {
     const stub = () => testEnv.FAULTY.getByName("pending");
     const ended = async () => (await stub().fetch(`${ORIGIN}/status`)).text();
     const session = await stub().fetch(`${ORIGIN}/v1/session/create`, {
@@ -74,12 +74,12 @@ describe("the alarm", () => {
     expect(await runInDurableObject(stub(), (_, { storage }) => storage.getAlarm())).toBe(at);
   });
 
-  it("is set again when it has rung", async () => {
+  it("the alarm is rescheduled after it fires", async () => {
     expect(await runDurableObjectAlarm(stubOf("A"))).toBe(true);
     expect(await alarmOf("A")).toBeGreaterThan(Date.now() + BACKSTOP_MS / 2);
   });
 
-  it("wakes a node that has lost its memory, which calls the others", async () => {
+  it("the alarm restarts an evicted node, which then wakes its peers", async () => {
     const boots = await Promise.all(ids.map((id) => metricOf(id, "boot")));
     await abortAllDurableObjects();
     expect(await runDurableObjectAlarm(stubOf("B"))).toBe(true);
@@ -88,14 +88,14 @@ describe("the alarm", () => {
     expect((await ask("/A/v1/kv/x?raw")).text).toBe("2");
   });
 
-  it("does not wake a node that is stopped", async () => {
+  it("a stopped node has no alarm until it is started again", async () => {
     expect((await ask("/C/chaos/stop", { method: "POST" })).status).toBe(200);
     expect(await alarmOf("C")).toBeNull();
     expect((await ask("/C/chaos/start", { method: "POST" })).status).toBe(200);
     await until("C has an alarm again", async () => (await alarmOf("C")) ?? undefined);
   });
 
-  it("brings a crashed node back without a call", async () => {
+  it("the alarm restarts a crashed node without any request or RPC", async () => {
     // Its peers call it as long as they run.
     for (const id of ["B", "C"]) await ask(`/${id}/chaos/stop`, { method: "POST" });
     const log = vi.spyOn(console, "log");

@@ -19,7 +19,7 @@ it("the client's lock works inside a Worker", async () => {
   expect((await ask(`/v1/session/info/${second.session}`)).json()).toEqual([]);
 });
 
-it("contenders inside a Worker take turns in order", async () => {
+it("lock contenders inside a Worker get the lock in order", async () => {
   await leaderOf();
   const worker = (exports as unknown as { default: Fetcher }).default;
   const client = createClient({ nodes: [ORIGIN], fetch: (request) => worker.fetch(request) });

@@ -20,7 +20,7 @@ const inObject = (name: string, work: (storage: DurableStorage) => void) =>
 
 const identity = { id: "A", mintStoreId: () => "a1" };
 
-it("the log leaves no cursor open when it is opened, of more pages than one", async () => {
+it("opening a log of several pages leaves no SQL cursor open", async () => {
   await inObject("cursor-log", (storage) => {
     const log = LogStore.open(storage, identity);
     const body = new Uint8Array(1_000_000);

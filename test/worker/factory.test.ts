@@ -24,7 +24,7 @@ describe("invalid options are refused in one line", () => {
     [{ routes: "tally" as never }, /routes must be a list/],
     [{ token: "t0ken" } as never, /token is no option, and would protect nothing/],
     [{ binding: "" }, /binding must be the name/],
-  ])("of the Worker: %o", (options, message) => {
+  ])("createRaftWorker rejects the options %o", (options, message) => {
     expect(() => createRaftWorker(options)).toThrow(wrongUsage(message));
   });
 
@@ -34,11 +34,11 @@ describe("invalid options are refused in one line", () => {
     [{ stateMachine: {} }, /stateMachine must be a function/],
     [{ fetch: "tally" }, /fetch must be a function/],
     [{ alarm: 5 }, /alarm must be a function/],
-  ])("of the object: %o", (options, message) => {
+  ])("createRaftObject rejects the options %o", (options, message) => {
     expect(() => createRaftObject(DurableObject, options)).toThrow(wrongUsage(message));
   });
 
-  it("an object without its base", () => {
+  it("createRaftObject throws without the DurableObject base class", () => {
     expect(() => createRaftObject(undefined as never)).toThrow(wrongUsage(/takes DurableObject/));
   });
 });
@@ -58,7 +58,7 @@ it("a node with the name of a route is a bad configuration", async () => {
   said.mockRestore();
 });
 
-it("a binding may be called RAFT_SOMETHING, a text may not", async () => {
+it("an unknown RAFT_* name is allowed for a binding, but not for a string variable", async () => {
   const worker = createRaftWorker({ binding: "RAFT_OBJECTS" });
   await leaderOf();
   const ask = async (env: object) => {
@@ -73,8 +73,8 @@ it("a binding may be called RAFT_SOMETHING, a text may not", async () => {
   said.mockRestore();
 });
 
-describe("the node of an object", () => {
-  it("executes and reads, for the object's own methods", async () => {
+describe("a Durable Object's `node` property", () => {
+  it("a Durable Object's own methods can execute and read through `node`", async () => {
     await leaderOf();
     const own = await runInDurableObject(stubOf("A"), async ({ node }) => {
       await node.execute("SET own=1");
@@ -83,7 +83,7 @@ describe("the node of an object", () => {
     expect(own).toBe("1");
   });
 
-  it("says why it does not run", async () => {
+  it("accessing `node` throws the reason if the node is not running", async () => {
     const said = vi.spyOn(console, "error").mockImplementation(() => undefined);
     const why = await runInDurableObject(stubOf("nobody"), (object) => {
       try {

@@ -23,7 +23,7 @@ const clusters: fc.Arbitrary<ClusterPlan> = fc.record({
   token: fc.constantFrom(null, "t0ken"),
 });
 
-it("no request breaks an object, and none that is refused changes anything", {
+it("no fuzzed request breaks a Durable Object, and no rejected request changes any state", {
   timeout: 600_000,
 }, async () => {
   const errors = vi.spyOn(console, "error");

@@ -8,7 +8,7 @@ async function waiting(id: string): Promise<number> {
 }
 
 it.each(["named", "unnamed"])(
-  "a client that goes away while it waits, at a %s node, is forgotten",
+  "a blocking read at a %s node is cleaned up when its client disconnects",
   async (which) => {
     await leaderOf();
     const worker = (exports as unknown as { default: Fetcher }).default;

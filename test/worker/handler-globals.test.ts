@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
 
-test("workerd lets a handler's clocks and random numbers follow from its entry, with the values of Node", () => {
+test("in workerd, a handler's clocks and random numbers are derived from its entry, and match Node's", () => {
   const { commands, create } = defineStateMachine({
     initial: () => 0,
     commands: {

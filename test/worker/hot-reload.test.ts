@@ -16,7 +16,7 @@ afterEach(() => {
 });
 
 describe("a group after a hot reload", () => {
-  it("executes each command of busy clients once, and all members stay healthy", async () => {
+  it("during hot reloads, a group executes each command once and all members stay healthy", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     const counts: number[] = [];
@@ -33,7 +33,7 @@ describe("a group after a hot reload", () => {
       );
   });
 
-  it("is still asked at A first, also while it is empty", async () => {
+  it("after a hot reload, calls still go to member A first, even in an empty group", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     await room.count();
@@ -43,7 +43,7 @@ describe("a group after a hot reload", () => {
     expect([await room.count(), stage.takeAsked()]).toEqual([0, "A"]);
   });
 
-  it("names no member in a warning of its health", async () => {
+  it("a hot reload causes no warning in a group's health", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.silence();
@@ -71,7 +71,7 @@ describe("the single cluster after a hot reload", () => {
     };
   }
 
-  it("keeps its data, and serves reads without a backoff", async () => {
+  it("after a hot reload, the cluster keeps its data and serves reads without a backoff", async () => {
     const { ask } = clusterOf("reading");
     for (const body of "1234") {
       await ask({ method: "PUT", body });
@@ -80,7 +80,7 @@ describe("the single cluster after a hot reload", () => {
     }
   });
 
-  it("repeats no write, and a method only with retryUnknown", async () => {
+  it("after a hot reload, no write is retried, and a method call is retried only with retryUnknown", async () => {
     const { ask, call } = clusterOf("writing");
     await ask({ method: "PUT", body: "1" });
     hotReload();

@@ -13,7 +13,7 @@ import {
 } from "./support/cluster.ts";
 
 /** The lab's scenarios, one after the other on one cluster. */
-describe("three objects", () => {
+describe("three Durable Objects", () => {
   const commands: string[] = [];
   const set = async (text: string) => {
     const reply = await command(text);
@@ -21,17 +21,17 @@ describe("three objects", () => {
     commands.push(text);
   };
 
-  it("elect a leader once one of them has been called", async () => {
+  it("the Durable Objects elect a leader after the first request", async () => {
     expect((await ask("/A/status")).json()).toMatchObject({ node: "A", log: [], commitIndex: -1 });
     await leaderOf();
   });
 
-  it("replicate a command to every node", async () => {
+  it("a command is replicated to every Durable Object", async () => {
     await set("SET x=5");
     await expectLog(commands);
   });
 
-  it("take commands and reads at every node", async () => {
+  it("every Durable Object accepts writes and reads", async () => {
     for (const id of ids) {
       expect((await ask(`/${id}/v1/kv/k${id}`, { method: "PUT", body: id })).text).toBe("true");
       commands.push(`PUT k${id} (1 bytes)`);
@@ -40,7 +40,7 @@ describe("three objects", () => {
     await expectLog(commands);
   });
 
-  it("show each other under the URL by which the client came", async () => {
+  it("the nodes' addresses are shown under the URL that the client used", async () => {
     const leader = await leaderOf();
     const follower = ids.find((id) => id !== leader)!;
     const host = new URL(ORIGIN).host;
@@ -59,7 +59,7 @@ describe("three objects", () => {
     expect(refused.json()).toMatchObject({ error: "Not leader", leader, leaderUrl: `${ORIGIN}/${leader}` });
   });
 
-  it("go on when the leader is stopped, and it catches up", async () => {
+  it("the cluster keeps serving when its leader is stopped, and the old leader catches up", async () => {
     const leader = await leaderOf();
     const others = ids.filter((id) => id !== leader);
     const { term } = await statusOf(leader);
@@ -80,7 +80,7 @@ describe("three objects", () => {
     await expectLog(commands);
   });
 
-  it("stay stopped over eviction, and may be stopped and started again and again", async () => {
+  it("a stopped node stays stopped across eviction, and stop and start are idempotent", async () => {
     for (const twice of [1, 2]) {
       expect((await ask("/C/chaos/stop", { method: "POST" })).status, `time ${twice}`).toBe(200);
     }
@@ -93,7 +93,7 @@ describe("three objects", () => {
     await expectLog(commands);
   });
 
-  it("come back by themselves from a crash, with all they had", async () => {
+  it("a crashed Durable Object restarts automatically with its data", async () => {
     const leader = await leaderOf();
     for (const id of [ids.find((one) => one !== leader)!, leader]) {
       const { raft } = await statusOf(id);
@@ -107,7 +107,7 @@ describe("three objects", () => {
     }
   });
 
-  it("keep everything when all of them lose their memory at once", async () => {
+  it("no data is lost when all Durable Objects are aborted at once", async () => {
     const before = await Promise.all(ids.map(statusOf));
     await abortAllDurableObjects();
     await leaderOf();

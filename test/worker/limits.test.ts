@@ -11,8 +11,8 @@ beforeAll(async () => {
   await leaderOf();
 });
 
-describe("the largest that a client may send", () => {
-  it("fits into the platform's rows: a value of a mebibyte", async () => {
+describe("requests of the maximum size", () => {
+  it("a 1 MiB value fits within Cloudflare's row size limit", async () => {
     const value = new Uint8Array(MEBIBYTE).map((_, at) => at * 31);
     for (const id of ids) expect((await put(`/${id}/v1/kv/large-${id}`, value)).text).toBe("true");
     await abortAllDurableObjects();
@@ -29,7 +29,7 @@ describe("the largest that a client may send", () => {
     expect(longest).toBeLessThan(2_000_000);
   });
 
-  it("fits into statements of 100 parameters: batches of 4096 keys, written to the tables", async () => {
+  it("a batch of 4096 keys is stored within Cloudflare's limit of 100 SQL parameters", async () => {
     const value = "v".repeat(200);
     for (const round of [1, 2]) {
       const ops = Array.from({ length: 4096 }, (_, n) => ({ put: `many/${round}/${n}`, value }));
@@ -54,7 +54,7 @@ describe("the largest that a client may send", () => {
   });
 });
 
-it("more commands than an object's memory takes are refused, and executed when memory is free again", async () => {
+it("commands beyond a Durable Object's memory limit get 429, and succeed once memory is free", async () => {
   const waiting = "A";
   for (const id of ids) if (id !== waiting) await post(`/${id}/chaos/stop`, {});
   const value = "w".repeat(MEBIBYTE - 1000);
@@ -70,25 +70,31 @@ it("more commands than an object's memory takes are refused, and executed when m
   expect(statuses.at(-1)).toBe(429);
 });
 
-describe("what is too large", () => {
+describe("oversized requests", () => {
   const tooLarge = new Uint8Array(MEBIBYTE + 1);
 
-  it.each(["/A/v1/kv/x", "/v1/kv/x"])("is refused at %s, said beforehand or not", async (path) => {
-    for (const body of [tooLarge, streamOf(tooLarge)]) {
-      const reply = await put(path, body);
-      expect(reply.status).toBe(413);
-      expect(reply.json()).toMatchObject({ code: "body-too-large", limitBytes: MEBIBYTE });
-    }
-  });
+  it.each(["/A/v1/kv/x", "/v1/kv/x"])(
+    "an oversized body at %s gets 413, with or without Content-Length",
+    async (path) => {
+      for (const body of [tooLarge, streamOf(tooLarge)]) {
+        const reply = await put(path, body);
+        expect(reply.status).toBe(413);
+        expect(reply.json()).toMatchObject({ code: "body-too-large", limitBytes: MEBIBYTE });
+      }
+    },
+  );
 
-  it.each(["/A/v1/txn", "/v1/txn"])("is refused at %s in Consul's words", async (path) => {
-    for (const body of [tooLarge, streamOf(tooLarge)]) {
-      const text = expect.stringMatching(/^Request body.* too large/);
-      expect(await put(path, body)).toMatchObject({ status: 413, text });
-    }
-  });
+  it.each(["/A/v1/txn", "/v1/txn"])(
+    "an oversized body at %s gets 413 with Consul's error text",
+    async (path) => {
+      for (const body of [tooLarge, streamOf(tooLarge)]) {
+        const text = expect.stringMatching(/^Request body.* too large/);
+        expect(await put(path, body)).toMatchObject({ status: 413, text });
+      }
+    },
+  );
 
-  it("is read to its end beyond our limits, because an earlier reply is lost with its connection", async () => {
+  it("an oversized body is read to its end, because an earlier response would be lost with the connection", async () => {
     let sent = 0;
     let isCancelled = false;
     const body = new ReadableStream<Uint8Array>({
@@ -105,12 +111,12 @@ describe("what is too large", () => {
     expect({ sent, isCancelled }).toEqual({ sent: 31, isCancelled: false });
   });
 
-  it("is refused as a key", async () => {
+  it("a key longer than 512 bytes gets 413", async () => {
     expect((await put(`/A/v1/kv/${"k".repeat(512)}`, "v")).text).toBe("true");
     expect((await put(`/A/v1/kv/${"k".repeat(513)}`, "v")).status).toBe(413);
   });
 
-  it("is refused as a batch", async () => {
+  it("a batch of more than 4096 operations is rejected", async () => {
     const ops = Array.from({ length: 4097 }, (_, n) => ({ put: `k${n}`, value: "" }));
     expect((await post("/A/v1/kv", { ops })).status).toBeGreaterThanOrEqual(400);
   });

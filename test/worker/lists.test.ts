@@ -51,7 +51,7 @@ it("a member with a small cache reads as many rows after an unsorted import as a
   expect(await rowsAfter("unsorted", keys)).toBeLessThan(2 * (await rowsAfter("sorted", keys.toSorted())));
 });
 
-it("watchers of a long list at an object share one scan", async () => {
+it("watchers of a long list at a Durable Object share one scan", async () => {
   await leaderOf();
   const ops = hashedIds(800).map((id) => ({ put: `p/${id}`, value: "v".repeat(300) }));
   expect((await post("/v1/kv", { ops })).status).toBe(200);
@@ -76,7 +76,7 @@ it("watchers of a long list at an object share one scan", async () => {
   }
 });
 
-it("objects ask clients not to probe them", async () => {
+it("Durable Objects send a header that tells clients not to probe them", async () => {
   await leaderOf();
   for (const path of ["/v1/kv/absent", "/B/v1/kv/?keys", "/C/health"]) {
     expect((await ask(path)).headers.has(NO_PROBE_HEADER), path).toBe(true);

@@ -8,7 +8,7 @@ import { Addresses } from "../../worker/peers/addresses.ts";
 import { command } from "../shared/storage/entries.ts";
 import { testEnv } from "./support/cluster.ts";
 
-it("others have their turn while a long log is verified", async () => {
+it("verifying a long log yields to other tasks", async () => {
   await runInDurableObject(testEnv.PLAIN.getByName("long-log"), async (_, { storage }) => {
     const log = LogStore.open(storage, { id: "A", mintStoreId: () => "a1" });
     storage.transactionSync(() => log.saveHardState({ term: 1, votedFor: null }));

@@ -25,7 +25,7 @@ function workerUnder(settings: Settings) {
 
 describe("a page of another site", () => {
   it.each(["/A/command", "/command", "/A/chaos/stop", "/A/raft", "/X/status", "/"])(
-    "is refused at %s, and no node is asked",
+    "a cross-origin request to %s is rejected before it reaches a node",
     async (path) => {
       const { asked, ask } = workerUnder({ RAFT_CHAOS: "1" });
       for (const method of ["POST", "GET", "DELETE", "OPTIONS"]) {
@@ -45,7 +45,7 @@ describe("a page of another site", () => {
     [{ RAFT_ALLOW_ORIGIN: "http://evil.example" }, "http://evil.example"],
     [MIXED, "https://c.example"],
     [{ RAFT_URL: "https://raft.example" }, "https://raft.example"],
-  ])("may ask, and read, under %j", async (settings, origin) => {
+  ])("cross-origin requests are allowed with the settings %j", async (settings, origin) => {
     const { asked, ask } = workerUnder(settings);
     const headers = { ...EVIL, origin };
     const preflight = await ask(
@@ -66,10 +66,10 @@ describe("a page of another site", () => {
   });
 });
 
-describe("the Worker's own name", () => {
+describe("the Worker's host name", () => {
   const unmarked = { "user-agent": "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0" };
 
-  it("is any that it has a certificate for", async () => {
+  it("over HTTPS, the Worker accepts browser requests for any host name", async () => {
     const { ask } = workerUnder({});
     const own = { origin: "https://raft.workers.example", "sec-fetch-site": "same-origin" };
     for (const headers of [own, unmarked]) {
@@ -77,7 +77,7 @@ describe("the Worker's own name", () => {
     }
   });
 
-  it("must be configured if there is no certificate", async () => {
+  it("over plain HTTP, browser requests need the host name in RAFT_HOST_NAME", async () => {
     const refused = await workerUnder({}).ask("http://raft.lan:8787/A/status", unmarked, "GET");
     expect(refused.status).toBe(403);
     expect(await refused.json()).toMatchObject({
@@ -87,7 +87,7 @@ describe("the Worker's own name", () => {
     expect((await ask("http://raft.lan:8787/A/status", unmarked, "GET")).status).toBe(200);
   });
 
-  it("does not matter to programs", async () => {
+  it("the host name is not checked for clients that are not browsers", async () => {
     const { ask } = workerUnder({});
     for (const headers of [{}, { "accept-language": "*" }, { ...unmarked, "sec-fetch-mode": "cors" }]) {
       expect((await ask("http://anything.example/A/status", headers)).status).toBe(200);
@@ -95,7 +95,7 @@ describe("the Worker's own name", () => {
   });
 });
 
-it("a node elsewhere is asked as by a program: the page has been checked", async () => {
+it("the Worker strips browser headers from a checked request before forwarding it to an external node", async () => {
   const fetching = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response("done"));
   const { ask } = workerUnder(MIXED);
   const headers = {

@@ -3,7 +3,7 @@ import { expect, it, vi } from "vitest";
 import { testEnv, until } from "./support/cluster.ts";
 
 /** Without support/silence-at-end.ts this file, and with it the run, would never end. */
-it("an object that goes on printing does not keep its file from ending", async () => {
+it("a Durable Object that keeps logging does not prevent its test file from finishing", async () => {
   const log = vi.spyOn(console, "log");
   await runInDurableObject(testEnv.PLAIN.getByName("printer"), () => {
     setInterval(() => console.log("still here"), 1);

@@ -4,7 +4,7 @@ import { ORIGIN, testEnv, until } from "./support/cluster.ts";
 const kv = (path: string, init?: RequestInit) =>
   testEnv.FAULTY.getByName("quota").fetch(`${ORIGIN}/v1/kv/${path}`, init);
 
-it("an object above nine tenths of its quota refuses new values, and serves reads and deletions", async () => {
+it("a Durable Object above 90 percent of its quota rejects new values, and serves reads and deletions", async () => {
   const value = "v".repeat(100_000);
   await until("it leads", async () =>
     (await kv("first", { method: "PUT", body: value })).ok ? true : undefined,

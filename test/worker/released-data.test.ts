@@ -81,7 +81,7 @@ function askerOf(running: Awaited<ReturnType<typeof open>>): (path: string) => P
   return async (path) => await (await running.handle(new Request(`http://edge.example${path}`), "")).json();
 }
 
-it.each(FORMATS)("an object opens tables of format %s whole", async (format) => {
+it.each(FORMATS)("a Durable Object opens tables of format %s intact", async (format) => {
   await runInDurableObject(testEnv.PLAIN.getByName(`format-${format}`), async (_, { storage }) => {
     load(storage, await unpacked(`tables${format}`).json());
     const ask = askerOf(await open(storage, "A=do,B=do,C=do"));
@@ -89,30 +89,36 @@ it.each(FORMATS)("an object opens tables of format %s whole", async (format) => 
   });
 });
 
-it.each(BACKUP_FORMATS)("an object's storage takes a backup of format %s whole", async (format) => {
-  await runInDurableObject(testEnv.PLAIN.getByName(`backup-${format}`), async (_, { storage }) => {
-    await restoreBackup(storage, framesOf(unpacked(`backup${format}`)), new KeyValueStore(), NEW_CLUSTER);
-    const ask = askerOf(await open(storage, "B=do"));
-    expect(await ask("/v1/kv/?recurse&stale")).toEqual(
-      restoredKeys(given(`content${format}`), expect.any(Number)),
-    );
-  });
-});
+it.each(BACKUP_FORMATS)(
+  "a backup of format %s is restored intact into a Durable Object's storage",
+  async (format) => {
+    await runInDurableObject(testEnv.PLAIN.getByName(`backup-${format}`), async (_, { storage }) => {
+      await restoreBackup(storage, framesOf(unpacked(`backup${format}`)), new KeyValueStore(), NEW_CLUSTER);
+      const ask = askerOf(await open(storage, "B=do"));
+      expect(await ask("/v1/kv/?recurse&stale")).toEqual(
+        restoredKeys(given(`content${format}`), expect.any(Number)),
+      );
+    });
+  },
+);
 
-it.each(["tables", "backup"])("an object opens the %s of a defineObject in format 8 whole", async (kind) => {
-  await runInDurableObject(testEnv.PLAIN.getByName(`${kind}-8`), async (_, { storage }) => {
-    const { create, reads } = ledgerObject(false);
-    if (kind === "tables") load(storage, await unpacked("tables8").json());
-    else await restoreBackup(storage, framesOf(unpacked("backup8")), create(), NEW_CLUSTER);
-    const machine = create();
-    const running = await open(storage, "B=do", machine);
-    // The changes after the backup's state are applied when the new cluster commits them.
-    if (kind === "backup") running.start();
-    await expect
-      .poll(() => reads.reminder()(machine), { timeout: 20_000 })
-      .toEqual({ at: 1_700_000_000_000, rung: [], migrated: 1 });
-    const { entries, memos } = reads.all()(machine);
-    expect({ entries, memos: memos.map(({ length }) => length) }).toEqual(JSON.parse(given("content8")));
-    await running.node.stop();
-  });
-});
+it.each(["tables", "backup"])(
+  "a Durable Object opens the %s of a defineObject in format 8 intact",
+  async (kind) => {
+    await runInDurableObject(testEnv.PLAIN.getByName(`${kind}-8`), async (_, { storage }) => {
+      const { create, reads } = ledgerObject(false);
+      if (kind === "tables") load(storage, await unpacked("tables8").json());
+      else await restoreBackup(storage, framesOf(unpacked("backup8")), create(), NEW_CLUSTER);
+      const machine = create();
+      const running = await open(storage, "B=do", machine);
+      // The changes after the backup's state are applied when the new cluster commits them.
+      if (kind === "backup") running.start();
+      await expect
+        .poll(() => reads.reminder()(machine), { timeout: 20_000 })
+        .toEqual({ at: 1_700_000_000_000, rung: [], migrated: 1 });
+      const { entries, memos } = reads.all()(machine);
+      expect({ entries, memos: memos.map(({ length }) => length) }).toEqual(JSON.parse(given("content8")));
+      await running.node.stop();
+    });
+  },
+);

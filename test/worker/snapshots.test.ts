@@ -46,7 +46,7 @@ function fill(storage: DurableStorage, id: string, count: number) {
 
 const keysOf = (store: KeyValueStore) => [...store.dump()].map(({ key, value }) => [key, value.length]);
 
-test("an object takes over the tables of another, and removes its own", async () => {
+test("installing a snapshot replaces a Durable Object's tables with the sender's", async () => {
   const sent = await runInDurableObject(testEnv.PLAIN.getByName("sender"), (_, { storage }) => {
     const { log, store } = fill(storage, "sender", 3000);
     return { keys: keysOf(store), parts: [...readSnapshot({ storage, log, copy: store.copy() }, 0)] };
@@ -77,7 +77,7 @@ test("an object takes over the tables of another, and removes its own", async ()
   });
 });
 
-test("an object takes over a state machine's own tables of all kinds", async () => {
+test("a snapshot transfers every kind of custom table between Durable Objects", async () => {
   const prepare = (storage: DurableStorage, id: string) => {
     const log = openLog(storage, id);
     for (const statement of MANY_KINDS) storage.sql.exec(statement);

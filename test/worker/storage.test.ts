@@ -23,7 +23,7 @@ describe("ctx.storage", () => {
     });
   }
 
-  it("keeps a log that is a plain array with ordinals, through truncations and new starts", async () => {
+  it("the log on ctx.storage matches an array model across truncations and restarts", async () => {
     await runInDurableObject(testEnv.PLAIN.getByName("model"), (_, { storage }) => {
       const under = over(storage);
       return checkLogStore(async () => {

@@ -60,7 +60,7 @@ test.each<[string, () => Uint8Array | string, RegExp]>([
   ["an error that curl has saved", () => '{"code":"unauthorized"}', /curl saves without -f/],
   ["an export of keys", () => '[\n\t{"key":"x"}]', /kv import/],
   ["a node's database", () => "SQLite format 3\0", /backup --data-dir/],
-])("%s is refused for what it is", async (_, bytes, cause) => {
+])("restoring %s fails with an error that names the cause", async (_, bytes, cause) => {
   const place = target();
   await expect(restoreDirectory(saved(bytes()), place)).rejects.toThrow(cause);
   const stream = Readable.from([Buffer.from(bytes())]);

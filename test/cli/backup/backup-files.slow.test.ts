@@ -46,7 +46,9 @@ beforeEach(() => {
 afterAll(() => rmSync(root, { recursive: true }));
 
 describe("a bad restore is refused, and leaves the directory unchanged", () => {
-  test("every flipped byte and every cut", { timeout: 120_000 }, async () => {
+  test("restore rejects a backup that is corrupted or truncated at any byte", {
+    timeout: 120_000,
+  }, async () => {
     const bytes = readFileSync(backup);
     mkdirSync(target);
     const refused = async (content: Uint8Array, at: number) => {
@@ -68,7 +70,7 @@ describe("a bad restore is refused, and leaves the directory unchanged", () => {
     expect(readdirSync(target)).toEqual([]);
   });
 
-  test("a file that is no backup, is too new, or is missing", async () => {
+  test("restore rejects a file that is not a backup, has a newer format, or is missing", async () => {
     const file = join(root, "other");
     writeFileSync(file, "SQLite format 3\0".repeat(100));
     await expect(restore(file)).rejects.toMatchObject({ code: "no-backup" });
@@ -85,7 +87,7 @@ describe("a bad restore is refused, and leaves the directory unchanged", () => {
     expect(existsSync(target)).toBe(false);
   });
 
-  test("a directory that is not empty, and that of a node", async () => {
+  test("restore rejects a target directory that is not empty or holds a node's data", async () => {
     mkdirSync(target);
     writeFileSync(join(target, "mine"), "");
     await expect(restore(backup)).rejects.toMatchObject({ code: "directory-not-empty" });
@@ -101,7 +103,7 @@ test("the remains of an interrupted restore are replaced", async () => {
   expect(readdirSync(target).sort()).toEqual(["lost+found", "raft.sqlite"]);
 });
 
-test("a stopped node goes on after its backup, and one that runs is refused", async () => {
+test("a node restarts after an offline backup, and an offline backup of a running node is refused", async () => {
   const file = join(root, "running.backup");
   await using node = await startNode({ id: "A", port: 0, dataDir: data });
   await expect(backUpDirectory(file, data, keep)).rejects.toMatchObject({
@@ -117,11 +119,11 @@ test("a stopped node goes on after its backup, and one that runs is refused", as
   });
 });
 
-describe("the file", () => {
+describe("writing a backup file", () => {
   const parts = () => [readFileSync(backup)];
   const named = () => readdirSync(root).filter((name) => name.startsWith("new"));
 
-  test("gets its name only when it is complete", async () => {
+  test("a backup file gets its final name only when it is complete", async () => {
     const file = join(root, "new.backup");
     async function* broken() {
       yield readFileSync(backup).subarray(0, 500);
@@ -134,7 +136,7 @@ describe("the file", () => {
     expect(named()).toEqual([]);
   });
 
-  test("does not replace another one, unless that is empty or asked for", async () => {
+  test("a backup overwrites an existing file only if the file is empty or `replace` is set", async () => {
     const file = join(root, "new.backup");
     writeFileSync(file, "");
     await writeBackup(file, parts, keep);
@@ -147,7 +149,7 @@ describe("the file", () => {
     });
   });
 
-  test("never replaces anything but an ordinary file", async () => {
+  test("a backup never overwrites a symlink or a directory", async () => {
     const link = join(root, "link");
     symlinkSync(backup, link);
     for (const name of [link, target]) {
@@ -160,7 +162,7 @@ describe("the file", () => {
   });
 });
 
-test("data of the first release", async () => {
+test("a data directory of release 0.1 can be backed up and restored", async () => {
   const old = join(root, "first-release");
   unpackMember("C", old);
   const file = join(root, "first-release.backup");
@@ -177,7 +179,7 @@ test("data of the first release", async () => {
   );
 });
 
-test("a program's stopped node: its state, and the commands after it", async () => {
+test("an offline backup of a custom state machine holds its state and the later commands", async () => {
   const tally = defineStateMachine({
     initial: () => ({ sum: 0 }),
     commands: { add: (state, by: number) => (state.sum += by) },

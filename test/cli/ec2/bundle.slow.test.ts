@@ -28,8 +28,8 @@ beforeAll(async () => {
     .split("\n");
 });
 
-describe("the archive", () => {
-  plainTest("is known by its hash", async () => {
+describe("the EC2 bundle's archive", () => {
+  plainTest("the EC2 bundle reports its SHA-256 and version, and stays within its size limit", async () => {
     const { bytes, sha256, version: said } = await loadBundle();
     expect(sha256).toBe(createHash("sha256").update(bytes).digest("hex"));
     expect(said).toBe(version);
@@ -38,7 +38,7 @@ describe("the archive", () => {
     expect([...bytes.subarray(4, 8), bytes[9]]).toEqual([0, 0, 0, 0, 255]);
   });
 
-  plainTest("is the same for any user, place and time of the build", async () => {
+  plainTest("the EC2 bundle is identical for any user, directory and time of the build", async () => {
     const program = `
       process.umask(0o077);
       const { loadBundle } = await import(${JSON.stringify(join(CHECKOUT, "cli/ec2/bundle/load-bundle.ts"))});
@@ -49,24 +49,27 @@ describe("the archive", () => {
     expect(stdout.trim()).toBe((await loadBundle()).sha256);
   });
 
-  plainTest("holds what an instance needs, and nothing of the user who built it", () => {
-    const entries = listing.map((line) => line.split(/\s+/));
-    expect(entries.map(([mode, owner, , date, , name]) => [mode, owner, date, name])).toEqual([
-      ["-rw-r--r--", "0/0", "2000-01-01", "LICENSE"],
-      ["-rw-r--r--", "0/0", "2000-01-01", "THIRD-PARTY-LICENSES"],
-      ["-rwxr-xr-x", "0/0", "2000-01-01", "fetch"],
-      ["-rwxr-xr-x", "0/0", "2000-01-01", "fetch-secret"],
-      ["-rwxr-xr-x", "0/0", "2000-01-01", "install.sh"],
-      ["-rwxr-xr-x", "0/0", "2000-01-01", "raft-lite"],
-      ["-rw-r--r--", "0/0", "2000-01-01", "raft-lite.mjs"],
-      ["-rw-r--r--", "0/0", "2000-01-01", "raft-lite.service"],
-    ]);
-    for (const name of readdirSync(release)) {
-      expect([name, readFileSync(join(release, name), "utf8").includes(CHECKOUT)]).toEqual([name, false]);
-    }
-  });
+  plainTest(
+    "the EC2 bundle has the files that an instance needs, and no trace of the user who built it",
+    () => {
+      const entries = listing.map((line) => line.split(/\s+/));
+      expect(entries.map(([mode, owner, , date, , name]) => [mode, owner, date, name])).toEqual([
+        ["-rw-r--r--", "0/0", "2000-01-01", "LICENSE"],
+        ["-rw-r--r--", "0/0", "2000-01-01", "THIRD-PARTY-LICENSES"],
+        ["-rwxr-xr-x", "0/0", "2000-01-01", "fetch"],
+        ["-rwxr-xr-x", "0/0", "2000-01-01", "fetch-secret"],
+        ["-rwxr-xr-x", "0/0", "2000-01-01", "install.sh"],
+        ["-rwxr-xr-x", "0/0", "2000-01-01", "raft-lite"],
+        ["-rw-r--r--", "0/0", "2000-01-01", "raft-lite.mjs"],
+        ["-rw-r--r--", "0/0", "2000-01-01", "raft-lite.service"],
+      ]);
+      for (const name of readdirSync(release)) {
+        expect([name, readFileSync(join(release, name), "utf8").includes(CHECKOUT)]).toEqual([name, false]);
+      }
+    },
+  );
 
-  plainTest("comes with the licence of everything in it", () => {
+  plainTest("the EC2 bundle includes the licence of every bundled package", () => {
     const licences = readFileSync(join(release, "THIRD-PARTY-LICENSES"), "utf8");
     expect(licences.match(/^[a-z-]+ \d+\.\d+\.\d+$/gm)).toEqual(
       ["commander", "itty-router", "srvx"].map((name) => {
@@ -78,11 +81,11 @@ describe("the archive", () => {
   });
 });
 
-describe("its program", () => {
+describe("the EC2 bundle's executable", () => {
   const program = join(release, "raft-lite");
   const env = { ...process.env, NODE: PINNED_NODE };
 
-  plainTest("imports what Node has, and nothing else", () => {
+  plainTest("the bundled executable imports only Node's built-in modules", () => {
     const file = join(release, "raft-lite.mjs");
     const source = readFileSync(file, "utf8");
     const specifiers = importsOf(file, source).map(({ specifier }) => specifier);
@@ -92,7 +95,7 @@ describe("its program", () => {
     expect(source).not.toMatch(/@aws-sdk|@smithy/);
   });
 
-  plainTest("knows its version and its commands", () => {
+  plainTest("the bundled executable prints its version and its commands", () => {
     const run = (...args: string[]) => spawnSync(program, args, { cwd: directory, env, encoding: "utf8" });
     expect(run("--version")).toMatchObject({ status: 0, stdout: `${version}\n`, stderr: "" });
     for (const command of ["node", "status", "command", "backup", "restore", "verify"])
@@ -107,7 +110,9 @@ describe("its program", () => {
     }
   });
 
-  test("keeps Node's code cache, and has the flags of the package's node", async ({ sandbox }) => {
+  test("the bundled executable keeps Node's code cache and uses the same flags as the npm package", async ({
+    sandbox,
+  }) => {
     const tags = recordTags(sandbox.directory);
     const args = ["node", "--id", "A", "--host", "127.0.0.1", "--port", "0"];
     const running = sandbox.run("A", program, args, { env: { ...tags.env, NODE: PINNED_NODE } });
@@ -117,7 +122,7 @@ describe("its program", () => {
     expect(tags.read()).toEqual([expectedTags()]);
   });
 
-  test("is a whole node", async ({ sandbox }) => {
+  test("the bundled executable runs a complete node that serves writes and reads", async ({ sandbox }) => {
     const ports = await sandbox.ports(2);
     const args = ["node", "--id", "A", "--port", String(ports[0]), "--client-port", String(ports[1])];
     const running = sandbox.run("A", program, [...args, "--data-dir", sandbox.folder("A")], { env });

@@ -25,7 +25,7 @@ async function deprived(): Promise<Deployment> {
 }
 
 describe("a node whose data is gone does not keep the others from coming back", () => {
-  test("with up, which reports the missing node at its end", async () => {
+  test("up restores the other nodes, then reports the node whose volume is lost", async () => {
     const d = await deprived();
     expect((await d.status()).code).toBe(1);
     const { stdout, error } = await d.up();
@@ -37,7 +37,7 @@ describe("a node whose data is gone does not keep the others from coming back", 
     expect(((await d.up()).error as RaftLiteError).code).toBe("data-volume-lost");
   });
 
-  test("with replace", async () => {
+  test("replace restores a terminated node while another node's volume is lost", async () => {
     const d = await deprived();
     expect((await d.replace("B", { force: true })).code).toBe(0);
     expect(nodeOf(d, "B").problem).toBeNull();
@@ -65,7 +65,7 @@ test("a volume without a node's id belongs to no node, is reported, and is delet
 });
 
 describe("a resource that is recreated under its old name, which running instances do not get", () => {
-  test("the secret: nodes that restart one by one would refuse each other", async () => {
+  test("up recreates a deleted secret, and advises restarting all nodes at once", async () => {
     const d = await running();
     d.cloud.ssm.parameters.delete("/raft-lite/raft-lite/secret");
     const { code, stdout } = await d.up();
@@ -75,7 +75,7 @@ describe("a resource that is recreated under its old name, which running instanc
     );
   });
 
-  test("the instance profile: the instances keep the old one, which no longer works", async () => {
+  test("up recreates a deleted instance profile, and warns that the instances still have the old profile", async () => {
     const d = await running();
     d.cloud.iam.profiles.clear();
     const { code, stdout } = await d.up();
@@ -85,16 +85,16 @@ describe("a resource that is recreated under its old name, which running instanc
     );
   });
 
-  test("neither is reported before there are instances", async () => {
+  test("the first up prints no note about a missing secret or instance profile", async () => {
     const { stdout } = await onCloud().up();
     expect(stdout).not.toContain("note:");
   });
 });
 
-describe("the record", () => {
+describe("the cluster record in Parameter Store", () => {
   const RECORD = "/raft-lite/raft-lite/cluster";
 
-  test("if it is unreadable, the error says how to continue; if it is missing, the tags show what exists", async () => {
+  test("an unreadable cluster record gives an error with advice; without a record, resources are found by tag", async () => {
     const d = await running();
     d.cloud.ssm.parameters.get(RECORD)!.value = "{}";
     const { error } = await d.destroy();

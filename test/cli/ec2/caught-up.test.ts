@@ -9,7 +9,7 @@ function node(id: string, raft: object): NodeHealth {
   return { id, url: null, status, reason: "", lag: 60 };
 }
 
-test("a node that lacks few entries, but has lacked them for long, has not caught up", () => {
+test("a node that has been missing a few entries for a long time counts as behind", () => {
   const nodes = [node("A", {}), node("B", {}), node("C", { lacksEntries: true })];
   expect(othersBehind({ nodes, view: assessCluster([]), isUnreachable: false }, "A")).toEqual([
     "C is behind",

@@ -51,7 +51,7 @@ describe("--client-cidr", () => {
 });
 
 describe("the operator's address", () => {
-  test("is what AWS sees, as a block of one", async () => {
+  test("the operator's address comes from AWS's checkip service, as a /32 block", async () => {
     const asked: string[] = [];
     const cidr = await operatorCidr(async (url, init) => {
       asked.push(`${url} ${init?.redirect}`);
@@ -87,19 +87,22 @@ describe("the operator's address", () => {
     ),
     ["multicast", answer("224.0.0.1"), /not a public address/],
     ["broadcast", answer("255.255.255.255"), /not a public address/],
-  ])("is requested from the user in one line after %s", async (_, fetchText, reason) => {
-    const error = await operatorCidr(fetchText).then(
-      () => null,
-      (error) => error,
-    );
-    expect(error).toMatchObject({ code: "operator-address-unknown" });
-    expect(error.message).toMatch(reason);
-    expect(error.message).toMatch(/^your own address is not known .*: say --client-cidr ADDRESS/);
-    expect(error.message).not.toMatch(/\n|html/);
-  });
+  ])(
+    "a one-line error asks for --client-cidr when the address lookup ends with %s",
+    async (_, fetchText, reason) => {
+      const error = await operatorCidr(fetchText).then(
+        () => null,
+        (error) => error,
+      );
+      expect(error).toMatchObject({ code: "operator-address-unknown" });
+      expect(error.message).toMatch(reason);
+      expect(error.message).toMatch(/^your own address is not known .*: say --client-cidr ADDRESS/);
+      expect(error.message).not.toMatch(/\n|html/);
+    },
+  );
 
   test.each(["172.15.255.255", "172.32.0.0", "100.128.0.0", "11.0.0.1", "223.255.255.254"])(
-    "may be %s, just outside a reserved block",
+    "%s, just outside a reserved block, is accepted as the operator's address",
     async (address) => {
       expect(await operatorCidr(answer(address))).toBe(`${address}/32`);
     },

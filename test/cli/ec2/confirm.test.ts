@@ -24,23 +24,23 @@ describe("the confirmation prompt", () => {
     ["no\r", false],
     ["yep\r", false],
     ["j\r", false],
-  ])("answered %j is %s", async (keys, yes) => {
+  ])("typing %j at the prompt returns %s", async (keys, yes) => {
     const given = await answer(keys);
     expect(given.yes).toBe(yes);
     expect(given.shown).toContain("Create these? [y/N] ");
   });
 
-  test("is a no after CTRL+C, also in the middle of a yes", async () => {
+  test("CTRL+C at the prompt means no, even after typing y", async () => {
     expect((await answer("\u0003")).yes).toBe(false);
     expect((await answer("y\u0003")).yes).toBe(false);
   });
 
-  test("is a no at the end of input", async () => {
+  test("end of input at the prompt means no", async () => {
     expect((await answer("", true)).yes).toBe(false);
     expect((await answer("y", true)).yes).toBe(false);
   });
 
-  test("says to add --yes where there is no terminal", async () => {
+  test("without a terminal, the prompt fails and suggests --yes", async () => {
     const error = await confirm("Create\nthese?", new PassThrough(), new PassThrough()).catch(
       (error) => error,
     );

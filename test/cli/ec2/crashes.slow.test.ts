@@ -19,7 +19,7 @@ function deployment(options: CloudOptions = {}): Deployment {
   return made;
 }
 
-/** All that can be told of a cluster but its ids. */
+/** Returns the cluster's observable state, without resource ids. */
 function state({ cloud, nodes }: Deployment) {
   const problems = nodes.nodes().map(({ problem }) => problem);
   return {
@@ -69,8 +69,8 @@ async function sweep(
   return { wanted };
 }
 
-describe("killed at any call and run again, it ends in the same state", () => {
-  test("replace of a node whose data is damaged", async () => {
+describe("an ec2 command that is killed at any AWS request and rerun reaches the same state", () => {
+  test("replace --new-node can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -79,18 +79,21 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test.each(["wiped", "gone"])("replace --keep-id of a node whose volume is %s", async (how) => {
-    await sweep(
-      async (d) => {
-        await d.up();
-        if (how === "wiped") d.nodes.wipe("B");
-        else d.cloud.ec2.volumes.all.delete(launchOf(d, "B").volumeId);
-      },
-      (d) => d.replace("B", { keepId: true }),
-    );
-  });
+  test.each(["wiped", "gone"])(
+    "replace --keep-id for a volume that is %s can be killed at any AWS request and rerun",
+    async (how) => {
+      await sweep(
+        async (d) => {
+          await d.up();
+          if (how === "wiped") d.nodes.wipe("B");
+          else d.cloud.ec2.volumes.all.delete(launchOf(d, "B").volumeId);
+        },
+        (d) => d.replace("B", { keepId: true }),
+      );
+    },
+  );
 
-  test("up with more nodes", async () => {
+  test("up that adds nodes can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -99,21 +102,21 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("up", async () => {
+  test("up can be killed at any AWS request and rerun", async () => {
     await sweep(
       async () => {},
       (d) => d.up(),
     );
   });
 
-  test("destroy", async () => {
+  test("destroy can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => void (await d.up()),
       (d) => d.destroy(),
     );
   });
 
-  test("destroy --delete-data", async () => {
+  test("destroy --delete-data can be killed at any AWS request and rerun", async () => {
     const { wanted } = await sweep(
       async (d) => void (await d.up()),
       (d) => d.destroy({ deleteData: true }),
@@ -121,7 +124,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     expect(wanted).toMatchObject({ shape: [], ingress: [] });
   });
 
-  test("replace", async () => {
+  test("replace can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => void (await d.up()),
       (d) => d.replace("B"),
@@ -129,7 +132,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("update", async () => {
+  test("update can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -139,7 +142,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("update --rollback", async () => {
+  test("update --rollback can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -150,7 +153,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("authorize", async () => {
+  test("authorize can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -161,8 +164,8 @@ describe("killed at any call and run again, it ends in the same state", () => {
   });
 });
 
-describe("killed at any call of one command, another one goes on from there", () => {
-  test("up, then destroy --delete-data: nothing is left", async () => {
+describe("running a different ec2 command after one was killed", () => {
+  test("destroy --delete-data after a killed up leaves no resources", async () => {
     const whole = deployment();
     await whole.up();
     for (let call = 1; call <= whole.cloud.callsOfRun; call++) {
@@ -178,7 +181,7 @@ describe("killed at any call of one command, another one goes on from there", ()
     }
   });
 
-  test("replace --keep-id, then up, then the same line: up never lets a node replace itself", async () => {
+  test("up after a killed replace --keep-id never lets a node replace itself", async () => {
     const wiped = async (): Promise<Deployment> => {
       const d = deployment();
       await d.up();
@@ -206,7 +209,7 @@ describe("killed at any call of one command, another one goes on from there", ()
     }
   });
 
-  test("destroy, then up: the cluster is back, with its data", async () => {
+  test("up after a killed destroy restores the cluster with its data", async () => {
     const whole = deployment();
     await whole.up();
     whole.comeBack();
@@ -230,10 +233,10 @@ describe("killed at any call of one command, another one goes on from there", ()
   });
 });
 
-describe("two at once, the second somewhat later", () => {
+describe("two overlapping runs of an ec2 command", () => {
   const LATER_MS = [0, 40, 100, 300, 700, 1_500, 3_000, 6_000, 15_000, 30_000];
 
-  test.each(LATER_MS)("up by %i ms: one cluster", async (ms) => {
+  test.each(LATER_MS)("two runs of up started %i ms apart create one cluster", async (ms) => {
     const one = deployment();
     await one.up();
     const { made: _, ...wanted } = state(one);
@@ -248,7 +251,7 @@ describe("two at once, the second somewhat later", () => {
     expect(state(both)).toMatchObject(wanted);
   });
 
-  test.each(LATER_MS)("destroy by %i ms: nothing is left", async (ms) => {
+  test.each(LATER_MS)("two runs of destroy started %i ms apart leave no resources", async (ms) => {
     const d = deployment();
     await d.up();
     const destroy = () => d.destroy({ deleteData: true });
@@ -268,7 +271,7 @@ describe("killed before AWS shows what it has created, and run again at once", (
     return d.cloud.calls.filter(({ operation }) => creates.test(operation)).map(({ number }) => number);
   }
 
-  test("up makes nothing twice", async () => {
+  test("a rerun of up creates no duplicates of resources that AWS does not list yet", async () => {
     const whole = deployment();
     await whole.up();
     const wanted = state(whole);

@@ -43,7 +43,7 @@ test.for<[string, CredentialSource, string]>([
     },
     "container",
   ],
-])("credentials: %s", async ([, source, signer], { sandbox }) => {
+])("requests are signed with the expected credentials: %s", async ([, source, signer], { sandbox }) => {
   expect(await outcome(sandbox, source)).toBe(signer);
 });
 
@@ -85,6 +85,6 @@ test.for<[string, CredentialSource, RegExp]>([
     { env: CREDENTIAL_SOURCES.AssumeRoleWithWebIdentity!.env! },
     /^cannot get AWS credentials: ENOENT.*token/,
   ],
-])("the reason is given: %s", async ([, source, reason], { sandbox }) => {
+])("the error explains why there are no usable credentials: %s", async ([, source, reason], { sandbox }) => {
   expect(await outcome(sandbox, source)).toMatch(reason);
 });

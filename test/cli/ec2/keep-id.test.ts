@@ -36,7 +36,7 @@ async function expectRefusal(d: Deployment, code: string, words: string, options
 }
 
 describe("replace --keep-id", () => {
-  test("brings back a node whose volume is gone, with its addresses", async () => {
+  test("replace --keep-id restores a node whose volume is gone, at its old addresses", async () => {
     const d = await running();
     const { interfaceId } = instanceOf(d, "B");
     const { advertise } = launchOf(d, "B");
@@ -49,7 +49,7 @@ describe("replace --keep-id", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("keeps a wiped volume as no node's, each time, and the next cluster takes up the newest", async () => {
+  test("replace --keep-id keeps each wiped volume unassigned, and the next cluster uses the newest volume", async () => {
     const d = await running();
     for (let time = 0; time < 5; time++) {
       const { volumeId } = launchOf(d, "B");
@@ -65,7 +65,7 @@ describe("replace --keep-id", () => {
     expect(launchOf(d, "B")).toMatchObject({ volumeId, keepsId: false });
   });
 
-  test("works without public addresses, and for a node that was added later", async () => {
+  test("replace --keep-id works in a private cluster, and for a node that was added later", async () => {
     const d = onCloud();
     await d.up({ requested: { private: true } });
     await d.replace("B", { newNode: true });
@@ -73,7 +73,7 @@ describe("replace --keep-id", () => {
     expect((await d.replace("d", KEEP)).stdout).toContain("D is a voter again.");
   });
 
-  test("does not take the earlier member in the list for the new one, and the same line waits again", async () => {
+  test("replace --keep-id does not mistake the old member for the new one, and a rerun keeps waiting", async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
     expect((await d.replace("B", KEEP)).error?.message).toMatch(/^after 300 s: B: no member yet/);
@@ -85,7 +85,7 @@ describe("replace --keep-id", () => {
     expect(instanceOf(d, "B").id).toBe(id);
   });
 
-  test("after --wait 0 the same line goes on, or begins again where the data is lost again", async () => {
+  test("rerunning replace --keep-id after --wait 0 resumes, or starts over if the data is lost again", async () => {
     const d = await wiped();
     expect((await d.replace("B", { ...KEEP, wait: 0 })).stdout).toContain("Not waited for");
     const instances = d.cloud.ec2.instances.all.size;
@@ -97,7 +97,7 @@ describe("replace --keep-id", () => {
     await expectBack(d);
   });
 
-  test("begins again where the new instance has not answered for ten minutes", async () => {
+  test("replace --keep-id starts over if the new instance has not responded for ten minutes", async () => {
     const d = await wiped();
     d.nodes.broken.add("B");
     await d.replace("B", { ...KEEP, wait: 700 });
@@ -106,7 +106,7 @@ describe("replace --keep-id", () => {
     expect(instanceOf(d, "B").id).not.toBe(id);
   });
 
-  test("is named by status for a node that ends at each start, and brings it back", async () => {
+  test("status suggests replace --keep-id for a node in a crash loop, and that command restores the node", async () => {
     const d = await running();
     expect((await d.status()).stdout).not.toContain("--keep-id");
     d.nodes.disks.set(launchOf(d, "B").volumeId, "damaged");
@@ -114,7 +114,7 @@ describe("replace --keep-id", () => {
     await expectBack(d);
   });
 
-  test("once more changes nothing", async () => {
+  test("repeating a completed replace --keep-id changes nothing", async () => {
     const d = await wiped();
     await expectBack(d);
     const before = changes(d);
@@ -122,7 +122,7 @@ describe("replace --keep-id", () => {
     expect(changes(d)).toBe(before);
   });
 
-  test("asks first", async () => {
+  test("replace --keep-id asks for confirmation", async () => {
     const d = await wiped();
     d.answer = false;
     expect((await d.replace("B", { ...KEEP, yes: false })).code).toBe(1);
@@ -131,8 +131,8 @@ describe("replace --keep-id", () => {
   });
 });
 
-describe("never keeps an id unasked", () => {
-  test("later instances are not told to keep the id, and a later loss is refused", async () => {
+describe("a node without data keeps its id only after an explicit --keep-id", () => {
+  test("--keep-id does not carry over to later instances, so a node that loses its data again is refused", async () => {
     const d = await wiped();
     await expectBack(d);
     expect((await d.replace("B")).error).toBeNull();
@@ -147,7 +147,7 @@ describe("never keeps an id unasked", () => {
     expect((await d.replace("B")).stdout).toContain("D is a member of the cluster, in the place of B.");
   });
 
-  test("nor is the one that up starts for an instance that ended before it had joined", async () => {
+  test("--keep-id does not carry over when up replaces an instance that terminated before joining", async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
     await d.replace("B", { ...KEEP, wait: 60 });
@@ -160,7 +160,7 @@ describe("never keeps an id unasked", () => {
 });
 
 describe("replace --keep-id is refused before anything is changed", () => {
-  test("for a healthy node, also one that only the leader reaches, unless --force is given", async () => {
+  test("--keep-id needs --force for a healthy node, even if only the leader can reach the node", async () => {
     const d = await running();
     await expectRefusal(d, "node-is-well", "add --force");
     d.nodes.hidden.add("B");
@@ -170,25 +170,25 @@ describe("replace --keep-id is refused before anything is changed", () => {
     expect(launchOf(d, "B").keepsId).toBe(true);
   });
 
-  test("where the others have no majority, also with --force", async () => {
+  test("--keep-id is refused if the other nodes have no majority, even with --force", async () => {
     const d = await wiped();
     d.nodes.broken.add("C");
     await expectRefusal(d, "majority-in-danger", "C nobody listens there", { force: true });
   });
 
-  test("where no node answers here", async () => {
+  test("--keep-id is refused if the operator can reach no node", async () => {
     const d = await wiped();
     d.nodes.operator = "203.0.113.99";
     await expectRefusal(d, "majority-in-danger", "ec2 authorize");
   });
 
-  test("below level 5", async () => {
+  test("--keep-id is refused below cluster level 5", async () => {
     const d = await wiped();
     d.nodes.level = 3;
     await expectRefusal(d, "level-too-low", "the cluster is at level 3");
   });
 
-  test("where the new instance would get the release of a rollback that no node has taken", async () => {
+  test("--keep-id is refused during an unfinished rollback", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     await d.update();
@@ -197,7 +197,7 @@ describe("replace --keep-id is refused before anything is changed", () => {
     await expectRefusal(d, "level-too-low", "unfinished rollback");
   });
 
-  test("for a node that a new one has replaced, and for one that never joined", async () => {
+  test("--keep-id is refused for a node that was already replaced or never joined", async () => {
     const d = await wiped();
     d.nodes.broken.add("D");
     await d.replace("B", { newNode: true, wait: 30 });
@@ -205,7 +205,7 @@ describe("replace --keep-id is refused before anything is changed", () => {
     expect((await d.replace("D", KEEP)).error).toMatchObject({ code: "not-a-member" });
   });
 
-  test("together with --new-node", () => {
+  test("--keep-id cannot be combined with --new-node", () => {
     const replace = ec2Command().commands.find((one) => one.name() === "replace")!;
     replace
       .exitOverride()

@@ -42,13 +42,13 @@ function refused(d: Deployment, policy: Policy): string[] {
 }
 
 describe("the operator's policy", () => {
-  test("is enough for everything that up, status, update, replace, authorize and destroy ask for", async () => {
+  test("the operator's policy allows every request of up, status, update, replace, authorize and destroy", async () => {
     const d = await wholeLife();
     expect(new Set(d.cloud.calls.map(({ operation }) => operation)).size).toBeGreaterThan(40);
     expect(refused(d, policyFor(d, "raft-lite"))).toEqual([]);
   });
 
-  test("of another cluster allows reading this one, but not creating, changing or deleting its resources", async () => {
+  test("another cluster's policy allows reading this cluster's resources, but not changing them", async () => {
     const d = await wholeLife();
     const { account, region } = d.cloud.world;
     const policy = policyFor(d, "production");

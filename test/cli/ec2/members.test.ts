@@ -11,7 +11,7 @@ describe("a node whose data is lost", () => {
       .map(({ launched, problem }) => `${launched.id} ${problem}`)
       .toSorted();
 
-  test("is replaced by a new one, which joins and is waited for", async () => {
+  test("replace creates a new node for a node with lost data, and waits until it joins", async () => {
     const d = await running();
     const b = instanceOf(d, "B");
     dropVolume(d, "B");
@@ -32,7 +32,7 @@ describe("a node whose data is lost", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("once more: the same line changes nothing, and the old id is not used again", async () => {
+  test("repeating a replace changes nothing, and the old node id is never reused", async () => {
     const d = await running();
     dropVolume(d, "C");
     await d.replace("C");
@@ -43,7 +43,7 @@ describe("a node whose data is lost", () => {
     expect((await d.replace("D")).stdout).toContain("E is a member of the cluster, in the place of D.");
   });
 
-  test("with a damaged volume: it is kept, and no later cluster takes it up", async () => {
+  test("replace --new-node keeps the damaged volume, and no later cluster uses it", async () => {
     const d = await running();
     const { volumeId } = launchOf(d, "B");
     expect((await d.replace("B", { newNode: true })).code).toBe(0);
@@ -53,7 +53,7 @@ describe("a node whose data is lost", () => {
     expect(ids(d)).toEqual(["A null", "C null", "D null"]);
   });
 
-  test("that had not joined yet leaves its place to the next one", async () => {
+  test("a replacement node that never joined can itself be replaced", async () => {
     const d = await running();
     dropVolume(d, "B");
     d.nodes.broken.add("D");
@@ -63,7 +63,7 @@ describe("a node whose data is lost", () => {
     expect(ids(d)).toEqual(["A null", "C null", "E null"]);
   });
 
-  test("all instances may be ended afterwards: up brings the members back", async () => {
+  test("after replacements, up restores the current members when all instances were terminated", async () => {
     const d = await running();
     for (const id of ["A", "B"]) expect((await d.replace(id, { newNode: true })).code).toBe(0);
     for (const { instance } of d.nodes.nodes()) {
@@ -73,14 +73,14 @@ describe("a node whose data is lost", () => {
     expect(ids(d)).toEqual(["C null", "D null", "E null"]);
   });
 
-  test("without public addresses the members are asked by way of Systems Manager", async () => {
+  test("in a private cluster, replace queries the members through Systems Manager", async () => {
     const d = onCloud();
     expect((await d.up({ requested: { private: true } })).code).toBe(0);
     dropVolume(d, "B");
     expect((await d.replace("B")).stdout).toContain("D is a member of the cluster");
   });
 
-  test("is not replaced if no other node reports the members, because there is no cluster to join", async () => {
+  test("replace is refused if no other node reports the members, because there is no cluster to join", async () => {
     const d = await running();
     dropVolume(d, "B");
     d.nodes.operator = "203.0.113.99";
@@ -94,7 +94,7 @@ describe("a node whose data is lost", () => {
 });
 
 describe("up --nodes 5 on a cluster of three", () => {
-  test("adds two, one after the other, which join", async () => {
+  test("up --nodes 5 adds two nodes to a cluster of three, one at a time", async () => {
     const d = await running();
     const before = d.nodes.nodes().map(({ instance }) => instance.id);
     const { code, stdout } = await d.up({ requested: { nodes: 5 } });
@@ -114,7 +114,7 @@ describe("up --nodes 5 on a cluster of three", () => {
     );
   });
 
-  test("is refused while a founder is not there yet", async () => {
+  test("adding nodes is refused while an initial member has not joined", async () => {
     const d = onCloud();
     d.nodes.broken.add("C");
     await d.up({ wait: 0 });

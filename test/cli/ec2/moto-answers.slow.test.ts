@@ -4,7 +4,7 @@ import { contents, WHOLE } from "./support/moto-contents.ts";
 
 const LIMIT_MS = 280_000;
 
-describe.skipIf(whyNoMoto() !== null)("what AWS answers on the wire", () => {
+describe.skipIf(whyNoMoto() !== null)("HTTP error responses from AWS", () => {
   let moto: Moto;
   beforeAll(async () => {
     moto = await Moto.start();
@@ -14,7 +14,9 @@ describe.skipIf(whyNoMoto() !== null)("what AWS answers on the wire", () => {
   const up = ["up", "--yes", "--wait", "0", "--client-cidr", "198.51.100.7/32"];
   const isEc2 = (body: string): boolean => body.includes("Version=2016-11-15");
 
-  test("a refusal becomes one line on stderr, exit code 1, and no more", { timeout: LIMIT_MS }, async () => {
+  test("a request that AWS denies gives one line on stderr and exit code 1", {
+    timeout: LIMIT_MS,
+  }, async () => {
     moto.tap.answer = (body) =>
       body.includes("Action=AllocateAddress")
         ? ec2Error(403, "UnauthorizedOperation", "You are not authorized")
@@ -30,8 +32,8 @@ describe.skipIf(whyNoMoto() !== null)("what AWS answers on the wire", () => {
     expect(await contents(moto.env.AWS_ENDPOINT_URL!)).toEqual([]);
   });
 
-  test("a busy AWS is waited for", { timeout: LIMIT_MS }, async () => {
-    // Every third request, so that the SDK's own patience is not always enough.
+  test("up retries throttled requests and succeeds", { timeout: LIMIT_MS }, async () => {
+    // Throttle every third request, so that the SDK's own retries are not always enough.
     moto.tap.answer = (body, request) =>
       isEc2(body) && request % 3 === 0
         ? ec2Error(503, "RequestLimitExceeded", "Request limit exceeded.")

@@ -7,7 +7,7 @@ test.each([
   [["Y", "Z", "X"], "A1"],
   [["Z", "A1"], "B1"],
   [["Z1", "Z"], "A2"],
-])("after %j comes %s", (used, next) => {
+])("with the node ids %j in use, the next id is %s", (used, next) => {
   expect(nextNodeId(used)).toBe(next);
   expect(isNodeId(next)).toBe(true);
 });

@@ -49,7 +49,7 @@ describe("nodes are placed", () => {
     expect(zonesOf(more)).toBe(expected);
   });
 
-  test("into one subnet of a zone, always the same", () => {
+  test("placement always picks the same subnet in a zone that has several", () => {
     const twice = [
       { zone: "1a", subnetId: "subnet-2" },
       { zone: "1a", subnetId: "subnet-1" },

@@ -113,7 +113,7 @@ const instance = (node: "A" | "B" | "C", change: Partial<FoundInstance>): FoundI
   WHOLE.instances.map((one) => (one.node === node ? { ...one, ...change } : one));
 
 describe("up", () => {
-  test("makes everything, and in an order in which each step has what it needs", () => {
+  test("up plans to create all resources in dependency order", () => {
     const record = { ...RECORD, nodes: RECORD.nodes.map((one) => ({ ...one, privateAddress: null })) };
     const steps = up(NOTHING, { record, clientCidrs: ["198.51.100.7/32"] });
     expect(steps).toEqual([
@@ -140,7 +140,7 @@ describe("up", () => {
     ]);
   });
 
-  test("has nothing to do for a cluster that lacks nothing", () => {
+  test("up plans no steps for a complete cluster", () => {
     expect(up(WHOLE)).toEqual([]);
     expect(up(WHOLE, { clientCidrs: ["198.51.100.7/32"] })).toEqual([]);
   });
@@ -208,32 +208,32 @@ describe("up", () => {
       ["end-replacement A"],
     ],
   ];
-  test.each(lacking)("repairs a cluster that lacks %s", (_, found, steps) => {
+  test.each(lacking)("up repairs a cluster that lacks %s", (_, found, steps) => {
     expect(up({ ...WHOLE, ...found })).toEqual(steps);
   });
 
-  test("admits the given addresses, and keeps those admitted before", () => {
+  test("up opens the port to the given addresses, and keeps the addresses allowed earlier", () => {
     expect(up(WHOLE, { clientCidrs: ["10.0.0.0/8"] })).toEqual(["open-port 10.0.0.0/8"]);
   });
 
-  test("takes no public addresses where they are not wanted", () => {
+  test("up allocates no public addresses for a private cluster", () => {
     const record = { ...RECORD, isPrivate: true };
     const found = { ...WHOLE, record, addresses: [] };
     expect(up(found, { record })).toEqual([]);
   });
 
-  test("refuses a name that a foreign resource has, before the first step", () => {
+  test("up fails before its first step if a resource outside the cluster has a name that it needs", () => {
     expect(() => up({ ...NOTHING, foreign: ["the IAM role raft-lite-x"] })).toThrow(
       /the IAM role raft-lite-x exists and does not belong to this cluster: choose another --name/,
     );
   });
 
-  test("refuses a node that ran and has lost its data: the cluster would not take it", () => {
+  test("up fails if a node that has run before has lost its data volume", () => {
     const found = { ...WHOLE, volumes: without(WHOLE.volumes, "B") };
     expect(() => up(found)).toThrow(/the data volume of B is gone/);
   });
 
-  test("refuses to choose between two volumes of one node", () => {
+  test("up refuses to choose between two unattached volumes of one node", () => {
     const twin = { ...WHOLE.volumes[1]!, id: "vol-twin", instanceId: null };
     const used = { ...WHOLE, volumes: [twin, ...WHOLE.volumes] };
     expect(up(used)).toEqual([]);
@@ -241,7 +241,7 @@ describe("up", () => {
     expect(() => up(free)).toThrow(/2 data volumes carry the id B \(vol-twin, vol-B\)/);
   });
 
-  test("takes the instance on the node's interface, not a copy with the same tags", () => {
+  test("up identifies a node's instance by its network interface, and ignores a copy with the same tags", () => {
     const copy = { ...WHOLE.instances[1]!, id: "i-copy" };
     const found = { ...WHOLE, instances: [copy, ...WHOLE.instances] };
     expect(up(found)).toEqual([]);
@@ -254,7 +254,7 @@ describe("up", () => {
     ]);
   });
 
-  test("reports unexpected rules and instance types, and leaves them unchanged", () => {
+  test("up reports unexpected rules and instance types, and leaves them unchanged", () => {
     const found: FoundResources = {
       ...WHOLE,
       group: {
@@ -281,39 +281,39 @@ describe("replace", () => {
     interfaces: WHOLE.interfaces.map((one) => (one.node === "A" ? { ...one, replaced } : one)),
   });
 
-  test("marks the instance before it ends it", () => {
+  test("replace marks the instance before terminating it", () => {
     expect(planReplace("A", WHOLE).map(short)).toEqual(["begin-replacement A", "terminate-instances"]);
   });
 
-  test("goes on with a replacement that was interrupted before the end of the old instance", () => {
+  test("replace resumes a run that was interrupted before the old instance was terminated", () => {
     expect(planReplace("A", marked("i-A")).map(short)).toEqual(["terminate-instances"]);
   });
 
-  test("does not end the new instance of one that was interrupted later", () => {
+  test("a resumed replace does not terminate the new instance", () => {
     expect(planReplace("A", marked("i-old"))).toEqual([]);
     expect(planReplace("A", { ...marked("i-A"), instances: without(WHOLE.instances, "A") })).toEqual([]);
   });
 });
 
 describe("authorize", () => {
-  test("allows the new address before it removes the old one", () => {
+  test("authorize allows the new address before it removes the old one", () => {
     expect(planAuthorize(["192.0.2.1/32"], false, WHOLE).map(short)).toEqual([
       "open-port 192.0.2.1/32",
       "close-port 198.51.100.7/32",
     ]);
   });
 
-  test("keeps the other addresses if it is told to", () => {
+  test("authorize keeps the other addresses on request", () => {
     expect(planAuthorize(["192.0.2.1/32"], true, WHOLE).map(short)).toEqual(["open-port 192.0.2.1/32"]);
   });
 
-  test("has nothing to do for an address that is already allowed", () => {
+  test("authorize plans no steps for an address that is already allowed", () => {
     expect(planAuthorize(["198.51.100.7/32"], false, WHOLE)).toEqual([]);
   });
 });
 
 describe("destroy", () => {
-  test("deletes a resource after those that use it, and the record last", () => {
+  test("destroy deletes resources in reverse dependency order, and the cluster record last", () => {
     expect(planDestroy(WHOLE, true).map(short)).toEqual([
       "terminate-instances",
       ...IDS.map((id) => `release-address eipalloc-${id}`),
@@ -328,7 +328,7 @@ describe("destroy", () => {
     ]);
   });
 
-  test("keeps data volumes unless told otherwise", () => {
+  test("destroy keeps data volumes by default", () => {
     expect(
       planDestroy(WHOLE, false)
         .map(short)
@@ -337,7 +337,7 @@ describe("destroy", () => {
     expect(planDestroy({ ...NOTHING, volumes: WHOLE.volumes }, false)).toEqual([]);
   });
 
-  test("has nothing to do if no resource exists", () => {
+  test("destroy plans no steps if no resource exists", () => {
     expect(planDestroy(NOTHING, true)).toEqual([]);
   });
 });

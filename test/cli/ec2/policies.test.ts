@@ -108,19 +108,19 @@ describe("the operator's policy", () => {
     expect(isAllowed(operator, action, resource, context)).toBe(false);
   });
 
-  test("covers every request that the program makes", () => {
+  test("the operator's policy covers every AWS request that the CLI makes", () => {
     const requested = requestedActions();
     expect(requested.length).toBeGreaterThan(40);
     const allowed = actionsOf(operator);
     expect(requested.filter((action) => !allowed.has(action))).toEqual([]);
   });
 
-  test("covers every action of S3 that the program names in an error", () => {
+  test("the operator's policy covers every S3 action that an error message names", () => {
     const allowed = actionsOf(operator);
     for (const action of Object.values(S3_ACTIONS)) expect(allowed).toContain(`s3:${action}`);
   });
 
-  test("has no wildcard among its actions, and * as a resource only for looking at one region", () => {
+  test("the operator's policy has no wildcard action, and uses resource * only for reads in one region", () => {
     for (const { Sid, Effect, Action, Resource, Condition } of operator.Statement) {
       expect(Effect).toBe("Allow");
       for (const action of many(Action)) expect(action, Sid).toMatch(/^[a-z0-9]+:[A-Za-z]+$/);
@@ -138,7 +138,7 @@ describe("the operator's policy", () => {
     expect(sids.join("")).toMatch(/^[A-Za-z0-9]+$/);
   });
 
-  test("names every action once or for different resources", () => {
+  test("the operator's policy has no duplicate permissions", () => {
     const seen = new Set<string>();
     for (const { Action, Resource, Condition } of operator.Statement) {
       for (const action of many(Action)) {
@@ -155,16 +155,19 @@ describe("the operator's policy", () => {
     ["aws", "ap-southeast-2"],
     ["aws-us-gov", "us-gov-west-1"],
     ["aws-cn", "cn-northwest-1"],
-  ])("fits in a managed policy in %s with the longest names", (partition, region) => {
-    const text = operatorPolicy({ id: ACCOUNT, region, partition, cluster: "x".repeat(24) });
-    expect(text.replace(/\s/g, "").length).toBeLessThanOrEqual(6144);
-    expect(text).toContain(`arn:${partition}:`);
-    expect(text).not.toMatch(/arn:(?!aws-us-gov:|aws-cn:)aws-/);
-  });
+  ])(
+    "the operator's policy fits the size limit of a managed policy in %s, with the longest names",
+    (partition, region) => {
+      const text = operatorPolicy({ id: ACCOUNT, region, partition, cluster: "x".repeat(24) });
+      expect(text.replace(/\s/g, "").length).toBeLessThanOrEqual(6144);
+      expect(text).toContain(`arn:${partition}:`);
+      expect(text).not.toMatch(/arn:(?!aws-us-gov:|aws-cn:)aws-/);
+    },
+  );
 });
 
 describe("the instances' policy", () => {
-  test("lets the agent, the node's secret and the bundles be reached, and nothing else", () => {
+  test("the instance policy allows only the SSM agent's requests and reading the secret and the bundles", () => {
     expect(isAllowed(instance, "ssm:GetParameter", `${parameter}/demo/secret`)).toBe(true);
     expect(isAllowed(instance, "s3:GetObject", `${bucket}/bundles/ab.tar.gz`)).toBe(true);
     expect(isAllowed(instance, "ssm:UpdateInstanceInformation", ec2("instance"))).toBe(true);
@@ -179,7 +182,7 @@ describe("the instances' policy", () => {
     ]);
   });
 
-  test("is the same text for the same cluster, and small enough for an inline policy", () => {
+  test("the instance policy is deterministic, and small enough for an inline policy", () => {
     expect(instancePolicy(place)).toBe(instancePolicy({ ...place }));
     expect(JSON.stringify(instance).length).toBeLessThan(10_240);
   });
@@ -188,7 +191,7 @@ describe("the instances' policy", () => {
     ["aws", "ec2.amazonaws.com"],
     ["aws-us-gov", "ec2.amazonaws.com"],
     ["aws-cn", "ec2.amazonaws.com.cn"],
-  ])("in %s is for a role that only %s takes on", (partition, Service) => {
+  ])("in partition %s, only %s may assume the instance role", (partition, Service) => {
     expect(JSON.parse(trustPolicy(partition)).Statement).toEqual([
       { Effect: "Allow", Principal: { Service }, Action: "sts:AssumeRole" },
     ]);

@@ -4,7 +4,7 @@ import { costLines, costSoFar, estimateCost, PRICES_OF } from "../../../cli/ec2/
 const usual = { nodes: 3, instanceType: "t3.small", dataGb: 10, isPrivate: false };
 
 describe("what a cluster costs", () => {
-  test("is the sum of instances, volumes and addresses", () => {
+  test("the cost estimate is the sum of instances, volumes and addresses", () => {
     const estimate = estimateCost(usual);
     expect(estimate.items.map(({ what, usdPerMonth }) => [what, usdPerMonth?.toFixed(3)])).toEqual([
       ["3 × t3.small", "45.552"],
@@ -25,7 +25,7 @@ describe("what a cluster costs", () => {
     expect(estimateCost(billed).usdPerMonth).toBeCloseTo(usdPerMonth, 6);
   });
 
-  test("leaves out what has no price, and says so", () => {
+  test("the cost estimate omits and flags items with an unknown price", () => {
     const estimate = estimateCost({ ...usual, instanceType: "x9.mega" });
     expect(estimate.usdPerMonth).toBeCloseTo(15.27, 6);
     expect(estimate.unknown).toEqual(["3 × x9.mega"]);
@@ -45,7 +45,7 @@ describe("what a cluster costs", () => {
     },
   );
 
-  test("is shown with the list's region and date, what is not in it, and that it is an estimate", () => {
+  test("the printed estimate states the price list's region and date, and what it excludes", () => {
     expect(costLines(estimateCost(usual), "us-east-1")).toEqual([
       "3 × t3.small             $45.55",
       "54 GB of gp3 volumes      $4.32",
@@ -74,11 +74,11 @@ describe("what a node has cost so far", () => {
     // A minute is the least that is billed; a clock behind AWS's must not give a negative amount.
     ["2026-03-01T00:00:10Z", hour / 60],
     ["2026-02-28T23:00:00Z", hour / 60],
-  ])("until %s", (now, usd) => {
+  ])("a node's accrued cost is correct at %s", (now, usd) => {
     expect(costSoFar(node, since, Date.parse(now))).toBeCloseTo(usd, 9);
   });
 
-  test("is not known for a type without a price, or without a time", () => {
+  test("the accrued cost is null for an unknown instance type or start time", () => {
     expect(costSoFar({ ...node, instanceType: "x9.mega" }, since, Date.now())).toBe(null);
     expect(costSoFar(node, "-", Date.now())).toBe(null);
   });

@@ -33,7 +33,7 @@ async function settled<T>(work: Promise<T>): Promise<T> {
 }
 
 describe("progress without a terminal", () => {
-  test("is one line a task, when it is done, with its time", async () => {
+  test("without a terminal, each task prints one line with its duration when it finishes", async () => {
     const { progress, text } = display();
     const result = progress.task("create network interface of A", async (note) => {
       await sleep(3200);
@@ -48,14 +48,14 @@ describe("progress without a terminal", () => {
     expect(text()).toBe("    3.2 s  create network interface of A (eni-0a)\nAll there.\n");
   });
 
-  test("says what failed, and passes the failure on", async () => {
+  test("a failed task prints FAILED and rethrows the error", async () => {
     const { progress, text } = display();
     const failing = progress.task("create volume of B", () => Promise.reject(new Error("no capacity")));
     await expect(settled(failing)).rejects.toThrow("no capacity");
     expect(text()).toBe("    0.0 s  FAILED: create volume of B\n");
   });
 
-  test("names a long task every ten seconds, with its current note", async () => {
+  test("a long task is printed every ten seconds, with its current note", async () => {
     const { progress, text } = display();
     const waiting = progress.task("wait for a leader", async (note) => {
       note("no node answers yet");
@@ -73,7 +73,7 @@ describe("progress without a terminal", () => {
     ]);
   });
 
-  test("says at the end what was not finished, once, and nothing after it", async () => {
+  test("closing the display lists unfinished tasks once, and nothing is printed afterwards", async () => {
     const { progress, text } = display();
     const late = progress.task("terminate A", () => sleep(60_000));
     await vi.advanceTimersByTimeAsync(2000);
@@ -85,7 +85,7 @@ describe("progress without a terminal", () => {
     expect(text()).toBe(atClose);
   });
 
-  test("is made printable, and in no colour", async () => {
+  test("without a terminal, control characters are escaped and no colour is used", async () => {
     vi.stubEnv("NO_COLOR", "");
     const { progress, text } = display();
     await progress.task("evil\u001b[2J\n", async (note) => note("\u0007"));
@@ -93,7 +93,7 @@ describe("progress without a terminal", () => {
     expect(text()).toBe("    0.0 s  evil\\u001b[2J\\n (\\u0007)\nx\\u001b[31m\n");
   });
 
-  test("goes on when its reader has left", async () => {
+  test("tasks continue after the output fails with EPIPE", async () => {
     const events = new EventEmitter();
     const stream = {
       write: () => events.emit("error", new Error("EPIPE")),
@@ -105,7 +105,7 @@ describe("progress without a terminal", () => {
 });
 
 describe("progress on a terminal", () => {
-  test("keeps what runs at the bottom, and lets what is done move up", async () => {
+  test("on a terminal, running tasks are shown below finished tasks", async () => {
     const { progress, written } = display({ isTTY: true });
     const first = progress.task("create A", () => sleep(1000));
     const second = progress.task("create B", () => sleep(2000));
@@ -119,7 +119,7 @@ describe("progress on a terminal", () => {
     expect(screen(written)).toEqual(["    1.0 s  create A", "Half.", "    2.0 s  create B"]);
   });
 
-  test("draws no line that the terminal would wrap, and leaves all of it standing", async () => {
+  test("a running task's line is cut to the terminal's width, and printed in full when it finishes", async () => {
     const { progress, written } = display({ isTTY: true, columns: 40 });
     const title = "wait for a leader and for all nodes, which takes a while";
     const task = progress.task(title, () => sleep(500));
@@ -142,7 +142,7 @@ describe("progress on a terminal", () => {
     expect(screen(written).map((line) => line.at(-1))).toEqual(["a", "b", "c", "d", "e", "f"]);
   });
 
-  test("draws nothing while nothing runs, or while the terminal takes no output", async () => {
+  test("nothing is drawn while no task runs, or while the terminal's output is blocked", async () => {
     const { progress, written, stream } = display({ isTTY: true });
     await vi.advanceTimersByTimeAsync(1000);
     expect(written).toEqual([]);

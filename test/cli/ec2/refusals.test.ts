@@ -197,7 +197,7 @@ const NEEDED = [
   "ec2:AttachVolume",
 ];
 
-test("a launch that is refused for want of another permission: that one is named", async () => {
+test("a launch that is denied for lack of iam:PassRole reports that permission", async () => {
   const d = onCloud();
   const message =
     "You are not authorized to perform this operation. User: arn:aws:iam::123456789012:user/operator is not authorized to perform: iam:PassRole on resource: arn:aws:iam::123456789012:role/x because no identity-based policy allows the iam:PassRole action. Encoded authorization failure message: AbC";
@@ -212,20 +212,23 @@ test("a launch that is refused for want of another permission: that one is named
 });
 
 describe("without one permission", () => {
-  test.each(NEEDED)("%s: it is named, and with it the same line goes on to the end", async (action) => {
-    const d = onCloud();
-    d.cloud.misbehaviour.denied.add(action);
-    const { error, code } = await d.up();
-    expect(code).toBeNull();
-    expect((error as RaftLiteError).code).toBe("not-permitted");
-    expect(error?.message).toContain(`not permitted: ${IAM_NAMES[action] ?? action}`);
-    expect(untagged(d.cloud, "raft-cluster", "raft-lite").filter((one) => !one.startsWith("bucket"))).toEqual(
-      [],
-    );
-    d.cloud.misbehaviour.denied.clear();
-    expect((await d.up()).error).toBeNull();
-    expect(untagged(d.cloud, "raft-cluster", "raft-lite")).toEqual([]);
-  });
+  test.each(NEEDED)(
+    "up names the missing permission %s, and a rerun succeeds once it is granted",
+    async (action) => {
+      const d = onCloud();
+      d.cloud.misbehaviour.denied.add(action);
+      const { error, code } = await d.up();
+      expect(code).toBeNull();
+      expect((error as RaftLiteError).code).toBe("not-permitted");
+      expect(error?.message).toContain(`not permitted: ${IAM_NAMES[action] ?? action}`);
+      expect(
+        untagged(d.cloud, "raft-cluster", "raft-lite").filter((one) => !one.startsWith("bucket")),
+      ).toEqual([]);
+      d.cloud.misbehaviour.denied.clear();
+      expect((await d.up()).error).toBeNull();
+      expect(untagged(d.cloud, "raft-cluster", "raft-lite")).toEqual([]);
+    },
+  );
 });
 
 /** Where the permission's name is not the operation's. */

@@ -13,7 +13,7 @@ const RUNS = 200;
 const INSTANCE_ENDS_WHILE_ATTACHING = 984_783_580;
 /** In this one a connection is cut after three throttled attempts. */
 const CUT_AFTER_THROTTLING = 387_577_322;
-/** Runs of one command until it has come through. */
+/** The maximum number of attempts at one command. */
 const MAX_ATTEMPTS = 12;
 
 let mocked: ReturnType<typeof mockClients> | undefined;
@@ -29,7 +29,7 @@ const WEATHER = [
   "changed-meanwhile",
 ];
 
-/** A cloud that has its ways, and a program that dies now and then. */
+/** Returns a deployment on a simulated AWS with random faults. */
 function roughDeployment(seed: number, random: Random): Deployment {
   mocked?.restore();
   const d = new Deployment({

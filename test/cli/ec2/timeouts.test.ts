@@ -11,14 +11,14 @@ describe("a request that AWS throttles or defers is retried", () => {
     ["iam", "PutRolePolicy", "ConcurrentModificationException", 409],
     ["ec2", "CreateTags", "ConcurrentTagAccess", 400],
   ] as const;
-  test.each(put)("%s:%s with %s", async (service, operation, code, status) => {
+  test.each(put)("up retries %s:%s after the error %s", async (service, operation, code, status) => {
     const d = onCloud();
     const error = { code, message: "Try again.", status };
     d.cloud.misbehaviour.refuse(service, operation, error, { times: 4 });
     expect(await d.up()).toMatchObject({ code: 0, error: null });
   });
 
-  test("a request that is deferred for too long is reported as such, and not as a quota", async () => {
+  test("persistent throttling is reported as aws-busy, not as an exceeded quota", async () => {
     const d = onCloud();
     const error = { code: "RequestLimitExceeded", message: "Request limit exceeded.", status: 503 };
     d.cloud.misbehaviour.refuse("ec2", "CreateVolume", error);
@@ -57,11 +57,11 @@ describe("a node that does not come up: the last lines of its console", () => {
       .map(({ input }) => input.Latest);
   }
 
-  test("as they are now", async () => {
+  test("up fetches the latest console output of a node that fails to start", async () => {
     expect(await upWithout(true)).toEqual([true]);
   });
 
-  test("as they were earlier, if the instance type has no current output", async () => {
+  test("up falls back to older console output if the instance type has no live output", async () => {
     expect(await upWithout(false)).toEqual([true, false]);
   });
 });

@@ -7,7 +7,7 @@ const PARAMETERS = "/raft-lite/raft-lite";
 const DAY_MS = 86_400_000;
 const schemes = (d: Deployment) => [...new Set(d.nodes.nodes().map(({ launched }) => launched.scheme))];
 
-test("keys are in encrypted parameters alone, and no instance may read the CA's", async () => {
+test("private keys are stored only in encrypted parameters, and no instance may read the CA's key", async () => {
   const d = onCloud();
   const shown = (await d.up()).stdout + (await d.ca()).stdout;
   const { userData, profile } = instanceOf(d, "A");
@@ -22,7 +22,7 @@ test("keys are in encrypted parameters alone, and no instance may read the CA's"
   expect(new X509Certificate(node!.value).verify(printed.publicKey)).toBe(true);
 });
 
-test("new nodes come under the same CA", async () => {
+test("replacing and adding nodes keeps the same CA", async () => {
   const d = await running();
   const { stdout } = await d.ca();
   expect(await d.replace("B", { newNode: true })).toMatchObject({ code: 0 });
@@ -31,7 +31,7 @@ test("new nodes come under the same CA", async () => {
 });
 
 test.each(["certificate", "ca"])(
-  "a deleted %s is made again, and reaches the running nodes",
+  "up recreates a deleted %s parameter and updates the running nodes",
   async (name) => {
     const d = await running();
     d.cloud.ssm.parameters.delete(`${PARAMETERS}/${name}`);
@@ -41,7 +41,7 @@ test.each(["certificate", "ca"])(
   },
 );
 
-test("a cluster whose record is of an earlier version stays without TLS", async () => {
+test("a cluster that an earlier release created without TLS stays without TLS", async () => {
   const made = (await running()).cloud.ssm.parameters.get(`${PARAMETERS}/cluster`)!;
   const d = onCloud();
   d.cloud.ssm.parameters.set(made.name, { ...made, value: made.value.replace('"hasTls":true,', "") });
@@ -52,7 +52,7 @@ test("a cluster whose record is of an earlier version stays without TLS", async 
   expect((await d.ca()).error?.message).toContain("made without TLS");
 });
 
-test("the certificate lasts as long as Macs allow, and in its last year up renews it", async () => {
+test("the certificate is valid for 825 days, the limit of macOS, and up renews it in its last year", async () => {
   const d = await running();
   const { validFromDate, validToDate } = new X509Certificate(
     d.cloud.ssm.parameters.get(`${PARAMETERS}/certificate`)!.value,
@@ -67,7 +67,7 @@ test("the certificate lasts as long as Macs allow, and in its last year up renew
   expect((await d.up()).stdout).toContain("nothing to do");
 });
 
-test("a renewal that was interrupted before the nodes had it is made again", async () => {
+test("a certificate renewal that was interrupted before it reached the nodes is repeated", async () => {
   const d = await running();
   const name = `${PARAMETERS}/certificate`;
   const { parameters } = d.cloud.ssm;

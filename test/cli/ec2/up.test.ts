@@ -17,7 +17,7 @@ const sources = (d: Deployment): string[] =>
   ingress(d.cloud).map((rule) => rule.replace(/^\S+ /, "").replace(/sg-\w+/, "itself"));
 
 describe("up", () => {
-  test("makes a cluster of three in three zones, and a second one has nothing to do", async () => {
+  test("up creates three nodes in three zones, and a second up does nothing", async () => {
     const d = onCloud();
     const first = await d.up();
     expect(first).toMatchObject({ code: 0, error: null });
@@ -32,13 +32,13 @@ describe("up", () => {
     expect(changes(d)).toHaveLength(before);
   });
 
-  test("opens the clients' port to the operator alone and the nodes' to themselves, and nothing else", async () => {
+  test("up opens the client port only to the operator, and the peer port only to the nodes", async () => {
     const d = onCloud();
     await d.up();
     expect(sources(d)).toEqual(["tcp 7000-7000 itself", "tcp 8000-8000 198.51.100.7/32"]);
   });
 
-  test("opens it to all addresses where that is asked for, and says so", async () => {
+  test("up opens the client port to all addresses on request, with a warning", async () => {
     const d = onCloud();
     const { stdout } = await d.up({ clientCidr: "0.0.0.0/0,10.1.0.0/16" });
     expect(sources(d)).toEqual([
@@ -49,13 +49,13 @@ describe("up", () => {
     expect(stdout).toContain("open to every address");
   });
 
-  test("refuses a wrong block of addresses before it asks AWS anything", async () => {
+  test("up rejects an invalid CIDR block before any AWS request", async () => {
     const d = onCloud();
     expect((await d.up({ clientCidr: "10.1.2.3/16" })).error?.message).toContain("10.1.0.0/16");
     expect(d.cloud.calls).toEqual([]);
   });
 
-  test("instances ask for a token of their metadata, at one hop, and every volume is encrypted gp3", async () => {
+  test("instances require IMDSv2 with a hop limit of 1, and every volume is encrypted gp3", async () => {
     const d = onCloud();
     await d.up();
     for (const { metadata } of d.cloud.ec2.instances.all.values()) {
@@ -81,7 +81,7 @@ describe("up", () => {
     expect(leaks(d.cloud, secret!.value)).toEqual([]);
   });
 
-  test("five nodes: no majority in a zone, and the user data still fits", async () => {
+  test("with five nodes, no zone holds a majority and the user data stays within its limit", async () => {
     const d = onCloud({ zones: ["a", "b", "c"] });
     d.cloud.ec2.catalogue.maxElasticIps = 5;
     expect((await d.up({ requested: { nodes: 5 } })).code).toBe(0);
@@ -93,7 +93,7 @@ describe("up", () => {
     expect(d.nodes.nodes().map(({ problem }) => problem)).toEqual([null, null, null, null, null]);
   });
 
-  test("goes into the subnets that it is given", async () => {
+  test("up places the nodes in the given subnets", async () => {
     const d = onCloud({ hasDefaultVpc: false });
     const { network } = d.cloud.ec2;
     const vpc = network.addVpc("10.9.0.0/16", false);
@@ -104,7 +104,7 @@ describe("up", () => {
     expect([...d.cloud.ec2.interfaces.all.values()].map(({ subnetId }) => subnetId)).toEqual(subnets);
   });
 
-  test("without public addresses, where none are wanted", async () => {
+  test("up --private allocates no public addresses", async () => {
     const d = onCloud();
     d.nodes.operator = "172.31.200.1";
     expect((await d.up({ requested: { private: true } })).code).toBe(0);
@@ -114,7 +114,7 @@ describe("up", () => {
     expect(inventory(d.cloud)).toEqual([]);
   });
 
-  test("without public addresses from outside, asking the nodes by way of Systems Manager", async () => {
+  test("from outside the VPC, up and status query a private cluster through Systems Manager", async () => {
     const d = onCloud();
     expect(await d.up({ requested: { private: true } })).toMatchObject({ code: 0, error: null });
     const { code, stdout } = await d.status();
@@ -126,7 +126,7 @@ describe("up", () => {
     );
   });
 
-  test("in a region that a bucket must be told of, and on the other processor", async () => {
+  test("up works outside us-east-1 and with an ARM instance type", async () => {
     const d = onCloud({ region: "eu-central-1" });
     expect((await d.up({ requested: { instanceType: "t4g.small" } })).code).toBe(0);
     expect([...d.cloud.s3.buckets.keys()]).toEqual(["raft-lite-raft-lite-123456789012-eu-central-1"]);
@@ -142,7 +142,7 @@ describe("up", () => {
     expect(inventory(d.cloud)).toEqual([]);
   });
 
-  test("asks first, and changes nothing where the answer is no", async () => {
+  test("up asks for confirmation and changes nothing if declined", async () => {
     const d = onCloud();
     d.answer = false;
     const { code, stdout } = await d.up({ yes: false });
@@ -162,7 +162,7 @@ describe("up", () => {
     expect(stderr).toContain("instance of A");
   });
 
-  test("--json gives one document of a failure, too", async () => {
+  test("up --json also prints a failure as one JSON document", async () => {
     const d = onCloud();
     d.nodes.broken.add("B");
     const late = await d.up({ json: true, wait: 10 });
@@ -177,7 +177,7 @@ describe("up", () => {
     expect(JSON.parse(stdout)).toMatchObject({ cluster: "raft-lite", error: { code: "not-permitted" } });
   });
 
-  test("if a node does not come up: shows its console, keeps all resources, and a later run has nothing to do", async () => {
+  test("if a node fails to start, up shows its console output and keeps all resources", async () => {
     const d = onCloud();
     d.nodes.broken.add("B");
     const started = d.cloud.world.now;
@@ -208,7 +208,7 @@ describe("up", () => {
     ["another instance type", { instanceType: "m7i.large" }, /replace NODE --instance-type m7i\.large/],
     ["other volumes", { dataGb: 20 }, /--data-gb/],
     ["no public addresses", { private: true }, /--private/],
-  ])("%s than the cluster has is refused, and changes nothing", async (_, requested, says) => {
+  ])("up refuses a change to an existing cluster: %s", async (_, requested, says) => {
     const d = onCloud();
     await d.up();
     const before = changes(d).length;
@@ -218,7 +218,7 @@ describe("up", () => {
     expect(changes(d)).toHaveLength(before);
   });
 
-  test("brings back what a user has ended, stopped, closed or detached", async () => {
+  test("up repairs resources that a user has terminated, stopped, closed or detached", async () => {
     const d = onCloud();
     await d.up();
     const [a, b] = [...d.cloud.ec2.instances.all.values()];
@@ -239,7 +239,7 @@ describe("up", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("keeps rules that a user has added, and reports them", async () => {
+  test("up keeps and reports security group rules that a user has added", async () => {
     const d = onCloud();
     await d.up();
     const [group] = [...d.cloud.ec2.network.groups.values()].filter(({ name }) => name !== "default");
@@ -248,7 +248,7 @@ describe("up", () => {
     expect(sources(d)).toContain("tcp 22-22 192.0.2.0/24");
   });
 
-  test("two clusters of one account know nothing of each other", async () => {
+  test("two clusters in one account do not affect each other", async () => {
     const d = onCloud();
     d.cloud.ec2.catalogue.maxElasticIps = 10;
     await d.up();
@@ -261,7 +261,7 @@ describe("up", () => {
 });
 
 describe("up against an emulator that lacks a feature", () => {
-  test("it ignores DryRun: the resources of a trial are deleted", async () => {
+  test("if an emulator ignores DryRun, up deletes the resources that its dry runs created", async () => {
     const d = onCloud();
     d.cloud.misbehaviour.ignoresDryRun = true;
     expect(await d.up()).toMatchObject({ code: 0, error: null });
@@ -276,7 +276,7 @@ describe("up against an emulator that lacks a feature", () => {
     [400, "InvalidAction"],
     [501, "InternalFailure"],
     [403, "UnauthorizedOperation"],
-  ])("it reports no quotas (%i %s): the allocation decides", async (status, code) => {
+  ])("up continues if the quota query fails with %i %s", async (status, code) => {
     const d = onCloud();
     d.cloud.misbehaviour.refuse("ec2", "DescribeAccountAttributes", {
       code,

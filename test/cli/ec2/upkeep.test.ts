@@ -33,7 +33,7 @@ async function calls(d: Deployment, run: () => Promise<unknown>): Promise<string
 }
 
 describe("replace", () => {
-  test("gives a node a new instance with the same addresses and the same data", async () => {
+  test("replace gives a node a new instance with the same addresses and data", async () => {
     const d = await running();
     const before = places(d);
     const old = instanceOf(d, "B");
@@ -43,7 +43,7 @@ describe("replace", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("and again: the token of the launch before is not used twice", async () => {
+  test("each replace launches a new instance with a new client token", async () => {
     const d = await running();
     const seen = new Set([instanceOf(d, "B").id]);
     for (let round = 0; round < 3; round++) {
@@ -53,7 +53,7 @@ describe("replace", () => {
     expect(seen.size).toBe(4);
   });
 
-  test("is refused where the others have no majority without it, unless forced", async () => {
+  test("replace needs --force if the other nodes have no majority", async () => {
     const d = await running();
     d.nodes.broken.add("A");
     const { error } = await d.replace("B");
@@ -64,7 +64,7 @@ describe("replace", () => {
     expect((await d.replace("B", { force: true })).code).toBe(0);
   });
 
-  test("is refused while another node is being replaced, unless forced", async () => {
+  test("replace needs --force while another node is being replaced", async () => {
     const d = await running();
     // The run on A dies once its instance is marked.
     const mark = (await calls(d, () => d.replace("A"))).indexOf("CreateTags") + 1;
@@ -78,7 +78,7 @@ describe("replace", () => {
     expect((await again.replace("B")).code).toBe(0);
   });
 
-  test("does not wait for nodes that cannot be reached from here", async () => {
+  test("replace does not wait for nodes that the operator cannot reach", async () => {
     const d = await running();
     d.nodes.operator = "203.0.113.99";
     const started = d.cloud.world.now;
@@ -90,19 +90,19 @@ describe("replace", () => {
     expect((await d.replace("B", { wait: 300 })).error?.message).toMatch(/^after 300 s: B: /);
   });
 
-  test("refuses an unknown node, and lists the known ones", async () => {
+  test("replace rejects an unknown node id and lists the known ids", async () => {
     const d = await running();
     expect((await d.replace("D")).error?.message).toMatch(/"D" is no node of the cluster: it has A, B, C/);
   });
 
-  test("with another instance type, which the cluster then has", async () => {
+  test("replace --instance-type also changes the cluster's recorded instance type", async () => {
     const d = await running();
     expect((await d.replace("A", { instanceType: "m7i.large" })).code).toBe(0);
     expect(instanceOf(d, "A").type).toBe("m7i.large");
     expect((await d.up()).stdout).toMatch(/note: B .*is a t3\.small and not a m7i\.large/);
   });
 
-  test("tells the new instance to join the cluster that is there", async () => {
+  test("replace configures the new instance to join the existing cluster", async () => {
     const d = await running();
     expect(d.nodes.nodes().map(({ launched }) => launched.joins)).toEqual([false, false, false]);
     await d.replace("B");
@@ -115,7 +115,7 @@ describe("replace", () => {
 });
 
 describe("update", () => {
-  test("brings a new version to all, the leader last, never two away at once", async () => {
+  test("update upgrades one node at a time, the leader last", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     expect(await d.update()).toMatchObject({ code: 0, error: null });
@@ -125,7 +125,7 @@ describe("update", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("stops at the first node that does not come back, and --rollback repairs it", async () => {
+  test("update stops at the first node that fails to restart, and --rollback repairs that node", async () => {
     const d = await running();
     const first = d.bundle.sha256;
     d.bundle = bundleOf("second");
@@ -138,7 +138,7 @@ describe("update", () => {
     expect(installed(d)).toEqual(new Set([first]));
   });
 
-  test("after one that stopped at its first node, the next one goes back to what the others ran", async () => {
+  test("a rollback skips the version of an update that failed at its first node", async () => {
     const d = await running();
     const first = d.bundle.sha256;
     d.bundle = bundleOf("second");
@@ -151,14 +151,14 @@ describe("update", () => {
     expect(installed(d)).toEqual(new Set([first]));
   });
 
-  test("without waiting for each node, the next one still waits until no node is away", async () => {
+  test("update --wait 0 still waits until all nodes are up before it updates the next node", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     expect(await d.update({ wait: 0 })).toMatchObject({ code: 0, error: null });
     expect(d.nodes.installs).toEqual(["B", "C", "A"]);
   });
 
-  test("begins with a node that is away, which the new version may fix", async () => {
+  test("update starts with a node that is down, because the new version may fix it", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     d.nodes.broken.add("C");
@@ -168,7 +168,7 @@ describe("update", () => {
     expect(d.nodes.installs).toEqual(["C", "B", "A"]);
   });
 
-  test("goes no further while another node is away", async () => {
+  test("update stops while another node is down", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     d.nodes.broken.add("B").add("C");
@@ -187,7 +187,7 @@ describe("update", () => {
     expect(installed(d)).toEqual(new Set([d.bundle.sha256]));
   });
 
-  test("does not undo what another run did while it asked", async () => {
+  test("update fails if another run changed the cluster during the confirmation prompt", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     const parameter = d.cloud.ssm.parameters.get("/raft-lite/raft-lite/cluster")!;
@@ -208,7 +208,7 @@ describe("update", () => {
 });
 
 describe("authorize", () => {
-  test("allows the operator's new address, and removes the old one", async () => {
+  test("authorize allows the operator's new address and removes the old one", async () => {
     const d = await running();
     d.nodes.operator = "192.0.2.9";
     expect((await d.status()).code).toBe(1);
@@ -219,7 +219,7 @@ describe("authorize", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("--add keeps the others", async () => {
+  test("authorize --add keeps the addresses that are already allowed", async () => {
     const d = await running();
     await d.authorize({ clientCidr: "10.0.0.0/8", add: true });
     expect(clients(d)).toEqual(["198.51.100.7/32", "10.0.0.0/8"]);
@@ -227,7 +227,7 @@ describe("authorize", () => {
 });
 
 describe("status", () => {
-  test("a table of instances and nodes, and exit code 1 without a quorum", async () => {
+  test("status prints a table of instances and nodes, and exits with 1 without a quorum", async () => {
     const d = await running();
     const { code, stdout } = await d.status();
     expect(code).toBe(0);
@@ -239,7 +239,7 @@ describe("status", () => {
     expect(await d.status()).toMatchObject({ code: 1, stdout: expect.stringContaining("no quorum") });
   });
 
-  test("of a cluster that does not exist: one line", async () => {
+  test("status fails with one line if the cluster does not exist", async () => {
     const d = onCloud();
     const { error } = await d.status();
     expect(error?.message).toMatch(/there is no cluster raft-lite in us-east-1/);
@@ -252,7 +252,7 @@ describe("command", () => {
     return `https://${d.cloud.ec2.interfaces.publicOf(interfaceId)?.address}:8000`;
   };
 
-  test("goes to the leader, and another node where that one is away, and says nothing itself", async () => {
+  test("ec2 command sends to the leader, or to another node if the leader is down, and adds no output", async () => {
     const d = await running();
     expect(await d.command("SET", "x=5")).toMatchObject({ code: 0, stdout: "", stderr: "" });
     d.nodes.broken.add("A");
@@ -263,14 +263,14 @@ describe("command", () => {
     ]);
   });
 
-  test("goes to the leader though another node has answered before it", async () => {
+  test("ec2 command sends to the leader even if a follower responded first", async () => {
     const d = await running();
     d.nodes.followers.add("A").add("B");
     expect((await d.command("SET x=5")).code).toBe(0);
     expect(d.sent).toEqual([[urlOf(d, "C"), "SET x=5"]]);
   });
 
-  test("if no node answers: one line that says how to get access", async () => {
+  test("ec2 command suggests ec2 authorize if no node responds", async () => {
     const d = await running();
     d.nodes.operator = "203.0.113.99";
     expect((await d.command("GET x")).error?.message).toMatch(/^no node answers here \(A: .*ec2 authorize/);
@@ -279,7 +279,7 @@ describe("command", () => {
 });
 
 describe("logs", () => {
-  test("of every node, with its id before each line", async () => {
+  test("logs prints the lines of all nodes, each prefixed with the node's id", async () => {
     const d = await running();
     const { code, stdout } = await d.logs();
     expect(code).toBe(0);
@@ -287,14 +287,14 @@ describe("logs", () => {
     expect(stdout).not.toContain("cursor");
   });
 
-  test("of one node alone, as it is", async () => {
+  test("logs for one node prints its lines without a prefix", async () => {
     const d = await running();
     const { stdout } = await d.logs({ node: "b" });
     expect(stdout.split("\n")).toContain(`a line of ${instanceOf(d, "B").id}`);
     expect(stdout).not.toContain(instanceOf(d, "A").id);
   });
 
-  test("-f continues after what it has shown, until it is stopped", async () => {
+  test("logs -f prints only new lines until it is stopped", async () => {
     const d = await running();
     const following = d.logs({ node: "A", follow: true });
     await d.cloud.clock.sleep(30_000);
@@ -306,7 +306,7 @@ describe("logs", () => {
     expect(lines.map((line) => line.startsWith("a line"))).toEqual(lines.map((_, at) => at === 0));
   });
 
-  test("of an instance that has not reported yet: one line that says so", async () => {
+  test("logs fails with instance-not-managed if the instance's SSM agent has not registered yet", async () => {
     const d = await running();
     d.cloud.world.pace = { ...d.cloud.world.pace, agentMs: 3_600_000 };
     const { error } = await d.logs({ node: "A" });

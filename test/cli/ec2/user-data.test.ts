@@ -39,7 +39,7 @@ function variablesOf(content: string): Record<string, string> {
   return Object.fromEntries(pairs.filter(([name]) => /^(RAFT|AWS)_/.test(name)));
 }
 
-test.skipIf(IS_WINDOWS)("a node is told who it is and whom it talks to", () => {
+test.skipIf(IS_WINDOWS)("the user data sets the node's id, ports and peers", () => {
   const content = contentOf(configOf(launchOf("B")), "/etc/raft-lite/node.env");
   const expected = {
     RAFT_CLUSTER: "abcdefghijklmnopqrstuvwx",
@@ -64,38 +64,35 @@ test.skipIf(IS_WINDOWS)("a node is told who it is and whom it talks to", () => {
   ).toEqual(expected);
 });
 
-test.skipIf(IS_WINDOWS)(
-  "a node that comes to a cluster joins it, and the others reach it where it says that it is",
-  () => {
-    const launched = (more: Partial<NodeLaunch>) =>
-      variablesOf(contentOf(configOf({ ...launchOf("B"), ...more }), "/etc/raft-lite/node.env"));
-    expect(launched({ joins: { replaces: "A" } })).toMatchObject({
-      RAFT_PEERS_FLAG: "--join",
-      RAFT_REPLACE_FLAG: "--replace=A",
-      RAFT_ADVERTISE: "http://172.31.100.11:7000",
-    });
-    const member = launched({ isFounded: true });
-    expect(member).toMatchObject({
-      RAFT_PEERS_FLAG: "--join",
-      RAFT_ADVERTISE: "http://203.0.113.10:8000",
-    });
-    expect(member.RAFT_REPLACE_FLAG).toBeUndefined();
-  },
-);
+test.skipIf(IS_WINDOWS)("the user data of a joining node sets --join and the advertised address", () => {
+  const launched = (more: Partial<NodeLaunch>) =>
+    variablesOf(contentOf(configOf({ ...launchOf("B"), ...more }), "/etc/raft-lite/node.env"));
+  expect(launched({ joins: { replaces: "A" } })).toMatchObject({
+    RAFT_PEERS_FLAG: "--join",
+    RAFT_REPLACE_FLAG: "--replace=A",
+    RAFT_ADVERTISE: "http://172.31.100.11:7000",
+  });
+  const member = launched({ isFounded: true });
+  expect(member).toMatchObject({
+    RAFT_PEERS_FLAG: "--join",
+    RAFT_ADVERTISE: "http://203.0.113.10:8000",
+  });
+  expect(member.RAFT_REPLACE_FLAG).toBeUndefined();
+});
 
-test("a request to keep the id is a file that the node can delete, and no flag of the unit", () => {
+test("--keep-id is passed as a file that the node can delete, not as a flag in the unit", () => {
   const usual = configOf({ ...launchOf("B"), isFounded: true });
   const asked = configOf({ ...launchOf("B"), isFounded: true, keepsId: true });
   expect([contentOf(usual, KEEP_ID_FILE), contentOf(asked, KEEP_ID_FILE)]).toEqual(["", "B\n"]);
   expect(asked.write_files.filter(({ path }) => path !== KEEP_ID_FILE)).toEqual(usual.write_files);
 });
 
-test.skipIf(IS_WINDOWS)("without a public address clients are told the private one", () => {
+test.skipIf(IS_WINDOWS)("a node without a public address advertises its private address", () => {
   const content = contentOf(configOf({ ...launchOf("B"), publicAddress: null }), "/etc/raft-lite/node.env");
   expect(variablesOf(content).RAFT_ADVERTISE).toBe("http://172.31.100.11:8000");
 });
 
-test("the last thing it does is to fetch the bundle, by its hash", () => {
+test("the user data ends by fetching the bundle by its hash", () => {
   const { bundle, region } = launchOf();
   const words = [bundle.bucket, `bundles/${SHA256}.tar.gz`, SHA256, "ap-southeast-2"];
   const config = configOf(launchOf());
@@ -104,8 +101,8 @@ test("the last thing it does is to fetch the bundle, by its hash", () => {
   expect(installLine(bundle, region)).toBe(`/opt/raft-lite/fetch ${words.join(" ")}`);
 });
 
-describe("as cloud-init reads it", () => {
-  test("it holds nothing but keys that cloud-init knows", () => {
+describe("the user data as a cloud-init document", () => {
+  test("the user data has only keys that cloud-init knows", () => {
     for (const id of NODE_IDS) {
       const config = configOf(launchOf(id, 5));
       expect(Object.keys(config)).toEqual(["write_files", "runcmd"]);
@@ -118,7 +115,7 @@ describe("as cloud-init reads it", () => {
     }
   });
 
-  test.skipIf(IS_WINDOWS)("every line of a script arrives as it is", () => {
+  test.skipIf(IS_WINDOWS)("scripts embedded in the user data stay valid bash", () => {
     const config = configOf(launchOf());
     for (const path of ["/opt/raft-lite/boot", "/opt/raft-lite/fetch"]) {
       const script = join(directory, "script");
@@ -128,7 +125,7 @@ describe("as cloud-init reads it", () => {
     }
   });
 
-  test.skipIf(!has("cloud-init"))("its schema is kept", () => {
+  test.skipIf(!has("cloud-init"))("the user data passes cloud-init's schema check", () => {
     for (const launch of [launchOf("A", 5), launchOf()]) {
       const file = join(directory, "user-data");
       writeFileSync(file, userData(launch));
@@ -138,13 +135,13 @@ describe("as cloud-init reads it", () => {
   });
 });
 
-describe("its size", () => {
-  test("leaves room with five nodes and the longest names", () => {
+describe("the size of the user data", () => {
+  test("the user data stays under half of EC2's limit with five nodes and the longest names", () => {
     const size = Buffer.byteLength(userData(launchOf("A", 5)));
     expect(size).toBeLessThan(USER_DATA_LIMIT_BYTES / 2);
   });
 
-  test("is refused where EC2 would", () => {
+  test("user data above EC2's size limit is rejected", () => {
     const launch = { ...launchOf(), cluster: "x".repeat(USER_DATA_LIMIT_BYTES) };
     expect(() => userData(launch)).toThrow(
       expect.objectContaining({
@@ -170,7 +167,7 @@ describe("a value that a shell would change is refused", () => {
     );
   });
 
-  test("in the line that updates, too", () => {
+  test("the update's install command also rejects a value that is unsafe in a shell", () => {
     expect(() => installLine({ ...launchOf().bundle, bucket: "a b" }, "us-east-1")).toThrow(
       /^bucket: "a b" cannot/,
     );

@@ -29,7 +29,7 @@ function results(plays: readonly Play[], unchosen: readonly Scenario[] = []): st
   });
 }
 
-test("a fault fails the first scenario that shows it, and those that are about it", () => {
+test("a fault fails the first scenario that shows it, and the scenarios that test for that fault", () => {
   expect(
     results([
       [replication, "catches-up"],
@@ -42,7 +42,7 @@ test("a fault fails the first scenario that shows it, and those that are about i
   ).toEqual(["catches-up", "held", "catches-up", "left out", "left out", "answers"]);
 });
 
-test("a win with an old log fails its own scenario, also where only an earlier one has shown it", () => {
+test("an election won with a stale log fails the scenario for that rule, even if only an earlier scenario showed it", () => {
   const early: Play = [partitionedFollower, "leader-is-complete"];
   expect(results([early, [staleCandidate, null]])).toEqual(["left out", "leader-is-complete"]);
   expect(results([early], [staleCandidate])).toEqual(["left out"]);

@@ -43,18 +43,21 @@ async function scripted(faults: (nodes: Nodes) => Partial<LabHarness>): Promise<
 test.each([
   ["A", "taken as the leader"],
   ["B", "received as a follower"],
-])("the restart finds that %s does not save what it has %s", async (forgetful, how) => {
-  const cluster = await scripted(({ logs }) => ({
-    async crash(id) {
-      if (id === forgetful) logs[id]!.pop();
-    },
-  }));
-  const run = powerFailure.run(cluster, { isOwn: false, isInMemory: false });
-  await run.next();
-  await expect(run.next()).rejects.toThrow(`without SET last=4, which it had ${how}`);
-});
+])(
+  "the power failure scenario detects that node %s does not persist an entry that it has %s",
+  async (forgetful, how) => {
+    const cluster = await scripted(({ logs }) => ({
+      async crash(id) {
+        if (id === forgetful) logs[id]!.pop();
+      },
+    }));
+    const run = powerFailure.run(cluster, { isOwn: false, isInMemory: false });
+    await run.next();
+    await expect(run.next()).rejects.toThrow(`without SET last=4, which it had ${how}`);
+  },
+);
 
-test("a node without /status that hangs is found, although its timer goes on calling", async () => {
+test("a hung node without /status is detected even though it still sends RPCs", async () => {
   let isStuck = false;
   const server = createServer((_, reply) => isStuck || reply.writeHead(404).end());
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -76,7 +79,7 @@ test("a node without /status that hangs is found, although its timer goes on cal
   await expect(observer.watchFor(5000)).rejects.toMatchObject({ rule: "answers" });
 });
 
-test("when the leader is deposed as it is cut off, the next one is cut off", async () => {
+test("if the leader is deposed while the lab isolates it, the lab isolates the new leader", async () => {
   const cuts: (readonly string[])[] = [];
   const cluster = await scripted((nodes) => ({
     async isolate(ids) {
@@ -88,7 +91,7 @@ test("when the leader is deposed as it is cut off, the next one is cut off", asy
   expect(cuts).toEqual([["A"], [], ["B"]]);
 });
 
-test("a slow election raises the patience, and a quick one does not lower it", async () => {
+test("a slow election raises the lab's timeout, and a fast election does not lower it", async () => {
   const cluster = await scripted(() => ({}));
   cluster.electionTook(5000);
   cluster.electionTook(100);
@@ -98,12 +101,15 @@ test("a slow election raises the patience, and a quick one does not lower it", a
 test.each([
   [1, "one-leader"],
   [12, "elects-leader"],
-])("all stay followers, and two have printed that they won the terms 1 and %i: %s", async (term, rule) => {
-  const cluster = await scripted((nodes) => {
-    nodes.leader = "none";
-    return {};
-  });
-  cluster.observer.printed("A", "[Node A] Became Leader (term 1)");
-  cluster.observer.printed("B", `[Node B] Became Leader (term ${term})`);
-  await expect(cluster.leader(0)).rejects.toMatchObject({ rule });
-});
+])(
+  "with no leader, but two nodes that logged winning terms 1 and %i, the violated rule is %s",
+  async (term, rule) => {
+    const cluster = await scripted((nodes) => {
+      nodes.leader = "none";
+      return {};
+    });
+    cluster.observer.printed("A", "[Node A] Became Leader (term 1)");
+    cluster.observer.printed("B", `[Node B] Became Leader (term ${term})`);
+    await expect(cluster.leader(0)).rejects.toMatchObject({ rule });
+  },
+);

@@ -30,7 +30,7 @@ const AT_UNKNOWN_ROUTES: Reaction[] = [
 ];
 
 test.each(AT_UNKNOWN_ROUTES.map((one) => [one]))(
-  "the route is found among others that give %j",
+  "the lab finds the command route when other routes respond with %j",
   async (elsewhere) => {
     const taken: string[] = [];
     const url = await serve((path, { command }) =>
@@ -43,7 +43,7 @@ test.each(AT_UNKNOWN_ROUTES.map((one) => [one]))(
 );
 
 test.each(AT_UNKNOWN_ROUTES.map((one) => [one]))(
-  "a program that always gives %j has no route",
+  "a program that responds to every path with %j is reported as having no command route",
   async (always) => {
     const url = await serve(() => always);
     expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("no-route");
@@ -55,12 +55,12 @@ test.each([
   [[400, '{"error":"not the leader"}']],
   [[500, ""]],
   ["closes"],
-] as Reaction[][])("a route that gives %j is there, and has failed", async (reaction) => {
+] as Reaction[][])("the response %j counts as a failed command, not as a missing route", async (reaction) => {
   const url = await serve((path) => (path === "/submit" ? reaction : [404, ""]));
   expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("failed");
 });
 
-test("a named route is the only one tried, and its fields are found", async () => {
+test("the lab tries only the configured command route, and discovers its field names", async () => {
   const url = await serve((path, { key, value }) =>
     path !== "/kv" ? [404, ""] : key + value! === "x5" ? OK : [400, ""],
   );
@@ -68,12 +68,12 @@ test("a named route is the only one tried, and its fields are found", async () =
   expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("no-route");
 });
 
-test("a program that reads key and value gets them at once", async () => {
+test("the lab's first command request includes the fields key and value", async () => {
   const url = await serve((_, { key, value }) => (key === "x" && value === "5" ? OK : [500, ""]));
   expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("acknowledged");
 });
 
-test("a route whose field is not found is no fault of the program", async () => {
+test("a route that accepts none of the guessed fields is reported as no-route, not as the program's fault", async () => {
   const url = await serve((path) => (path === "/submit" ? [400, '{"error":"op is missing"}'] : [404, ""]));
   expect(await new CommandSender().send(url, "SET x=5", 5000)).toMatchObject({
     outcome: "no-route",

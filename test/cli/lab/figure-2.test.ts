@@ -21,14 +21,14 @@ test("the guide has each rule with its scenario, or lists it as unchecked", () =
   );
 });
 
-test("the rules of a scenario that was left out or not chosen are unchecked", () => {
+test("the rules of a skipped or unselected scenario are reported as unchecked", () => {
   const scenarios = [...ALL_HELD.slice(0, 8), { name: "old-log", result: "left out" } as const];
   expect(uncheckedRules(scenarios, ALL_EVIDENCE).filter((text) => !NEVER_CHECKED.includes(text))).toEqual(
     (["saves-term", "saves-log", "compares-lengths"] as const).map((name) => FIGURE_2[name].text),
   );
 });
 
-test("a rule is unchecked if its scenario held without the evidence", () => {
+test("a rule is reported as unchecked if its scenario passed without the evidence that the rule needs", () => {
   const unchecked = uncheckedRules(ALL_HELD, new Set(["log"]));
   expect(unchecked).toContain(FIGURE_2["checks-prev-term"].text);
   expect(unchecked).not.toContain(FIGURE_2.appends.text);

@@ -43,15 +43,18 @@ test.each([
   ["URLError: refused", `${THREAD}OSError: 111\nDuring handling of the above exception:\n${TRACEBACK}`, true],
   ["TypeError: peers.map is not a function", "", false],
   ["[B] error in the timer: 'votes'", "", false],
-])("a lead quotes %s, also after many later lines", (error, before, hasEndedThread) => {
-  const { print, lead } = staged();
-  print(`${before}${error}${"\nError calling A: connection refused".repeat(50)}`);
-  expect(lead().cause).toBe(`At 0.0 s B printed: ${error}`);
-  expect(lead().hint.includes("ended a thread of B")).toBe(hasEndedThread);
-  expect(lead("answers", `B exited: ${error}`).cause).toBeNull();
-});
+])(
+  "a failure's diagnosis quotes the error %s, even after many later log lines",
+  (error, before, hasEndedThread) => {
+    const { print, lead } = staged();
+    print(`${before}${error}${"\nError calling A: connection refused".repeat(50)}`);
+    expect(lead().cause).toBe(`At 0.0 s B printed: ${error}`);
+    expect(lead().hint.includes("ended a thread of B")).toBe(hasEndedThread);
+    expect(lead("answers", `B exited: ${error}`).cause).toBeNull();
+  },
+);
 
-test("a lead quotes no error of an earlier cluster, of a partition or in a reply", () => {
+test("a diagnosis ignores errors from an earlier cluster, from a partition, or inside a reply", () => {
   const { cluster, at, print, lead } = staged();
   print("KeyError: 'term'");
   at(1000);
@@ -65,7 +68,7 @@ test("a lead quotes no error of an earlier cluster, of a partition or in a reply
 test.each([
   [[1], 12_000, /must stand again in a new term/],
   [[1, 2, 3], 0, /must draw a new random timeout/],
-])("split votes in the terms %j lead to the timer", (terms, laterMs, hint) => {
+])("split votes in the terms %j give a hint about the election timer", (terms, laterMs, hint) => {
   const { at, refuse, lead } = staged();
   for (const term of terms) for (const [from, to] of WAYS) refuse(from, to, term);
   at(laterMs);
@@ -82,7 +85,7 @@ test.each([
 });
 
 test.each(["/command", "/no-such-route"])(
-  "a lead names the guessed POST %s that ended a node",
+  "a diagnosis names the lab's guessed POST %s if that request crashed a node",
   async (fatal) => {
     const server = createServer((request, reply) => {
       if (request.url === fatal) server.close().closeAllConnections();

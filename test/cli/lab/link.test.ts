@@ -35,7 +35,7 @@ async function linked() {
   return { link, seen, rpc, arrival, isClosed };
 }
 
-test("a link refuses until it is opened, and after it was cut", async () => {
+test("a link refuses connections before it is opened and after it is cut", async () => {
   const { link, rpc, arrival, isClosed } = await linked();
   expect(await rpc("early")).toBe("ECONNREFUSED");
   await link.set("open");
@@ -47,7 +47,7 @@ test("a link refuses until it is opened, and after it was cut", async () => {
   expect(await rpc("late")).toBe("ECONNREFUSED");
 });
 
-test("a cut waits for the call under way, whose reply comes in parts", async () => {
+test("cutting a link waits until the reply to the RPC in flight is complete", async () => {
   const { link, seen, rpc, arrival, isClosed } = await linked();
   await link.set("open");
   const calling = rpc("one");
@@ -62,7 +62,7 @@ test("a cut waits for the call under way, whose reply comes in parts", async () 
   expect(seen).toEqual(["one yes"]);
 });
 
-test("a link that closes after a reply passes that reply, and no further call", async () => {
+test("closeAfterReply delivers one reply and blocks further RPCs", async () => {
   const { link, rpc, arrival, isClosed } = await linked();
   await link.set("open");
   let replies = 0;

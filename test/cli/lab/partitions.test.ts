@@ -56,7 +56,7 @@ test("the new leader is blamed if it lacks an entry that a majority had committe
   expect(await verdict()).toMatchObject({ rule: "leader-is-complete", details: { node: "B" } });
 });
 
-test("the new leader is blamed if the write reached a majority past the lab's links", async () => {
+test("the new leader is blamed if the write bypassed the lab's links and reached a majority", async () => {
   const { nodes, observer, verdict } = await afterElection();
   nodes.C.log = nodes.A.log;
   await observer.until(([, , c]) => c?.log?.length === 2);

@@ -51,7 +51,7 @@ test("the report opens with its submission and its first failure", () => {
   );
 });
 
-test("the nodes' lines are never folded away, and cannot end their block", () => {
+test("node logs in the report are never collapsed, and cannot break out of their code block", () => {
   expect(toHtml(blocks)).not.toContain("<details");
   expect(toMarkdown(blocks)).toMatch(/\n````\n.*``` Became Leader\n````\n/);
 });
@@ -73,7 +73,7 @@ test.each([
   expect(roundTicks(fromMs, toMs)).toEqual(ticks);
 });
 
-test("the pictures number the terms, also in a narrow box", () => {
+test("the report's diagrams show term numbers, even in a narrow box", () => {
   const phase = { id: "A", state: "Candidate", isCutOff: false } as const;
   const timeline = [
     { ...phase, atMs: 0, term: 7 },

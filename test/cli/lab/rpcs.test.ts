@@ -20,7 +20,7 @@ describe("messages", () => {
     ].join(""),
   );
 
-  test.each([1, 7, STREAM.length])("are read from chunks of %i bytes", (size) => {
+  test.each([1, 7, STREAM.length])("HTTP messages are parsed from chunks of %i bytes", (size) => {
     const bodies: string[] = [];
     const reader = new HttpReader(({ body }) => bodies.push(body));
     for (let at = 0; at < STREAM.length; at += size) reader.push(STREAM.subarray(at, at + size));
@@ -30,7 +30,7 @@ describe("messages", () => {
   });
 
   test.each(['{"type":"vote"}\n', "\0\0\0\x05hello", "HTTP/1.1 101 Switching\r\n\r\n"])(
-    "%j is another protocol",
+    "the HTTP reader gives up on %j, which belongs to another protocol",
     (bytes) => {
       const reader = new HttpReader(() => expect.unreachable());
       reader.push(Buffer.from(bytes));
@@ -50,7 +50,7 @@ test.each([
   ["/vote", { term: 1, vote_granted: true }, "other"],
   ["/append_entries", {}, "other"],
   ["/ping", { term: 1 }, "other"],
-])("POST %s %j is of the type %s", (path, body, type) => {
+])("POST %s %j is classified as an RPC of type %s", (path, body, type) => {
   expect(readRpc(post(path, body)).type).toBe(type);
 });
 
@@ -60,11 +60,11 @@ test.each([
   [{ term: 1, yes: true }, 200, true],
   [{ term: 1 }, 200, null],
   [{ success: true }, 500, false],
-])("the reply %j with status %i says %s", (body, status, isYes) => {
+])("the RPC reply %j with status %i is interpreted as %s", (body, status, isYes) => {
   expect(readReply(reply(body, status)).isYes).toBe(isYes);
 });
 
-describe("the calls of a program without /status", () => {
+describe("inferring the state of a program without /status from its RPCs", () => {
   const X = { term: 1, command: "SET x=5" };
 
   function elected() {
@@ -83,7 +83,7 @@ describe("the calls of a program without /status", () => {
     return { inference, traffic, rpc, append };
   }
 
-  test("show roles, and who has accepted a write", () => {
+  test("roles, and which nodes accepted a write, are inferred from RPCs", () => {
     const { inference, append } = elected();
     append("AB", { entries: [X] });
     append("AC", { entries: [X] }, false);
@@ -95,7 +95,7 @@ describe("the calls of a program without /status", () => {
     ]);
   });
 
-  test("a deposed leader's entries replace nothing, whatever the reply is", () => {
+  test("a deposed leader's AppendEntries does not change a follower's inferred log", () => {
     const { inference, rpc, append } = elected();
     inference.expect("SET lost=1");
     append("CB", { entries: [{ ...X, term: 2 }] }, true, 2);
@@ -104,7 +104,7 @@ describe("the calls of a program without /status", () => {
   });
 
   test.each([{ success: true }, { success: true, term: 1 }, { success: true, term: 2 }])(
-    "the reply %j to a deposed leader is no copy of its entry",
+    "the reply %j to a deposed leader does not count as replicating its entry",
     (answer) => {
       const { inference, rpc, append } = elected();
       append("CB", {}, true, 2);
@@ -115,7 +115,7 @@ describe("the calls of a program without /status", () => {
     },
   );
 
-  test("a success is a copy if the follower's term rose only during the call", () => {
+  test("a successful reply counts as replication if the follower's term rose only during the RPC", () => {
     const { inference, traffic, append } = elected();
     const answer = traffic.record("A", "B", post("/append", { term: 1, entries: [X] }));
     append("CB", {}, true, 2);
@@ -124,13 +124,13 @@ describe("the calls of a program without /status", () => {
     expect(inference.violation).toBeNull();
   });
 
-  test("show no logs if the writes in them cannot be read", () => {
+  test("no log is inferred if the commands in the RPCs cannot be decoded", () => {
     const { inference, append } = elected();
     append("AB", { entries: [{ term: 1, command: "U0VUIHg9NQ==" }] });
     expect(inference.logOf("B")).toBeNull();
   });
 
-  test("one stray round of heartbeats makes no leader, but a second does", () => {
+  test("a node is inferred to be leader after two rounds of heartbeats, not after one stray round", () => {
     const { inference, append } = elected();
     for (const way of ["BA", "BC"]) append(way, {}, false);
     expect(inference.roleOf("B").role).toBe("Follower");
@@ -138,7 +138,7 @@ describe("the calls of a program without /status", () => {
     expect([inference.roleOf("A").role, inference.roleOf("B").role]).toEqual(["Leader", "Leader"]);
   });
 
-  test("a second round makes a leader, also if the rival's heartbeats come in between", () => {
+  test("two rounds of heartbeats identify a leader even if a rival's heartbeats come in between", () => {
     const { inference, append } = elected();
     for (const way of ["BA", "BC"]) append(way, {}, false);
     append("AB", {});
@@ -149,13 +149,13 @@ describe("the calls of a program without /status", () => {
   test.each([
     [-1, undefined],
     [0, "majority-commits"],
-  ])("a write that is first sent with leaderCommit %i breaks %s", (leaderCommit, rule) => {
+  ])("for a write first sent with leaderCommit %i, the violated rule is %s", (leaderCommit, rule) => {
     const { inference, append } = elected();
     append("AB", { entries: [X], leaderCommit });
     expect(inference.violation?.rule).toBe(rule);
   });
 
-  test("a second vote in a term is found, a repeated one is not", () => {
+  test("a vote for a second candidate in one term is detected, and a repeated vote for the same candidate is allowed", () => {
     const { traffic, rpc } = elected();
     rpc("AB", post("/vote", { term: 1 }), { granted: true });
     expect(traffic.doubleVote()).toBeUndefined();
@@ -168,7 +168,7 @@ describe("the calls of a program without /status", () => {
     ["vote, restart", "one-leader"],
     ["restart, vote", "survives-restart"],
     ["restart, vote, restart", "survives-restart"],
-  ])("a vote and then %s in the same term breaks %s", (steps, rule) => {
+  ])('a vote followed by "%s" in the same term violates the rule %s', (steps, rule) => {
     const { traffic, rpc } = elected();
     for (const step of steps.split(", ")) {
       if (step === "restart") traffic.started("B");
@@ -181,12 +181,15 @@ describe("the calls of a program without /status", () => {
     ["in the term in which it stood", 1, false, true],
     ["in a later term", 2, false, false],
     ["after a restart", 1, true, false],
-  ])("a candidate's vote for another %s", (_, term, isRestarted, isSecond) => {
-    const { traffic, rpc } = elected();
-    if (isRestarted) traffic.started("A");
-    rpc("CA", post("/vote", { term }), { granted: true });
-    expect(voteOfCandidate({ observer: { traffic } } as LabCluster)?.text).toEqual(
-      isSecond ? expect.stringMatching(/^A gave its vote in term 1 to A at .*, and to C at /) : undefined,
-    );
-  });
+  ])(
+    "the double-vote check handles a candidate that votes for a rival %s",
+    (_, term, isRestarted, isSecond) => {
+      const { traffic, rpc } = elected();
+      if (isRestarted) traffic.started("A");
+      rpc("CA", post("/vote", { term }), { granted: true });
+      expect(voteOfCandidate({ observer: { traffic } } as LabCluster)?.text).toEqual(
+        isSecond ? expect.stringMatching(/^A gave its vote in term 1 to A at .*, and to C at /) : undefined,
+      );
+    },
+  );
 });

@@ -41,7 +41,7 @@ test.each([
   ["one-leader", ["A leader 1 -1", "B leader 2 -1", "A leader 2 -1", "A leader 2 -1"]],
   // commitIndex counts from 1.
   [null, ["A leader 1 1 1a", "A leader 1 1 1a 1b", "B leader 2 2 1a 2c"]],
-])("the verdict is %s for %j", (rule, answers) => {
+])("the safety checker returns %s for the statuses %j", (rule, answers) => {
   expect(brokenRule(answers)).toBe(rule);
 });
 
@@ -51,7 +51,7 @@ test.each([
   [{ Term: 1, Command: { op: "set", key: "x", value: 5 } }],
   [{ term: 1, key: "x", value: "5" }],
   [{ term: 1, data: "SET x=5" }],
-])("a write is found in the form %j", (entry) => {
+])("the lab recognises a write in a log entry of the form %j", (entry) => {
   expect(indexOf(readLabStatus({ state: "State.LEADER", log: [null, "SET x=55", entry] })!, "SET x=5")).toBe(
     2,
   );
@@ -96,7 +96,7 @@ test.each([
   [200, { status: "pending", message: "gets committed with the next heartbeat" }, "taken"],
   [200, { status: "appended", committed: "yes" }, "acknowledged"],
   [200, { message: "Appended SET last=4 without errors and committed" }, "acknowledged"],
-])("the answer %i %j means %s", (status, body, outcome) => {
+])("the command response %i %j is classified as %s", (status, body, outcome) => {
   expect(readAnswer({ status, body }).outcome).toBe(outcome);
 });
 
@@ -104,6 +104,6 @@ test.each([
   [200, "Committed SET x=5", "acknowledged"],
   [200, "OK", "taken"],
   [500, "<pre>return committed</pre>", "failed"],
-])("the plain answer %i %j means %s", (status, text, outcome) => {
+])("the plain-text command response %i %j is classified as %s", (status, text, outcome) => {
   expect(readAnswer({ status, body: undefined, text }).outcome).toBe(outcome);
 });

@@ -12,7 +12,7 @@ test.each([
 });
 
 test.each(["", ",", "0", "11", "5-3", "votes", "1,-1"])(
-  "--scenarios %j is refused with all names",
+  "--scenarios %j is rejected with a list of the valid names",
   (list) => {
     expect(() => readScenarioList(list)).toThrow(/--scenarios .*9 old-log/);
   },

@@ -26,7 +26,7 @@ test("a member is never told to delete only its own data", () => {
   expect(afreshAdvice(settings, LOCAL, true)).toBe(`To start afresh: CTRL+C, then ${removalLine(cluster)}`);
 });
 
-test("there is no advice outside a trial, or for a directory with other files", () => {
+test("deleting data is advised only for a local trial cluster whose directory has no other files", () => {
   const { settings } = trial();
   expect(afreshAdvice(settings, [...LOCAL, "http://10.0.0.3:8000"], false)).toBeNull();
   for (const change of [{ secret: "s" }, { token: "t" }, { joins: {} }])

@@ -19,7 +19,7 @@ function read(variables: Record<string, string>, typed = "") {
 }
 
 test.each(nodeCommand().options.map((option) => [option.long!, option] as const))(
-  "%s can be given as a variable",
+  "the flag %s can be set by an environment variable",
   (flag, option) => {
     const name = `RAFT${flag.slice(1).replaceAll("-", "_").toUpperCase()}`;
     const typed = parse({}, option.required ? `${flag} x,y` : flag).opts();
@@ -70,7 +70,7 @@ test.each<[Record<string, string>, object]>([
   ],
   [{ RAFT_PORT: "tcp://10.96.0.7:8500" }, { port: 8000 }],
   [{ RAFT_LOG: "verbose" }, { verbose: true, logFormat: "text" }],
-])("variables as people and platforms set them: %j", (variables, expected) => {
+])("the environment variables %j are interpreted as intended", (variables, expected) => {
   expect(read(variables)).toMatchObject(expected);
 });
 
@@ -87,7 +87,7 @@ test.each<[Record<string, string>, string]>([
   expect(() => read(variables)).toThrow(words);
 });
 
-test("a printed line has the values of variables, and unsets those that it must not have", () => {
+test("a suggested command line includes values from the environment, and unsets conflicting variables", () => {
   const command = parse({ RAFT_PEERS: B, RAFT_PORT: "9000" });
   expect(nodeLine(command, { "--peers": null })).toMatch(
     /^(env -u |set ")RAFT_PEERS.* node --id A --port 9000$/,
@@ -95,7 +95,7 @@ test("a printed line has the values of variables, and unsets those that it must 
   expect(nodeLine(command, { "--peers": null, "--join": B })).not.toContain("RAFT_PEERS");
 });
 
-test("the nodes of start inherit no variables of flags, and lose no protection silently", () => {
+test("start does not pass flag variables to its nodes, and fails rather than drop a security setting", () => {
   vi.stubEnv("RAFT_JOIN", B);
   vi.stubEnv("RAFT_SECRET", "swordfish");
   dropVariables(nodeCommand(), "start");

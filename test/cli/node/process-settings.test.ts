@@ -53,7 +53,7 @@ test.each<[Partial<NodeFlags>, string | null]>([
   [{ dataDir: "d", trace: "t" }, "t"],
   [{ trace: "off" }, null],
   [{ trace: "./off" }, "./off"],
-])("with %j a node records to %s", (changes, expected) => {
+])("with the flags %j, the trace directory is %s", (changes, expected) => {
   expect(read(changes).traceDirectory).toBe(expected);
 });
 
@@ -63,11 +63,11 @@ test("--quota takes a size", () => {
   expect(() => read({ quota: "10kB" })).toThrow(/^--quota: "10kB" is out of range: it is at least 1 MB/);
 });
 
-test("without --peers a node is alone", () => {
+test("without --peers a node has no peers", () => {
   expect(read({}).peers).toEqual([]);
 });
 
-test("lists of sites and names may be repeated, and hold several", () => {
+test("--allow-origin and --host-name can be repeated and accept comma-separated lists", () => {
   const allowOrigin = ["https://a.example/,http://localhost:3000", "https://b.example"];
   expect(read({ allowOrigin, hostName: ["raft.example, raft.lan"] })).toMatchObject({
     allowOrigins: ["https://a.example", "http://localhost:3000", "https://b.example"],
@@ -93,7 +93,7 @@ describe("timings", () => {
     expect(timings(changes)).toEqual(expected);
   });
 
-  test("only the handout's wait for a timeout in a new cluster, whatever their times", () => {
+  test("only --lab-timing makes a new cluster wait for an election timeout before its first election", () => {
     expect(read({ electionTimeout: "150-300" }).timings.waitsToFound).toBeUndefined();
     for (const times of [{}, { heartbeat: "30" }, { electionTimeout: "500-1000" }])
       expect(read({ labTiming: true, ...times }).timings.waitsToFound).toBe(true);
@@ -109,12 +109,12 @@ test("quiescence and low priority are on only if they are configured", () => {
 });
 
 describe("a secret", () => {
-  test("comes from its file without the line's end", () => {
+  test("a secret or token is read from its file without the trailing newline", () => {
     expect(read({ secretFile: fileOf("secret", "s3cret\r\n") }).secret).toBe("s3cret");
     expect(read({ tokenFile: fileOf("token", "t0ken\n") }).token).toBe("t0ken");
   });
 
-  test("comes from RAFT_SECRET, and from the file where both are given", () => {
+  test("the secret is read from RAFT_SECRET, and --secret-file takes precedence", () => {
     expect(read({}, { RAFT_SECRET: "env" }).secret).toBe("env");
     expect(read({ secretFile: fileOf("secret", "file") }, { RAFT_SECRET: "env" }).secret).toBe("file");
   });
@@ -126,7 +126,7 @@ describe("a secret", () => {
     ["an empty variable", () => read({}, { RAFT_SECRET: "" }), "RAFT_SECRET is empty"],
     ["two lines", () => read({ secretFile: fileOf("two", "a\nb\n") }), "one line"],
     ["a control character", () => read({}, { RAFT_SECRET: "a\u0000b" }), "one line"],
-  ])("is refused: %s", (_name, act, reason) => {
+  ])("a secret is rejected: %s", (_name, act, reason) => {
     const error = thrown(act);
     expect(error).toBeInstanceOf(RaftLiteError);
     expect(isUsageError(error)).toBe(false);
@@ -134,7 +134,7 @@ describe("a secret", () => {
   });
 });
 
-describe("wrong flags are wrong usage, in one line that names the flag", () => {
+describe("an invalid flag gives a one-line usage error that names the flag", () => {
   test.each<[string, Partial<NodeFlags>]>([
     ["--id", { id: "../x" }],
     ["--id", { id: "" }],
@@ -187,7 +187,7 @@ function thrown(act: () => unknown): unknown {
   throw new Error("nothing was thrown");
 }
 
-test("a joining node names any nodes of the cluster, and its options for joining", () => {
+test("--join accepts several addresses, and combines with --replace and --learner", () => {
   const read = (flags: Partial<NodeFlags>) =>
     readProcessSettings({ id: "D", port: "8003", host: "127.0.0.1", log: "text", ...flags }, {});
   expect(read({ join: ["http://127.0.0.1:8000,127.0.0.1:8001"], replace: "B" })).toMatchObject({
@@ -209,13 +209,13 @@ test("a joining node names any nodes of the cluster, and its options for joining
 });
 
 test.each(["raft_secret", "RAFT_SECRET_FILE", "RAFT_TOKEN", "raft_token", "RAFT_TLS_CERT", "RAFT_TLS_CA"])(
-  "the variable %s, which would protect nothing, is refused",
+  "the variable %s, which looks like a security setting but is never read, is rejected",
   (name) => {
     expect(() => read({}, { [name]: "swordfish" })).toThrow(`the variable ${name} is not read`);
   },
 );
 
-test("such a variable is ignored where the node has that protection", () => {
+test("an unread security variable is ignored if the secret or token is configured correctly too", () => {
   const env = {
     RAFT_SECRET: "swordfish",
     raft_secret: "other",

@@ -23,7 +23,7 @@ function service(...flags: string[]): { readonly unit: string; readonly said: st
   }
 }
 
-test("the flags that were given are passed on, with an absolute data directory", () => {
+test("the systemd unit passes the given flags to the node, with an absolute data directory", () => {
   const { unit } = service("--peers", "b:8000", "--peers", "c:8000", "--verbose", "--trace", "off");
   expect(unit.replaceAll('"', "")).toContain(
     ` node --id A --peers b:8000 --peers c:8000 --data-dir ${resolve(".raft-lite/A")} --trace off --verbose\n`,
@@ -31,13 +31,18 @@ test("the flags that were given are passed on, with an absolute data directory",
   expect(unit).not.toMatch(/RemoveIPC|\/opt\/raft-lite\/current|EnvironmentFile/);
 });
 
-anywhere.skipIf(!has("systemd-analyze"))("the unit exposes little", ({ sandbox }) => {
-  const file = join(sandbox.directory, "a.service");
-  writeFileSync(file, service("--user", "raft-lite", "--data-dir", "/home/ann/data").unit);
-  expect(runTool("systemd-analyze", ["security", "--offline=1", "--threshold=15", file]).status).toBe(0);
-});
+anywhere.skipIf(!has("systemd-analyze"))(
+  "the unit's exposure score in systemd-analyze security is within the threshold",
+  ({ sandbox }) => {
+    const file = join(sandbox.directory, "a.service");
+    writeFileSync(file, service("--user", "raft-lite", "--data-dir", "/home/ann/data").unit);
+    expect(runTool("systemd-analyze", ["security", "--offline=1", "--threshold=15", file]).status).toBe(0);
+  },
+);
 
-test("it says what the user cannot reach, also behind a link, and prints no secret", ({ sandbox }) => {
+test("service warns of paths that the unit's user cannot access, follows symlinks, and prints no secret", ({
+  sandbox,
+}) => {
   const [live, archive, data] = [sandbox.folder("live"), sandbox.folder("archive"), sandbox.folder("data")];
   writeFileSync(join(archive, "secret"), "swordfish", { mode: 0o600 });
   symlinkSync(join(archive, "secret"), join(live, "secret"));
@@ -49,7 +54,7 @@ test("it says what the user cannot reach, also behind a link, and prints no secr
   expect(unit + said).not.toContain("swordfish");
 });
 
-test("it warns of data in a temporary directory", () => {
+test("service warns if the data is in a temporary directory", () => {
   expect(service("--data-dir", "/var/tmp/raft-a").said).toContain(
     "/var/tmp/raft-a is in a temporary directory",
   );
@@ -70,6 +75,6 @@ test("RAFT_SECRET is refused, because the node would run without it", () => {
   expect(() => service()).toThrow("give --secret-file");
 });
 
-test("--replace with the node's own id is refused, because the unit would repeat it unasked", () => {
+test("service rejects --replace with the node's own id, because the unit would repeat it at every start", () => {
   expect(() => service("--join", "10.0.0.2:8000", "--replace", "A")).toThrow("run that line once");
 });

@@ -23,7 +23,7 @@ const flags: StartFlags = { nodes: "3", port: "8000", dataDir: ".raft-lite", hos
 const line: StartLine = (changes) => ["start", ...Object.entries(changes).flat()].join(" ");
 
 describe("start", () => {
-  test("runs A, B and C, each with the others as its peers", () => {
+  test("start runs nodes A, B and C, each with the other two as peers", () => {
     const { nodes } = readStartOptions(flags);
     expect(nodes.map(({ id, port, url }) => [id, port, url])).toEqual([
       ["A", 8000, "http://127.0.0.1:8000"],
@@ -35,7 +35,7 @@ describe("start", () => {
     );
   });
 
-  test("gives every node a place for its recording", () => {
+  test("start gives each node its own trace directory", () => {
     const traces = (trace?: string) =>
       readStartOptions({ ...flags, ...(trace !== undefined && { trace }) }).nodes.map(
         ({ args }) => args.join(" ").match(/--trace (\S+)/)?.[1],
@@ -45,7 +45,7 @@ describe("start", () => {
     expect(traces("off")).toEqual(["off", "off", "off"]);
   });
 
-  test("tells every node of the sites and names that it is given", () => {
+  test("start passes --allow-origin and --host-name to every node", () => {
     const more = { allowOrigin: ["https://a.example", "https://b.example"], hostName: ["raft.lan"] };
     for (const { args } of readStartOptions({ ...flags, ...more }).nodes) {
       expect(args.join(" ")).toContain(
@@ -54,7 +54,7 @@ describe("start", () => {
     }
   });
 
-  test("gives every node the same cluster, without itself in the list", () => {
+  test("start gives each node all other nodes as its peers", () => {
     for (const nodes of ["1", "2", "5", "9"]) {
       const cluster = readStartOptions({ ...flags, nodes, host: "::1" }).nodes;
       for (const node of cluster) {
@@ -76,7 +76,7 @@ describe("start", () => {
     ["--data-dir", { dataDir: "" }],
     ["--trace", { trace: "" }],
     ["--host", { host: "h:1" }],
-  ])("refuses a wrong %s: %j", (flag, changes) => {
+  ])("start rejects an invalid %s: %j", (flag, changes) => {
     try {
       readStartOptions({ ...flags, ...changes });
     } catch (error) {
@@ -89,7 +89,7 @@ describe("start", () => {
 });
 
 describe("the directory of a local cluster", () => {
-  test("belongs to as many nodes as it was made for", () => {
+  test("a cluster directory cannot be reused with a different number of nodes", () => {
     const directory = join(temporary, "three");
     claimClusterDirectory(directory, 3, line);
     claimClusterDirectory(directory, 3, line);
@@ -99,7 +99,7 @@ describe("the directory of a local cluster", () => {
     expect(JSON.parse(readFileSync(join(directory, "cluster.json"), "utf8"))).toEqual({ nodes: 3 });
   });
 
-  test("is refused if its note is damaged", () => {
+  test("a cluster directory with a corrupt cluster.json is rejected", () => {
     const directory = join(temporary, "damaged");
     claimClusterDirectory(directory, 3, line);
     for (const text of ["", "{", "{}", "null", '{"nodes":"3"}']) {
@@ -108,7 +108,7 @@ describe("the directory of a local cluster", () => {
     }
   });
 
-  test("that cannot be used is named in one line", () => {
+  test("an unusable cluster directory gives an error that names it", () => {
     const file = join(temporary, "file");
     writeFileSync(file, "");
     expect(() => claimClusterDirectory(file, 3, line)).toThrow(/cannot use .*file .*--data-dir/);
@@ -118,18 +118,21 @@ describe("the directory of a local cluster", () => {
     }
   });
 
-  test.skipIf(IS_WINDOWS || process.getuid?.() === 0)("is refused to a user who may not write there", () => {
-    const locked = mkdtempSync(join(temporary, "locked-"));
-    chmodSync(locked, 0o500);
-    expect(() => claimClusterDirectory(join(locked, "c"), 3, line)).toThrow(/EACCES/);
-  });
+  test.skipIf(IS_WINDOWS || process.getuid?.() === 0)(
+    "a cluster directory is refused to a user who may not write there",
+    () => {
+      const locked = mkdtempSync(join(temporary, "locked-"));
+      chmodSync(locked, 0o500);
+      expect(() => claimClusterDirectory(join(locked, "c"), 3, line)).toThrow(/EACCES/);
+    },
+  );
 });
 
 describe("a port in use", () => {
   const at = (port: number) =>
     readStartOptions({ ...flags, nodes: "1", port: String(port), dataDir: temporary });
 
-  test("is waited for", async () => {
+  test("start waits for a port in use to become free", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => server.once("listening", resolve));
     const { port } = server.address() as AddressInfo;
@@ -138,7 +141,7 @@ describe("a port in use", () => {
     expect(server.listening).toBe(false);
   });
 
-  test("is named when it stays so", async () => {
+  test("start fails with the port number if the port stays in use", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => server.once("listening", resolve));
     const { port } = server.address() as AddressInfo;
@@ -158,7 +161,7 @@ test.skipIf(IS_WINDOWS)("words are quoted for a shell where they have to be", ()
   ]);
 });
 
-test("a directory is made with what is missing above it, and the first one made is named", () => {
+test("makeDirectory creates missing parents and returns the first directory that it created", () => {
   const top = join(temporary, "top");
   expect(makeDirectory(join(top, "b", "c"))).toBe(top);
   expect(makeDirectory(join(top, "b", "d"))).toBe(join(top, "b", "d"));

@@ -79,7 +79,7 @@ test.for([
   [6, 80, 5],
   [2, 80, 3],
 ] as const)(
-  "every line stays, once and whole: %i rows, %i columns, %i nodes",
+  "the screen keeps every log line exactly once and uncut: %i rows, %i columns, %i nodes",
   async ([rows, columns, count]) => {
     const { terminal, screen, table } = open(rows, columns, count);
     const lines = [...numbered(30), "語".repeat(300), ...numbered(2000, "flood")];
@@ -96,7 +96,7 @@ test.for([
   },
 );
 
-test("a resize costs no line, and leaves no row of the table behind", async () => {
+test("resizing the terminal loses no log line and leaves no stale table row", async () => {
   const { terminal, screen, table } = open(24, 120);
   for (const columns of [120, 20, 120]) {
     terminal.columns = columns;
@@ -113,7 +113,7 @@ test("nothing is written while nothing changes", async () => {
   expect(terminal.writes).toBe(1);
 });
 
-test("lines and notes wait in their order while the terminal is paused, and those beyond the limit are counted", async () => {
+test("output is queued in order while the terminal is paused, and lines beyond the limit are counted", async () => {
   const { terminal, screen, table } = open(24, 120);
   terminal.writableLength = 1;
   screen.line("first");
@@ -132,7 +132,7 @@ test("lines and notes wait in their order while the terminal is paused, and thos
   ]);
 });
 
-test("the last table is the one from before the stop", async () => {
+test("the final status table shows the state from before the shutdown", async () => {
   const { terminal, screen, table } = open(24, 120);
   await pass();
   screen.freezeTable();

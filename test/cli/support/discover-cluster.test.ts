@@ -36,25 +36,25 @@ async function throughTunnel(relay: (id: string, status: object) => Response, ..
   return { count: reports.length, summary: assessCluster(reports).summary };
 }
 
-test("members that cannot be reached from here are asked by the node", async () => {
+test("members that the CLI cannot reach are queried through the reachable node", async () => {
   expect(await throughTunnel((_, status) => Response.json(status))).toEqual({
     count: 3,
     summary: "3 of 3 nodes follow A",
   });
 });
 
-test("a member that the node cannot reach either is away", async () => {
+test("a member that the relaying node cannot reach either counts as down", async () => {
   const relay = (id: string, status: object) =>
     id !== "C" ? Response.json(status) : Response.json({ code: "node-unreachable" }, { status: 502 });
   expect((await throughTunnel(relay)).summary).toBe("2 of 3 nodes follow A");
 });
 
-test("a node of the first release asks no member, so its own health decides", async () => {
+test("a node of release 0.1 cannot relay status requests, so its own health decides the summary", async () => {
   const { summary } = await throughTunnel(() => Response.json({}, { status: 404 }));
   expect(summary).toBe("A is in touch with a majority");
 });
 
-test("no member is added when as many addresses are given as there are members", async () => {
+test("discovery adds no members if as many addresses are given as the cluster has members", async () => {
   expect((await throughTunnel((_, status) => Response.json(status), "/x", "/y")).count).toBe(3);
 });
 
@@ -95,7 +95,7 @@ async function withToken(observe: (path: string, statusOf: (id: string) => objec
   return reports;
 }
 
-test("with a token, a Worker is asked for a member under its id, and the member for its health", async () => {
+test("with a token, the status and health of a Worker's member are requested through the Worker by member id", async () => {
   const reports = await withToken((path, statusOf) => ({
     ...statusOf(path.split("/")[2]!),
     workerPath: "/raft",
@@ -103,7 +103,7 @@ test("with a token, a Worker is asked for a member under its id, and the member 
   expect(reports[1]).toMatchObject({ status: { node: "B" }, healthy: true, healthNote: "little space" });
 });
 
-test("with a token and a node of the first release, a member's row asks for its address", async () => {
+test("with a token and a node of release 0.1, a member's row asks the user for that member's address", async () => {
   const reports = await withToken(() => null);
   expect(reports[1]).toMatchObject({ status: null, reason: "no answer through A: give this address too" });
   expect(assessCluster(reports).quorum).toBe(true);

@@ -35,7 +35,7 @@ test("lines go out in order", () => {
   expect(stream.read().toString()).toBe("a\nb\n");
 });
 
-test("a reader that does not read causes counted dropped lines, and bounded memory", async () => {
+test("with a stalled reader, lines are dropped and counted, and memory stays bounded", async () => {
   const { stream, taken, release } = stuckStream();
   const output = new LineOutput(stream, 1000, notice);
   for (let i = 0; i < 500; i++) output.write("x".repeat(99));
@@ -56,7 +56,7 @@ test("flush gives up on a stuck reader", async () => {
   await output.flush(10);
 });
 
-test("a reader that has gone is no error", async () => {
+test("writing after the reader has closed the pipe does not throw", async () => {
   const stream = new PassThrough();
   const output = new LineOutput(stream, 1000, notice);
   stream.destroy(Object.assign(new Error("write EPIPE"), { code: "EPIPE" }));

@@ -36,7 +36,7 @@ test.each([
   ]);
 });
 
-test("a subcommand warns of the variables of its parent", () => {
+test("a subcommand warns of misspelt variables of its parent command", () => {
   expect(warnings({ RAFT_ADRESS: "a:1" }, kvCommand().commands[0]!)).toEqual([
     expect.stringContaining("RAFT_ADDRESS?"),
   ]);
@@ -66,12 +66,15 @@ test.each(["RAFT", "RAFT_LITE", "RAFT_PEERS", "RAFT_LITE_PEERS", "RAFT_CLIENT", 
   },
 );
 
-test.for(["node --id A", "start --nodes 1"])("%s warns once, and runs", async (line, { sandbox }) => {
-  const [port] = await sandbox.ports(1);
-  const env = { ...process.env, RAFT_SECERT: "swordfish", RAFT_CLIENT_PORT: "tcp://127.0.0.1:1" };
-  const running = sandbox.raftLite("A", [...line.split(" "), "--host", "127.0.0.1", "--port", `${port}`], {
-    env,
-  });
-  await running.line(/Became Leader/);
-  expect((running.stdout + running.stderr).match(/RAFT_SECERT|swordfish/g)).toEqual(["RAFT_SECERT"]);
-});
+test.for(["node --id A", "start --nodes 1"])(
+  "%s warns once of a misspelt variable and still runs",
+  async (line, { sandbox }) => {
+    const [port] = await sandbox.ports(1);
+    const env = { ...process.env, RAFT_SECERT: "swordfish", RAFT_CLIENT_PORT: "tcp://127.0.0.1:1" };
+    const running = sandbox.raftLite("A", [...line.split(" "), "--host", "127.0.0.1", "--port", `${port}`], {
+      env,
+    });
+    await running.line(/Became Leader/);
+    expect((running.stdout + running.stderr).match(/RAFT_SECERT|swordfish/g)).toEqual(["RAFT_SECERT"]);
+  },
+);

@@ -24,7 +24,7 @@ test.each([
   expect(read(bytes)).toBe("swordfish");
 });
 
-test("two lines are refused, and not shown", () => {
+test("a token file with two lines is rejected without printing its content", () => {
   expect(() => read(Buffer.from("sword\nfish\n"))).toThrow(
     /^--token-file \S+ must be one line of at most 4096 visible ASCII/,
   );
@@ -70,7 +70,7 @@ describe.each<[string, (file: string) => unknown]>([
     [`admin,${SECRET},all\n`, /comma/],
     [`"shop";"${SECRET}";"write:shop/"\r\n`, /semicolon/],
     [`RAFT_TOKEN=${SECRET}\n`, /name of a variable/],
-  ])("is read whole from %j, with a warning", (content, cause) => {
+  ])("the suspicious credential %j is read unchanged, with a warning", (content, cause) => {
     expect(String(readFile(saved(content))).trim()).toBe(content.trim());
     expectWarned(cause);
   });
@@ -79,21 +79,24 @@ describe.each<[string, (file: string) => unknown]>([
     [Buffer.from(`\xe9${SECRET}`, "latin1"), /line 1 .* Windows-1252: save the file in the encoding UTF-8/],
     [Buffer.from(SECRET, "utf16le"), /UTF-16 without a byte order mark/],
     [Buffer.from([0x73, 0xff, 0x00]), /binary/],
-  ])("is not read from %j", (content, cause) => {
+  ])("a credential file with the bytes %j is rejected with the cause", (content, cause) => {
     expectRefused(() => readFile(saved(content)), cause);
   });
 
-  test.each([`k3,Q;"v9'Lp2+x7/Zr$4mW!a8&Tc`, "c2VjcmV0IHNlY3JldCBzZWNyZXQ="])("may be %s", (secret) => {
-    expect(readFile(saved(`${secret}\n`))).toBe(secret);
-    expect(warned).not.toHaveBeenCalled();
-  });
+  test.each([`k3,Q;"v9'Lp2+x7/Zr$4mW!a8&Tc`, "c2VjcmV0IHNlY3JldCBzZWNyZXQ="])(
+    "the credential %s is accepted without a warning",
+    (secret) => {
+      expect(readFile(saved(`${secret}\n`))).toBe(secret);
+      expect(warned).not.toHaveBeenCalled();
+    },
+  );
 });
 
 describe("a list of tokens", () => {
   const readList = (content: string | Uint8Array) =>
     parseTokens("list", readCredentials("--token-file", saved(content)));
 
-  test("in Windows-1252 is read if only comments have accents", () => {
+  test("a token list in Windows-1252 is accepted if only its comments have accents", () => {
     const text = `# f\xfcr den Laden\r\nshop ${SECRET} write:shop/ # \x80\r\n`;
     expect(readList(Buffer.from(text, "latin1"))).toMatchObject([{ secret: SECRET, write: ["shop/"] }]);
   });
@@ -102,7 +105,7 @@ describe("a list of tokens", () => {
     [Buffer.from(`# x\nshop ${SECRET} write:b\xfccher/\n`, "latin1"), /line 2 .* another encoding/],
     [`admin,${SECRET},all\nshop,${OTHER},write:shop/\nci,x,all\n`, /line 1 .* no commas/],
     [`admin, ${SECRET}, all\n`, /line 1 .* no commas/],
-  ])("is not read from %j", (content, cause) => {
+  ])("the token list %j is rejected with the cause", (content, cause) => {
     expectRefused(() => readList(content), cause);
   });
 
@@ -114,12 +117,12 @@ describe("a list of tokens", () => {
     [`admin ${SECRET}; all # \0\n`, [{ secret: `${SECRET};` }], /line 1 .* semicolon/],
     [`shop ${SECRET} write:a/;read:b/\n`, [{ write: ["a/;read:b/"] }], /word 3 .* semicolon/],
     [`shop ${SECRET} write:"shop/"\n`, [{ write: ['"shop/"'] }], /word 3 .* quotes/],
-  ])("is read from %j as release 0.3 read it, with a warning", (content, tokens, cause) => {
+  ])("the token list %j is parsed as in release 0.3, with a warning", (content, tokens, cause) => {
     expect(readList(content)).toMatchObject(tokens);
     expectWarned(cause);
   });
 
-  test("warns once when a changed file takes effect", () => {
+  test("reloading a suspicious token file warns once", () => {
     const text = `admin ${SECRET}; all`;
     vi.useFakeTimers();
     const followed = followCredentials("--token-file", saved(text), OTHER, () => undefined);
@@ -129,14 +132,14 @@ describe("a list of tokens", () => {
   });
 });
 
-test("spaces around a node's secrets and tokens are no part of them", () => {
+test("whitespace around secrets and tokens is trimmed", () => {
   const next = "n".repeat(25);
   expect(parseSecrets("secret", `swordfish \r\n${next} \r\n`)).toEqual(["swordfish", next]);
   expect(parseTokens("token", ` ${next}\t`)).toMatchObject([{ secret: next, hasAll: true }]);
 });
 
 test.each(["shop  ", " all", "  write:shop/", "%SECRET% \r\n"])(
-  "%j, a line whose variables were not set, is no token",
+  "the token line %j, left by unset shell variables, is rejected",
   (text) => {
     expect(() => parseTokens("token", text)).toThrow("one line of visible ASCII");
   },

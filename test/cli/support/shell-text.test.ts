@@ -13,7 +13,7 @@ test.for([
   ["a %PATH% b", '"a "%"PATH"%" b"'],
   ['a"b&c', '"a""b&c"'],
   ["", '""'],
-] as const)("%j is %s for cmd.exe", ([word, text]) => {
+] as const)("%j is quoted as %s for cmd.exe", ([word, text]) => {
   expect(quotedForWindows(word)).toBe(text);
 });
 
@@ -31,7 +31,7 @@ test.for([
   expect(removalLine(directory, platform)).toBe(line);
 });
 
-test("a first write has a line for each shell", () => {
+test("the suggested first write is quoted correctly for each shell", () => {
   const options = { caFile: "my ca.pem", raftLite: "npx raft-lite" };
   expect(firstWriteLines("https://[::1]:8000", options, "darwin")).toEqual([
     `curl -X POST 'https://[::1]:8000/command' -d '{"cmd":"SET x=5"}' --cacert 'my ca.pem'`,
@@ -52,7 +52,7 @@ test("certs quotes the paths in the flags that it prints", async ({ sandbox }) =
   );
 });
 
-test("a batch file is found as cmd.exe finds it, and gets a line of its own", ({ sandbox }) => {
+test("a batch file is looked up as cmd.exe does, and gets a quoted command line", ({ sandbox }) => {
   const [first, second] = [sandbox.folder("first"), sandbox.folder("second")];
   for (const name of ["npm", "npm.cmd", "both.exe"]) writeFileSync(join(first, name), "");
   writeFileSync(join(second, "both.cmd"), "");

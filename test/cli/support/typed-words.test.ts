@@ -10,7 +10,7 @@ test.each([
   ["verify –h", "verify -h"],
   ["node --id A -- –x", "node --id A -- –x"],
   ["command SET x=a–b –", "command SET x=a–b –"],
-])("%s", (typed, meant) => {
+])("pasted dashes are normalised in %s", (typed, meant) => {
   expect(withHyphens(typed.split(" ")).join(" ")).toBe(meant);
 });
 
@@ -19,7 +19,7 @@ test.each([
   ["'SET x=5'", "SET x=5"],
   ["SET x='5'", "SET x='5'"],
   ["'a' 'b'", "'a' 'b'"],
-])("the command %s", (typed, meant) => {
+])("only quotes around the whole command are stripped from %s", (typed, meant) => {
   expect(withoutQuotes(typed)).toBe(meant);
 });
 
@@ -27,6 +27,6 @@ test.each([
   ["C:\\data\\A", "C:\\data\\A"],
   ["C:\\my data\\", '"C:\\my data\\\\"'],
   ['{"cmd":"SET x=5"}', '"{\\"cmd\\":\\"SET x=5\\"}"'],
-])("%s for cmd.exe", (word, text) => {
+])("%s is quoted for cmd.exe", (word, text) => {
   expect(quotedForWindows(word)).toBe(text);
 });

@@ -35,7 +35,7 @@ function store(name: string, tapes: readonly Tape[]): string {
   return directory;
 }
 
-test("correct recordings: exit 0, with what was checked and what was missing", async () => {
+test("verify exits with 0 for correct recordings, and lists what was checked and what was missing", async () => {
   const [a, b] = healthy();
   b.add({ event: "stopped" });
   const directory = store("healthy", [a, b]);
@@ -61,7 +61,7 @@ test("correct recordings: exit 0, with what was checked and what was missing", a
   );
 });
 
-test("a broken rule: exit 1, with the rule and the records of both sides", async () => {
+test("verify exits with 1 for a violation, and prints the rule and both conflicting records", async () => {
   const [a, b, c] = healthy();
   a.add(...wins("A", 2));
   b.add(...wins("B", 2));
@@ -88,7 +88,7 @@ test("a broken rule: exit 1, with the rule and the records of both sides", async
   });
 });
 
-test("one file, one directory, or several", async () => {
+test("verify finds recordings in a file, a directory or several directories", async () => {
   const [a, b, c] = healthy();
   const directory = store("several", [a, b, c]);
   const path = (node: string) => join(directory, node, "trace");
@@ -98,7 +98,7 @@ test("one file, one directory, or several", async () => {
   expect(await nodesOf(join(path("C"), "C-storeC-000001.ndjson"))).toEqual(["C"]);
 });
 
-test.skipIf(!canLinkDirectories())("the same recording by several ways counts once", async () => {
+test.skipIf(!canLinkDirectories())("a recording that is reachable by several paths counts once", async () => {
   const [directory, link] = [store("linked", healthy()), join(temporary, "link")];
   symlinkSync(directory, link, "junction");
   const found = await findRecordings([directory, join(directory, "A", "trace"), link]);
@@ -113,7 +113,7 @@ describe("files that are removed while they are read", () => {
   const file = (directory: string, segment: number) =>
     join(directory, `A/trace/A-storeA-00000${segment}.ndjson`);
 
-  test("because a running node frees space: what is left is checked", async () => {
+  test("verify checks the remaining files if a running node deletes old ones during the read", async () => {
     const directory = store("room", [rotated()]);
     let segment = 0;
     const verdict = await checkRecordings([directory], async (paths) => {
@@ -126,7 +126,7 @@ describe("files that are removed while they are read", () => {
     expect(verdict.gaps.map(({ kind }) => kind)).toContain("head");
   });
 
-  test("over and over are no recording", async () => {
+  test("verify fails with recording-gone if files keep disappearing during the read", async () => {
     const directory = store("no-room", [rotated()]);
     const find: typeof findRecordings = async (paths) => {
       store("no-room", [rotated()]);
@@ -138,7 +138,7 @@ describe("files that are removed while they are read", () => {
   });
 });
 
-test.skipIf(IS_WINDOWS)("what has no end is not begun", async () => {
+test.skipIf(IS_WINDOWS)("verify refuses to read a device such as /dev/zero", async () => {
   const device = join(temporary, "P-storeP-000001.ndjson");
   symlinkSync("/dev/zero", device);
   const { code, stderr } = await verify(device);
@@ -168,7 +168,7 @@ describe("exit 2, with what is wrong and the usage", () => {
     [["healthy", "nowhere"], "nowhere cannot be read"],
     [["twice"], "are both file 1 of node A, store storeA"],
     [["newer"], "is a recording of version 2, and this release reads version 1"],
-  ])("%j", async (paths, message) => {
+  ])("verify %j exits with 2 and prints the cause and the usage", async (paths, message) => {
     const { code, stdout, stderr } = await verify(
       ...paths.map((path) => (path.startsWith("-") ? path : join(temporary, path))),
     );
@@ -179,16 +179,16 @@ describe("exit 2, with what is wrong and the usage", () => {
   });
 });
 
-describe("as people read it", () => {
+describe("the text output of verify", () => {
   const lines = async (...tapes: Tape[]): Promise<string[]> => verdictText(await verdictOf(...tapes));
 
-  test("terms in a row are shown as such", async () => {
+  test("consecutive terms are printed as a range", async () => {
     const [a, b, c] = healthy();
     for (const term of [2, 3, 5]) a.add(...wins("A", term));
     expect(await lines(a, b, c)).toContain("  terms led: A 1-3, 5");
   });
 
-  test("starts that follow one another too", async () => {
+  test("a node's starts are printed as a range, and a missing start is reported", async () => {
     const [a, b, c] = healthy();
     c.open("started", healthyState("C"), { boot: 2 }).open("started", healthyState("C"), { boot: 4 });
     const text = await lines(a, b, c);
@@ -196,7 +196,7 @@ describe("as people read it", () => {
     expect(text).toContain("  C left no record of start 3 (C-storeC-000002.ndjson:1)");
   });
 
-  test("findings beyond those that are shown are counted", async () => {
+  test("verify prints the first 20 findings and the total count", async () => {
     const [a, b, c] = healthy();
     for (let round = 0; round < 150; round++) c.add({ event: "term", term: 1 });
     const text = await lines(a, b, c);

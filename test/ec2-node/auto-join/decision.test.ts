@@ -41,7 +41,7 @@ test.each<[string, SurveyResult[], boolean, Decision]>([
     true,
     waits("different clusters"),
   ],
-])("the decision when %s", (_, findings, isListed, decision) => {
+])("auto-join decides correctly when %s", (_, findings, isListed, decision) => {
   expect(decide(findings, isListed)).toEqual(decision);
 });
 

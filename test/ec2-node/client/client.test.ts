@@ -38,7 +38,7 @@ function limitOf(ms: number): Limit {
   return limit;
 }
 
-test("a request has the prefix, the token and the body, and a reply may come in parts after a 103", async () => {
+test("the client sends path prefix, token and body, and reads a chunked response that follows a 103", async () => {
   const seen: unknown[] = [];
   const { url } = await listen(
     createServer(async (request, response) => {
@@ -78,21 +78,26 @@ test.each<[string, (socket: Socket) => void]>([
   ["resets the connection", (socket) => socket.resetAndDestroy()],
   ["does not speak HTTP", (socket) => socket.end("hello\r\n\r\n")],
   ["sends half a body", (socket) => socket.end("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf")],
-])("a request is lost, and not repeated, if the server %s", async (_name, breakOff) => {
-  for (const method of ["GET", "PUT", "POST"] as const) {
-    const handler = vi.fn<RequestListener>(({ socket }) => breakOff(socket)).mockImplementationOnce(store);
-    const { url, sockets } = await listen(createServer(handler));
-    const transport = poolTransport(undefined);
-    // The second request reuses the connection, and the third opens one.
-    for (const type of ["reply", "lost", "lost"]) {
-      expect(await transport(url, { method, target: "/" }, limitOf(20_000), vi.fn())).toMatchObject({ type });
-      await new Promise((resolve) => setImmediate(resolve));
+])(
+  "the transport reports a request as lost, and does not retry it, if the server %s",
+  async (_name, breakOff) => {
+    for (const method of ["GET", "PUT", "POST"] as const) {
+      const handler = vi.fn<RequestListener>(({ socket }) => breakOff(socket)).mockImplementationOnce(store);
+      const { url, sockets } = await listen(createServer(handler));
+      const transport = poolTransport(undefined);
+      // The second request reuses the connection, and the third opens one.
+      for (const type of ["reply", "lost", "lost"]) {
+        expect(await transport(url, { method, target: "/" }, limitOf(20_000), vi.fn())).toMatchObject({
+          type,
+        });
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+      expect([handler.mock.calls.length, sockets.length]).toEqual([3, 2]);
     }
-    expect([handler.mock.calls.length, sockets.length]).toEqual([3, 2]);
-  }
-});
+  },
+);
 
-test("a request whose connection is refused was never sent", async () => {
+test("the transport reports a request as unsent if the connection is refused", async () => {
   const server = createServer();
   const { url } = await listen(server);
   await once(server.close(), "close");
@@ -121,7 +126,7 @@ test("an abort closes the connection, and leaves a write's outcome unknown", asy
   await expect.poll(() => sockets[0]!.destroyed, { timeout: 10_000 }).toBe(true);
 });
 
-test("ca is text or bytes, and only its own client trusts it", async () => {
+test("the ca option accepts a string or bytes, and does not affect other clients", async () => {
   const { ca, server, handler } = await tlsServer("127.0.0.1");
   const nodes = [(await listen(server, "https")).url];
   for (const given of [ca, Buffer.from(ca)])

@@ -50,7 +50,7 @@ async function startWriter(directory: string) {
 }
 
 describe("a data directory", () => {
-  it("is made for this user alone, with its parents", () =>
+  it("a data directory is created with its parents and mode 0700", () =>
     withDirectory(async (root) => {
       const directory = join(root, "a", "b");
       const storage = openNodeStorage(directory);
@@ -58,7 +58,7 @@ describe("a data directory", () => {
       await storage.close();
     }));
 
-  it("has one storage in a process", () =>
+  it("a process cannot open the same data directory twice", () =>
     opened(async (directory, storage) => {
       expect(() => openNodeStorage(directory)).toThrow(withCode("directory-in-use"));
       expect(() => openNodeStorage(directory)).toThrow(/in use by this process\. Stop .*--data-dir/);
@@ -70,7 +70,7 @@ describe("a data directory", () => {
       await openNodeStorage(directory).close();
     }));
 
-  it("has one process, and is free when that is killed", () =>
+  it("a data directory is locked by one process, and is unlocked when that process is killed", () =>
     withDirectory(async (directory) => {
       const writer = await startWriter(directory);
       expect(await writer.next()).toBe("0");
@@ -80,14 +80,14 @@ describe("a data directory", () => {
       await openNodeStorage(directory).close();
     }));
 
-  it("does not name a process that is gone", () =>
+  it("the directory-in-use error does not name the pid of a process that has exited", () =>
     opened(async (directory) => {
       const gone = spawnSync(process.execPath, ["-e", ""]).pid;
       writeFileSync(join(directory, "raft.pid"), `${gone}\n`);
       expect(() => openNodeStorage(directory)).toThrow("in use by another process.");
     }));
 
-  it("is refused when a file stands in its place", () =>
+  it("a data directory is rejected if its path is, or lies below, a regular file", () =>
     withDirectory(async (root) => {
       writeFileSync(join(root, "file"), "");
       for (const path of [join(root, "file"), join(root, "file", "below")]) {
@@ -98,7 +98,7 @@ describe("a data directory", () => {
       }
     }));
 
-  it("is refused when its database is a directory, another program's, or garbage", () =>
+  it("a data directory is rejected if its database is a directory, belongs to another program, or is garbage", () =>
     withDirectory(async (root) => {
       const at = (name: string): string => {
         mkdirSync(join(root, name));
@@ -125,7 +125,7 @@ describe("a data directory", () => {
       expect(readFileSync(join(garbage, "raft.sqlite"))).toEqual(content);
     }));
 
-  it("is refused when its database has a broken page", () =>
+  it("a data directory is rejected if its database has a corrupt page", () =>
     opened(async (directory, storage) => {
       storage.sql.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, v)");
       for (let id = 0; id < 200; id++) storage.sql.exec("INSERT INTO t VALUES (?, ?)", id, "x".repeat(200));
@@ -139,7 +139,7 @@ describe("a data directory", () => {
       expect(() => broken.sql.exec("SELECT 1")).toThrow(withCode("storage-damaged"));
     }));
 
-  it("is left with nothing but the database after a clean stop", () =>
+  it("after a clean stop, the data directory contains only the database", () =>
     opened(async (directory, storage) => {
       storage.sql.exec("CREATE TABLE t (v)");
       await storage.close();
@@ -150,7 +150,7 @@ describe("a data directory", () => {
 });
 
 describe("kill -9", () => {
-  it("loses nothing that was acknowledged, again and again", () =>
+  it("repeated kill -9 loses no acknowledged write", () =>
     withDirectory(async (directory) => {
       let acknowledged = 0;
       for (let round = 0; round < 8; round++) {
@@ -168,7 +168,7 @@ describe("kill -9", () => {
       await storage.close();
     }));
 
-  it("leaves a directory that opens again, with unsynced data and no stale lock", () =>
+  it("after kill -9, the data directory reopens with its unsynced data and no stale lock", () =>
     withDirectory(async (directory) => {
       const writer = await startWriter(directory);
       await writer.next();
@@ -213,7 +213,7 @@ describe("disks that are full or read-only", () => {
     ["in the write-ahead log", {}],
     ["in the database", SHORT_WAL],
   ] as const)(
-    "that have no disk space %s: nothing acknowledged is lost, and the process can go on",
+    "running out of disk space %s loses no acknowledged write, and the process can continue",
     ([, options], { skip }) =>
       withDirectory(async (root) => {
         const directory = join(root, "small");
@@ -237,7 +237,7 @@ describe("disks that are full or read-only", () => {
       }),
   );
 
-  it("stay locked when a sync fails as well", ({ skip }) =>
+  it("the data directory stays locked when a sync fails on a full disk", ({ skip }) =>
     withDirectory(async (root) => {
       const directory = join(root, "small");
       const done = await mounted(directory, "size=1m", async () => {
@@ -265,7 +265,7 @@ describe("disks that are full or read-only", () => {
       if (!done) skip("needs root and a mount");
     }));
 
-  it("are refused when nothing can be written", ({ skip }) =>
+  it("a data directory on a read-only file system is rejected", ({ skip }) =>
     withDirectory(async (root) => {
       const directory = join(root, "fixed");
       const done = await mounted(directory, "ro,size=1m", async () => {
@@ -277,7 +277,7 @@ describe("disks that are full or read-only", () => {
       if (!done) skip("needs root and a mount");
     }));
 
-  it("are refused to a user who may not write", ({ skip }) =>
+  it("a data directory is refused to a user who may not write to it", ({ skip }) =>
     withDirectory(async (directory) => {
       if (IS_WINDOWS) return skip("needs file modes");
       if (process.getuid?.() === 0) return skip("root may always");

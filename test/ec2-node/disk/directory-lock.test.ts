@@ -52,7 +52,7 @@ function afterCopy(work: (directory: string, storage: NodeStorage, root: string)
 }
 
 describe("a directory that its process has copied", () => {
-  it("is refused to other processes by every path, until it is closed", () =>
+  it("after its process copies it, a data directory stays locked under every path until it is closed", () =>
     afterCopy(async (directory, storage, root) => {
       symlinkSync(directory, join(root, "link"), "junction");
       for (const path of [directory, join(root, "link"), relative(".", directory)])
@@ -61,14 +61,14 @@ describe("a directory that its process has copied", () => {
       expect(openElsewhere(directory, "today")).toBe("opened");
     }));
 
-  it("has a copy that is whole and free", () =>
+  it("a copy of an open data directory is complete and unlocked", () =>
     afterCopy(async (_directory, _storage, root) => {
       const copy = openNodeStorage(join(root, "copy"));
       expect(rowsIn(copy)).toBe(1);
       await copy.close();
     }));
 
-  it("is refused to a worker thread and to a backup", () =>
+  it("after its process copies it, a data directory stays locked against worker threads and backups", () =>
     afterCopy(async (directory, _storage, root) => {
       const worker = new Worker(OPENER, { argv: [directory, "today"], stdout: true });
       expect(String(await once(worker.stdout, "data")).trim()).toBe("directory-in-use");
@@ -77,7 +77,7 @@ describe("a directory that its process has copied", () => {
 });
 
 describe.runIf(IS_LINUX)("on Linux", () => {
-  it("a process without the program flock is refused", () =>
+  it("the directory lock also excludes a process that has no flock executable", () =>
     afterCopy((directory) => {
       expect(openElsewhere(directory, "today", { PATH: directory })).toBe("directory-in-use");
     }));
@@ -92,7 +92,7 @@ describe.runIf(IS_LINUX)("on Linux", () => {
       expect(String(held.stdout).trim()).toBe("directory-in-use");
     }));
 
-  it("SQLite's lock returns after each copy, under load, and keeps earlier releases out", () =>
+  it("SQLite's lock is reacquired after each copy of the directory, under load, and excludes earlier releases", () =>
     afterCopy(async (directory, storage, root) => {
       let rows = 1;
       for (let round = 0; round < 4; round++) {
@@ -132,7 +132,7 @@ describe.runIf(IS_LINUX)("on Linux", () => {
         await storage.sync();
       },
     ],
-  ])("%s fails and changes nothing if an earlier release came in first", (_, step) =>
+  ])("%s fails and changes nothing if an earlier release has opened the directory meanwhile", (_, step) =>
     afterCopy(async (directory, storage) => {
       expect(openElsewhere(directory, "earlier")).toBe("opened");
       // Longer than the interval of the checks, however quick that process was.
@@ -143,7 +143,7 @@ describe.runIf(IS_LINUX)("on Linux", () => {
     }),
   );
 
-  it("a restore keeps nodes out while it runs", () =>
+  it("a restore locks the data directory while it runs", () =>
     withDirectory(async (root) => {
       const directory = join(root, "new");
       const stream = new PassThrough();

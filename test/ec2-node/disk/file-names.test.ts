@@ -31,7 +31,7 @@ test.each([
   }),
 );
 
-test("a rename that is refused is tried again on Windows only", async () => {
+test("a rename that fails with EPERM is retried only on Windows", async () => {
   const rename = vi.spyOn(fs, "renameSync").mockReturnValue();
   syncBuiltinESMExports();
   const refuseOnce = () =>
@@ -45,7 +45,7 @@ test("a rename that is refused is tried again on Windows only", async () => {
   expect(rename).toHaveBeenCalledTimes(3);
 });
 
-test("a sync that is refused is not blamed on the directory's owner", () => {
+test("EPERM from fsync is reported as a storage failure, not as a permission problem", () => {
   expect(explainError(failure("EPERM", "fsync"), "d").code).toBe("storage-failed");
   expect(explainError(failure("EPERM", "open"), "d").message).toContain("may not read and write it");
 });
@@ -58,7 +58,7 @@ test.each(["NUL", "a/con", "C:\\a\\Com1.txt\\b", "a?", "a:b\\c:d", "a.", "a \\b"
 );
 
 test.each([".raft-lite\\A", "..\\.\\console", "C:/a b/null", "\\\\host\\share\\a", "\\\\?\\C:\\a"])(
-  "Windows takes %j",
+  "Windows accepts the path %j",
   (path) => {
     expect(pathProblem(path, "win32")).toBeNull();
   },

@@ -68,7 +68,7 @@ describe("sync", () => {
     ]);
   };
 
-  it("of nothing new needs no disk", () => {
+  it("sync() does not touch the disk if nothing was written", () => {
     const syncs = new HeldSyncs();
     return opened(async (_, storage) => {
       await storage.sync();
@@ -76,7 +76,7 @@ describe("sync", () => {
     }, syncs);
   });
 
-  it("is shared by calls that come together, and not by a write after its start", () => {
+  it("concurrent sync() calls share one fdatasync, and a write after its start needs another", () => {
     const syncs = new HeldSyncs();
     return opened(async (_, storage) => {
       storage.sql.exec("CREATE TABLE t (v)");
@@ -100,7 +100,7 @@ describe("sync", () => {
     }, syncs);
   });
 
-  it("never runs beside another sync, even when requested just as that one ends", async () => {
+  it("two syncs never overlap, even if the second is requested just as the first ends", async () => {
     for (let ticks = 0; ticks < 12; ticks++) {
       const syncs = new HeldSyncs();
       await opened(async (_, storage) => {
@@ -120,7 +120,7 @@ describe("sync", () => {
     }
   });
 
-  it("that fails is final", () => {
+  it("a failed sync makes the storage fail permanently", () => {
     const syncs = new HeldSyncs();
     return opened(async (directory, storage) => {
       storage.sql.exec("CREATE TABLE t (v)");
@@ -142,7 +142,7 @@ describe("sync", () => {
     }, syncs);
   });
 
-  it("that finds the disk full says so", () => {
+  it("a sync that fails with ENOSPC rejects with storage-full", () => {
     const syncs = new HeldSyncs();
     return opened(async (_, storage) => {
       storage.sql.exec("CREATE TABLE t (v)");
@@ -165,7 +165,7 @@ describe("a checkpoint", () => {
   }
   const step = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-  it("syncs log, database and log in turn, and writes go on in a log begun again", () => {
+  it("a checkpoint syncs the WAL, the database and the WAL in turn, and later writes reuse the WAL", () => {
     const syncs = new HeldSyncs();
     return opened(async (directory, storage) => {
       for (let round = 0; round < 3; round++) {
@@ -177,13 +177,13 @@ describe("a checkpoint", () => {
         syncs.calls.shift()!.finish();
         await sync;
       }
-      // Three times 100 kB went through a log of one time that.
+      // 300 kB in all were written, and the WAL stayed at about 100 kB.
       expect(statSync(join(directory, "raft.sqlite-wal")).size).toBeLessThan(150_000);
       expect(syncs.now).toBe(2);
     }, syncs);
   });
 
-  it("is not disturbed by a transaction right after it that writes nothing", () => {
+  it("an empty transaction right after a checkpoint does not disturb the next checkpoint", () => {
     const syncs = new HeldSyncs();
     return opened(async (_, storage) => {
       const { sync } = await untilCheckpoint(storage, syncs);
@@ -204,25 +204,28 @@ describe("a checkpoint", () => {
     }, syncs);
   });
 
-  it.each([1, 2])("is finished at once by a write that comes before step %i is done", (stage) => {
-    const syncs = new HeldSyncs();
-    return opened(async (_, storage) => {
-      const { sync } = await untilCheckpoint(storage, syncs);
-      if (stage === 2) {
+  it.each([1, 2])(
+    "a write during step %i of a checkpoint completes the checkpoint synchronously",
+    (stage) => {
+      const syncs = new HeldSyncs();
+      return opened(async (_, storage) => {
+        const { sync } = await untilCheckpoint(storage, syncs);
+        if (stage === 2) {
+          syncs.calls.shift()!.finish();
+          await step();
+        }
+        storage.sql.exec("SELECT count(*) FROM t");
+        expect(syncs.now).toBe(2);
+        storage.sql.exec("INSERT INTO t VALUES (1)");
+        expect(syncs.now).toBe(stage === 1 ? 4 : 3);
         syncs.calls.shift()!.finish();
-        await step();
-      }
-      storage.sql.exec("SELECT count(*) FROM t");
-      expect(syncs.now).toBe(2);
-      storage.sql.exec("INSERT INTO t VALUES (1)");
-      expect(syncs.now).toBe(stage === 1 ? 4 : 3);
-      syncs.calls.shift()!.finish();
-      await sync;
-      expect(syncs.calls).toHaveLength(0);
-    }, syncs);
-  });
+        await sync;
+        expect(syncs.calls).toHaveLength(0);
+      }, syncs);
+    },
+  );
 
-  it.each([1, 2])("whose step %i fails ends the storage", (stage) => {
+  it.each([1, 2])("a failure in step %i of a checkpoint makes the storage fail permanently", (stage) => {
     const syncs = new HeldSyncs();
     return opened(async (_, storage) => {
       const { sync } = await untilCheckpoint(storage, syncs);
@@ -236,7 +239,7 @@ describe("a checkpoint", () => {
     }, syncs);
   });
 
-  it("comes though there is a write during every sync", () => {
+  it("checkpoints still happen if there is a write during every sync", () => {
     const syncs = new HeldSyncs();
     return opened(async (directory, storage) => {
       storage.sql.exec("CREATE TABLE t (v)");
@@ -268,7 +271,7 @@ describe("a failed storage leaves its files as they are", () => {
     await storage.close();
   };
 
-  it("also when the process ends by itself", () =>
+  it("a failed storage leaves its files untouched when the process exits normally", () =>
     withDirectory(async (directory) => {
       const child = run(directory, "fail");
       expect(child.stdout).toBe("failed storage-failed\n");
@@ -276,7 +279,7 @@ describe("a failed storage leaves its files as they are", () => {
       await expectWhole(directory);
     }));
 
-  it("also when the process ends by the error, which Node prints", () =>
+  it("a failed storage leaves its files untouched when the uncaught error ends the process", () =>
     withDirectory(async (directory) => {
       const child = run(directory, "fail and throw");
       expect(child.stderr).toMatch(/RaftLiteError: The disk of data directory \S+ failed/);
@@ -284,7 +287,7 @@ describe("a failed storage leaves its files as they are", () => {
       await expectWhole(directory);
     }));
 
-  it("also when the first sync of a start is the one that fails", () =>
+  it("a storage leaves its files untouched when the first sync at startup fails", () =>
     withDirectory(async (directory) => {
       run(directory, "fail");
       const child = run(directory, "fail at once");
@@ -308,7 +311,7 @@ describe("free space", () => {
     return steps;
   };
 
-  it("is given back in steps, except for as much as is in use", () =>
+  it("the database file shrinks in steps, and keeps as much free space as is in use", () =>
     withDirectory(async (directory) => {
       const storage = openNodeStorage(directory, { ...SHORT_WAL, keptFreeBytes: 100_000 });
       fill(storage);
@@ -323,7 +326,7 @@ describe("free space", () => {
       await again.close();
     }));
 
-  it("stays in a directory from before it could be given back", () =>
+  it("a database that was created before shrinking was supported keeps its free space", () =>
     withDirectory(async (directory) => {
       const database = new DatabaseSync(join(directory, "raft.sqlite"));
       database.exec("PRAGMA journal_mode = WAL; PRAGMA application_id = 0x52614c69");
@@ -338,7 +341,7 @@ describe("free space", () => {
 });
 
 describe("transactions", () => {
-  it("are not nested, and leave no transaction to statements", () =>
+  it("nested transactions, and statements such as BEGIN and COMMIT, are rejected", () =>
     opened(async (_, storage) => {
       const nested = () => storage.transactionSync(() => storage.transactionSync(() => 1));
       expect(nested).toThrow("must not be nested");
@@ -355,7 +358,7 @@ describe("transactions", () => {
     }));
 });
 
-it("returns a column that is named __proto__", () =>
+it("a query returns a column named __proto__", () =>
   opened(async (_, { sql }) => {
     expect(Object.entries(sql.exec("SELECT 7 AS __proto__").one())).toEqual([["__proto__", 7]]);
   }));

@@ -20,7 +20,7 @@ function withStorage(check: (storage: NodeStorage) => void): Promise<void> {
   });
 }
 
-test("SQLite's own syncs reach the medium on macOS", () => {
+test("SQLite runs with fullfsync, so that its syncs are durable on macOS", () => {
   const exec = vi.spyOn(DatabaseSync.prototype, "exec");
   return withStorage(() => {
     const database = exec.mock.contexts[0] as DatabaseSync;

@@ -123,7 +123,7 @@ class Machine {
   async dispose(): Promise<void> {
     this.#holds = false;
     for (const { release } of [...this.#held, ...this.#abandoned]) release();
-    // One that has failed says so again.
+    // Closing a failed storage rejects with the same failure.
     for (const storage of this.#opened) await storage.close().catch(() => {});
     await rm(this.#root, { recursive: true, force: true });
   }
@@ -277,7 +277,7 @@ async function runSeed(seed: number, broken?: Broken): Promise<Coverage> {
 }
 
 describe("a power failure at any moment", () => {
-  it("leaves every acknowledged transaction, and the others whole and in order", async () => {
+  it("a power failure keeps every acknowledged transaction, and keeps later ones atomic and in order", async () => {
     const total = nothingYet();
     for (const seed of seeds(SEEDS)) {
       const coverage = await runSeed(seed);
@@ -322,7 +322,7 @@ describe("a power failure at any moment", () => {
       },
     ],
   ];
-  it.each(mutants)("is not survived by an adapter that %s", async (_title, broken) => {
+  it.each(mutants)("the power failure test catches a storage adapter that %s", async (_title, broken) => {
     const caught = async (): Promise<unknown> => {
       for (let seed = 1; seed <= MUTANT_SEEDS; seed++) {
         try {
@@ -333,7 +333,7 @@ describe("a power failure at any moment", () => {
       }
       return null;
     };
-    // By what was lost, or was found torn: not by a mishap of the test.
+    // The mutant must be caught by lost or torn data, not by an error in the test.
     expect(await caught()).toSatisfy((error: unknown) =>
       error instanceof RaftLiteError
         ? error.code === "storage-damaged"

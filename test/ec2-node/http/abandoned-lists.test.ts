@@ -27,7 +27,7 @@ async function connected(ready?: Promise<void>) {
   return { socket, ask, cancelled: () => cancel.mock.calls.length };
 }
 
-test("a client closes its connection before its list is ready", async () => {
+test("a list's stream is cancelled if the client disconnects before the list is ready", async () => {
   let finish = (): void => undefined;
   const { socket, ask, cancelled } = await connected(new Promise((resolve) => (finish = resolve)));
   await ask(1);
@@ -36,9 +36,12 @@ test("a client closes its connection before its list is ready", async () => {
   await expect.poll(cancelled).toBe(1);
 });
 
-test.each([1, 20])("a client leaves in the first of %i pipelined lists", async (count) => {
-  const { socket, ask, cancelled } = await connected();
-  await ask(count);
-  socket.destroy();
-  await expect.poll(cancelled).toBe(count);
-});
+test.each([1, 20])(
+  "all streams are cancelled if the client disconnects during the first of %i pipelined lists",
+  async (count) => {
+    const { socket, ask, cancelled } = await connected();
+    await ask(count);
+    socket.destroy();
+    await expect.poll(cancelled).toBe(count);
+  },
+);

@@ -10,7 +10,7 @@ import type { CommandOutcome, NodeApi } from "../../../shared/node/api.ts";
 import { EMPTY_STORE, fakeNode } from "../../shared/http/support.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** The short way of plain requests. That it answers as node:http does, every test of a route shows (support.ts). */
+/** Tests the fast lane for simple requests. Every route test (support.ts) checks that it responds as node:http does. */
 
 const servers: HttpServer[] = [];
 const clients: RawClient[] = [];
@@ -55,7 +55,7 @@ function slowNode() {
   return { node, asked };
 }
 
-describe("which requests take it", () => {
+describe("which requests use the fast lane", () => {
   const head = (text: string) => readHead(Buffer.from(text, "latin1"), new KnownHeaders()).type;
   const get = (path: string, ...headers: string[]) =>
     [`GET ${path} HTTP/1.1`, "host: n", ...headers, "", ""].join("\r\n");
@@ -90,7 +90,7 @@ describe("which requests take it", () => {
     ],
     ["Node's fetch", get("/v1/kv/x", "accept-language: *", "sec-fetch-mode: cors")],
     ["the host as an address", get("/v1/kv/x").replace("host: n", "host: [::1]:8000")],
-  ])("%s does", (_what, text) => expect(head(text)).toBe("request"));
+  ])("the fast lane handles: %s", (_what, text) => expect(head(text)).toBe("request"));
 
   test.each([
     ["another route", get("/status")],
@@ -135,10 +135,10 @@ describe("which requests take it", () => {
     ["control characters", get("/v1/kv/x", "a: \u0000")],
     ["half a head", "GET /v1/kv/x HTTP/1.1\r\nhost: n\r\n"],
     ["a long head", get("/v1/kv/x", `a: ${"b".repeat(5000)}`)],
-  ])("%s does not", (_what, text) => expect(head(text)).toBe("other"));
+  ])("the fast lane leaves to node:http: %s", (_what, text) => expect(head(text)).toBe("other"));
 });
 
-test("responses are the same from the lane and from node:http", async () => {
+test("the fast lane and node:http send the same response", async () => {
   const fields = async (server: HttpServer) => {
     const raw = dial(server);
     raw.send(command("SET x=1"));
@@ -150,7 +150,7 @@ test("responses are the same from the lane and from node:http", async () => {
   expect(await fields(await serve())).toEqual(await fields(await serve(fakeNode(), false)));
 });
 
-test("requests that come together are answered one after the other, in their order", async () => {
+test("the fast lane serves pipelined requests one at a time, in order", async () => {
   const { node, asked } = slowNode();
   const raw = dial(await serve(node));
   raw.send(command("SET x=1") + command("SET x=2"), command("SET x=3"));
@@ -161,7 +161,7 @@ test("requests that come together are answered one after the other, in their ord
   }
 });
 
-test("a body may come in pieces", async () => {
+test("the fast lane reads a body that arrives in several chunks", async () => {
   const { node, asked } = slowNode();
   const raw = dial(await serve(node));
   const request = command("SET x=1");
@@ -175,7 +175,7 @@ test("a body may come in pieces", async () => {
   await raw.receive(/"result":"SET x=1"\}$/);
 });
 
-test("a connection goes over to node:http with the first other request, and nothing of it is lost", async () => {
+test("the fast lane hands a connection to node:http at the first unsupported request, and loses no bytes", async () => {
   const raw = dial(await serve());
   raw.send(command("SET x=1"));
   await raw.receive(/\}$/);
@@ -186,13 +186,13 @@ test("a connection goes over to node:http with the first other request, and noth
   await raw.receive(/"node":"A"\}HTTP\/1\.1 200 [\s\S]*\}$/);
 });
 
-test("a request behind one of the lane may be another", async () => {
+test("a request for node:http is served when pipelined behind a fast lane request", async () => {
   const raw = dial(await serve());
   raw.send(`${command("SET x=1")}GET /health?other HTTP/1.1\r\nhost: n\r\n\r\n`);
   await raw.receive(/"node":"A"\}$/);
 });
 
-test("input that is not HTTP is refused as by node:http", async () => {
+test("the fast lane rejects input that is not HTTP with 400, as node:http does", async () => {
   const raw = dial(await serve());
   raw.send("\u0016\u0003\u0001 not HTTP\r\n\r\n");
   expect(await raw.end()).toMatch(/^HTTP\/1\.1 400 /);
@@ -225,7 +225,7 @@ test("a client that goes away does not disturb other clients", async () => {
 });
 
 describe("when the server closes", () => {
-  test("a running request is answered, and its response closes the connection", async () => {
+  test("a closing server answers a request in flight, then closes the connection", async () => {
     const { node, asked } = slowNode();
     const server = await serve(node);
     const raw = dial(server);
@@ -237,7 +237,7 @@ describe("when the server closes", () => {
     await closed;
   });
 
-  test("idle connections are dropped", async () => {
+  test("a closing server drops idle connections", async () => {
     const server = await serve();
     const raw = dial(server);
     raw.send(command("SET x=1"));
@@ -246,7 +246,7 @@ describe("when the server closes", () => {
     await raw.end();
   });
 
-  test("what is not answered in time is dropped too", async () => {
+  test("a closing server drops requests that outlast the grace period", async () => {
     const { node, asked } = slowNode();
     const server = await serve(node);
     const raw = dial(server);
@@ -277,7 +277,7 @@ test("no more requests are read from a client that does not read its answers", a
   await expect.poll(() => asked, { timeout: 20_000 }).toBe(requests);
 });
 
-test("a program's own routes are given whole requests of fetch", async () => {
+test("an application's own routes receive a complete fetch Request", async () => {
   const own = async (request: Request) =>
     new Response(`${request.headers.get("x-from")} ${await request.text()} ${request.signal.aborted}`);
   const handler = createHandler(fakeNode(), EMPTY_STORE, { host: nodeHttpHost, fetch: own });
@@ -289,7 +289,7 @@ test("a program's own routes are given whole requests of fetch", async () => {
   await server.close(0);
 });
 
-test("connections that end in the same moment are ended a hundred in a turn", () => {
+test("the fast lane closes at most 100 connections per turn of the event loop", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const lane = new FastLane({ firstWithinMs: 1000, keepAliveMs: 1000 } as never);

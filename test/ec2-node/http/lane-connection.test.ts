@@ -60,14 +60,14 @@ async function serve(options: Partial<FastLaneOptions> = {}, answer = "5") {
 
 const gone = (open: ReadonlySet<Socket>) => expect.poll(() => open.size, { timeout: 20_000 }).toBe(0);
 
-describe("a connection is closed", () => {
-  test("if it never sends anything", async () => {
+describe("closing fast lane connections", () => {
+  test("a connection that never sends anything is closed", async () => {
     const { open, dial } = await serve({ firstWithinMs: 50 });
     await dial().end();
     await gone(open);
   });
 
-  test("if it has been answered and sends nothing more", async () => {
+  test("a connection that stays idle after a response is closed", async () => {
     const { open, dial } = await serve({ keepAliveMs: 50 });
     const client = dial();
     client.send(GET);
@@ -75,7 +75,7 @@ describe("a connection is closed", () => {
     await gone(open);
   });
 
-  test("not before its timeout, counted from its last bytes", async () => {
+  test("a connection stays open until its idle timeout, counted from its last bytes", async () => {
     // Connections are looked at by an interval; all else goes by the real clock.
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     const { open, dial } = await serve({ firstWithinMs: 4_000, keepAliveMs: 8_000 });
@@ -95,7 +95,7 @@ describe("a connection is closed", () => {
     await client.end();
   });
 
-  test("not while it waits for an answer", async () => {
+  test("a connection that waits for a response is not closed as idle", async () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     let isAsked = false;
     let answer = (): void => undefined;
@@ -121,7 +121,7 @@ describe("a connection is closed", () => {
     await client.end();
   });
 
-  test("whose last answer has been sent, though its client never closes it and goes on sending", async () => {
+  test("a connection is closed after its final response, even if the client keeps sending", async () => {
     const { open, dial } = await serve({ lingerMs: 50 });
     const client = dial({ closes: false });
     client.send(`${GET}\u0001 more than was announced`);
@@ -131,7 +131,7 @@ describe("a connection is closed", () => {
     clearInterval(sending);
   });
 
-  test("whose client does not read its answer", async () => {
+  test("a connection is closed if the client does not read its response", async () => {
     const { open, sockets, dial } = await serve(
       { unread: new UnreadAnswers({ timeoutMs: 100 }) },
       "x".repeat(8 << 20),
@@ -173,7 +173,7 @@ test("the unread bytes of a connection that leaves the lane are not changed by o
   await expect.poll(() => Buffer.concat(pieces).toString(), { timeout: 20_000 }).toBe(odd);
 });
 
-test("a client that has read its answer late may wait for the next one without a time limit", async () => {
+test("the socket timeout is cleared once a slow client has read its response", async () => {
   const { sockets, dial } = await serve({}, "x".repeat(8 << 20));
   const client = dial();
   client.socket.pause();
@@ -184,7 +184,7 @@ test("a client that has read its answer late may wait for the next one without a
   await expect.poll(() => sockets[0]?.timeout, { timeout: 20_000 }).toBe(0);
 });
 
-test("a last answer is read to its end, however slowly", async () => {
+test("a slow client can read the whole final response before the connection closes", async () => {
   const body = "x".repeat(8 << 20);
   const { dial } = await serve({ lingerMs: 10 }, body);
   const client = dial();
@@ -237,7 +237,7 @@ test("a body is not changed by what arrives on other connections meanwhile", asy
   expect(texts().slice(bodies.length).sort()).toEqual(bodies.map((_, at) => `behind ${at}`));
 });
 
-test("a body in many pieces is put together once", async () => {
+test("a body that arrives in many chunks is concatenated only once", async () => {
   const { dial } = await serve();
   const concat = vi.spyOn(Buffer, "concat");
   const client = dial();
@@ -253,7 +253,7 @@ test("a body in many pieces is put together once", async () => {
 });
 
 /** A pattern that tries every split of the blanks takes some 20 ms for each of these. */
-test("a head of blanks costs no more than others", () => {
+test("a header with thousands of spaces is parsed without a slowdown", () => {
   const head = Buffer.from(`GET /v1/kv/x HTTP/1.1\r\nhost: n\r\nx: a${" ".repeat(3900)}b \t\r\n\r\n`);
   for (let round = 0; round < 5_000; round++) {
     const found = readHead(head, new KnownHeaders());

@@ -11,7 +11,7 @@ test.each([
   ["client", overFetch],
   ["client/node", overPool],
 ])(
-  "the writes, reads, locks and probes of raft-lite/%s never reach node:http",
+  "the writes, reads, locks and probes of raft-lite/%s all use the fast lane",
   async (_entry, { createClient }) => {
     const seen: unknown[] = [];
     const note = (message: unknown) => seen.push((message as { request: IncomingMessage }).request.url);

@@ -57,7 +57,7 @@ describe.each([
   ["the fast lane", true],
   ["node:http", false],
 ])("in %s", (_name, hasFastLane) => {
-  describe.each(HANG_UPS)("a watcher that %s its connection frees its place", (_how, hangUp) => {
+  describe.each(HANG_UPS)("a watcher that %s its connection frees its slot", (_how, hangUp) => {
     test.each([
       ["alone", ""],
       ["with a request behind it", get("x")],
@@ -74,7 +74,7 @@ describe.each([
     });
   });
 
-  test("a client that hangs up before its wait begins takes no place", async () => {
+  test("a client that disconnects before its blocking read starts to wait occupies no watcher slot", async () => {
     const { solo, ask, requests } = await serve({ hasFastLane });
     const read = Promise.withResolvers<void>();
     solo.beforeRead = () => read.promise;
@@ -108,7 +108,7 @@ describe.each([
     await eventually(async () => statuses(await ask(get("x")).receive(/[}\]]$/))).toEqual([200]);
   });
 
-  test("a wait outlasts the idle timeout", async () => {
+  test("the idle timeout does not end a blocking read", async () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     onTestFinished(() => void vi.useRealTimers());
     const { solo, ask, waiting } = await serve({ hasFastLane });
@@ -119,7 +119,7 @@ describe.each([
     expect(await client.receive(/\]$/)).toMatch(/connection: keep-alive/i);
   });
 
-  test("a stopping server answers the waits that its node ends, and drops the others", async () => {
+  test("a closing server answers blocking reads that complete in time, and drops the rest", async () => {
     const { solo, server, ask, waiting } = await serve({ hasFastLane });
     const [answered, dropped] = [ask(WATCH), ask(get("y?index=2"))];
     await waiting(2);
@@ -132,7 +132,7 @@ describe.each([
   });
 
   test.each([true, false])(
-    "requests behind a wait are executed at once (sent with it: %s)",
+    "requests pipelined behind a blocking read execute immediately (sent together: %s)",
     async (isOne) => {
       const { solo, ask, waiting } = await serve({ hasFastLane });
       const behind = put("/v1/kv/x", "2") + get("absent");
@@ -148,7 +148,7 @@ describe.each([
     },
   );
 
-  test("a request behind a wait does not prolong it", async () => {
+  test("a request pipelined behind a blocking read does not extend its timeout", async () => {
     const { solo, ask, waiting, requests } = await serve({ hasFastLane });
     const client = ask(WATCH);
     await waiting(1);
@@ -159,7 +159,7 @@ describe.each([
     expect(statuses(await client.receive(/key-not-found/))).toEqual([200, 404]);
   });
 
-  test("bytes behind a wait that are no request end the connection after the answer", async () => {
+  test("invalid bytes behind a blocking read close the connection after the response", async () => {
     const { solo, ask, waiting } = await serve({ hasFastLane });
     const client = ask(`${WATCH}\u0001`);
     await waiting(1);
@@ -167,7 +167,7 @@ describe.each([
     expect(statuses(await client.end())).toEqual([200]);
   });
 
-  test("a token that is revoked during the wait gets no value", async () => {
+  test("a blocking read returns no value if its token is revoked while it waits", async () => {
     const [first, second] = ["a".repeat(32), "b".repeat(32)];
     let tokens = `app ${first} read:x\n`;
     const { solo, ask, waiting } = await serve({ hasFastLane }, { token: () => tokens });
@@ -181,7 +181,7 @@ describe.each([
     expect(statuses(await client.receive(/[}\]]$/))).toEqual([401]);
   });
 
-  test("a watcher's long list is sent in pieces, and the connection goes on", async () => {
+  test("a blocking read of a long list is sent chunked, and the connection stays usable", async () => {
     const { solo, ask, waiting } = await serve({ hasFastLane });
     const client = ask(get("a/?index=2&recurse="));
     await waiting(1);
@@ -218,7 +218,7 @@ test.each([
   expect(await answer(true)).toEqual(await answer(false));
 });
 
-test("a connection stays in the lane from wait to wait, and keeps no listener", async () => {
+test("repeated blocking reads keep a connection in the fast lane and leak no listener", async () => {
   const unread = new UnreadAnswers();
   const admit = vi.spyOn(unread, "admit");
   const { solo, ask, waiting, requests } = await serve({ hasFastLane: true, unread });
@@ -259,25 +259,28 @@ describe("a transaction's long answer", () => {
     return { client, handler, pull, cancel };
   }
 
-  test("is made only as far as its client reads, and the transaction is executed once", async () => {
+  test("a transaction's long response is generated only as the client reads it, and the transaction runs once", async () => {
     const { handler, pull, cancel } = await endless();
     await eventually(() => cancel.mock.calls.length).toBe(1);
     expect(pull.mock.calls.length).toBeLessThan(32);
     expect(handler).toHaveBeenCalledOnce();
   });
 
-  test.each(HANG_UPS)("is cancelled if its client %s the connection before", async (_how, hangUp) => {
-    const ready = Promise.withResolvers<void>();
-    const { client, cancel } = await endless(ready.promise);
-    hangUp(client.socket.resume());
-    await new Promise(setImmediate);
-    ready.resolve();
-    await eventually(() => cancel.mock.calls.length).toBe(1);
-    await client.end();
-  });
+  test.each(HANG_UPS)(
+    "a transaction's long response is cancelled if the client %s the connection first",
+    async (_how, hangUp) => {
+      const ready = Promise.withResolvers<void>();
+      const { client, cancel } = await endless(ready.promise);
+      hangUp(client.socket.resume());
+      await new Promise(setImmediate);
+      ready.resolve();
+      await eventually(() => cancel.mock.calls.length).toBe(1);
+      await client.end();
+    },
+  );
 });
 
-test("a watcher's connection whose end cannot be sent is closed as idle", async () => {
+test("the idle timeout closes a watcher's connection whose graceful close is stuck", async () => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   onTestFinished(() => void vi.useRealTimers());
   const stuck = vi.spyOn(FastLane.prototype, "endSoon").mockReturnValue();

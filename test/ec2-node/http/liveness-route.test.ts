@@ -8,7 +8,7 @@ const LOCAL = { id: "A", host: "127.0.0.1", port: 0 };
 const ALIVE = { status: 200, text: expect.stringContaining('{"ok":true,"node":"A"}') };
 
 test.for(["peers", "join"])(
-  "/livez needs no token while the nodes of the option %s are absent",
+  "/livez responds without a token while the nodes listed in %s are down",
   async (option, { sandbox }) => {
     const absent = (await sandbox.ports(2)).map((port) => `127.0.0.1:${port}`);
     await using node = await startNode({

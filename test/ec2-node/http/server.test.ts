@@ -46,25 +46,28 @@ function get(agent: Agent, url: string): Promise<{ status: number; connection: s
 }
 
 describe("listening", () => {
-  test("port 0 takes a free one and says which", async () => {
+  test("with port 0, the server picks a free port and reports it", async () => {
     const server = await serve();
     expect(server.port).toBeGreaterThan(0);
     expect(server.url).toBe(`http://127.0.0.1:${server.port}`);
     expect((await fetch(`${server.url}/status`)).status).toBe(200);
   });
 
-  test.each(["/v1/kv/absent", "/nowhere"])("the status line of %s names the reason", async (path) => {
-    const { url } = await serve();
-    expect((await fetch(`${url}${path}`)).statusText).toBe("Not Found");
-  });
+  test.each(["/v1/kv/absent", "/nowhere"])(
+    "the status line for %s includes the reason phrase",
+    async (path) => {
+      const { url } = await serve();
+      expect((await fetch(`${url}${path}`)).statusText).toBe("Not Found");
+    },
+  );
 
-  test("all interfaces are reached by the loopback address", async () => {
+  test("a server that listens on 0.0.0.0 reports a loopback URL", async () => {
     const server = await serve(fakeNode(), "0.0.0.0");
     expect(server.url).toBe(`http://127.0.0.1:${server.port}`);
     expect((await fetch(`${server.url}/status`)).status).toBe(200);
   });
 
-  test("one connection too many is refused, peers are served, and a closed one frees its slot", async () => {
+  test("beyond the connection limit clients get 503 but peers are served, and closing a connection frees a slot", async () => {
     const { url } = await serve(fakeNode(), "127.0.0.1", 0, 2);
     const agents = [1, 2].map(() => new Agent({ keepAlive: true }));
     for (const agent of agents) expect((await get(agent, `${url}/status`)).status).toBe(200);
@@ -84,7 +87,7 @@ describe("listening", () => {
     await expect.poll(async () => (await fetch(`${url}/status`)).status, { timeout: 20_000 }).toBe(200);
   });
 
-  test("a port in use is one line that says how to fix it", async () => {
+  test("a port in use gives a one-line error with advice", async () => {
     const { port } = await serve();
     const error = await serve(fakeNode(), "127.0.0.1", port).catch((cause: unknown) => cause);
     expect(error).toBeInstanceOf(RaftLiteError);
@@ -97,7 +100,7 @@ describe("listening", () => {
   test.each([
     [80, "is reserved to administrators: choose one above 1023"],
     [8000, "is reserved by the system: choose another"],
-  ])("port %i, where it is not allowed, %s", async (port, advice) => {
+  ])("EACCES on port %i gives the advice: %s", async (port, advice) => {
     vi.spyOn(Server.prototype, "listen").mockImplementation(function (this: Server) {
       queueMicrotask(() => this.emit("error", Object.assign(new Error("listen"), { code: "EACCES" })));
       return this;
@@ -110,7 +113,7 @@ describe("listening", () => {
     ["no such host", 0, "bad-host"],
     ["127.0.0.1", 65_536, "bad-port"],
     ["127.0.0.1", -1, "bad-port"],
-  ])("host %s, port %i: %s", async (host, port, code) => {
+  ])("listening on host %s and port %i fails with %s", async (host, port, code) => {
     const error = await serve(fakeNode(), host, port).catch((cause: unknown) => cause);
     expect(error).toMatchObject({ name: "RaftLiteError", code });
     expect((error as Error).message).not.toContain("\n");
@@ -154,7 +157,7 @@ describe("an invalid request", () => {
     "GET /status HTTP/1.1\r\nhost:\r\n\r\n",
     "GET /status HTTP/1.0\r\n\r\n",
     "GET /status HTTP/1.1\r\nhost: x\r\nexpect: nonsense\r\n\r\n",
-  ])("%j is a request", async (text) => {
+  ])("%j is accepted as a valid request", async (text) => {
     const { port } = await serve();
     const raw = new RawClient(port);
     raw.send(text);
@@ -175,7 +178,7 @@ describe("an invalid request", () => {
  * Node takes the answer to a request that comes on a connection after its last answer for one to an earlier request, and
  * ends the process. More than 64 KiB are more than one read brings: what is behind comes that much later.
  */
-describe("whole requests behind the last answer of a connection", () => {
+describe("requests pipelined behind a connection's final response", () => {
   const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`;
   const put = (bytes: number) =>
     `PUT /v1/kv/y HTTP/1.1\r\nhost: x\r\ncontent-length: ${bytes}\r\n\r\n${"x".repeat(bytes)}`;
@@ -194,12 +197,12 @@ describe("whole requests behind the last answer of a connection", () => {
     (bytes) => put(bytes) + get("/v1/kv/z") + get("/health?other"),
   );
 
-  test("end nothing when one before them names no host", async () => {
+  test("requests pipelined behind a request without a Host header do not crash the server", async () => {
     const { url, port } = await serve(slowNode());
     for (let round = 0; round < 15; round++) {
       const raw = new RawClient(port);
       raw.send(`GET / HTTP/1.1\r\n\r\n${behind[round % behind.length]}`);
-      // All are answered: a host that is missing is no reason to part.
+      // All requests are answered: a missing Host header does not close the connection.
       const reply = await raw.receive(/"node":"A"\}$/);
       expect(reply).toMatch(/^HTTP\/1\.1 400 [\s\S]*"missing-host"[\s\S]*HTTP\/1\.1 200 /);
       raw.socket.destroy();
@@ -207,7 +210,7 @@ describe("whole requests behind the last answer of a connection", () => {
     expect((await fetch(`${url}/health`)).status).toBe(200);
   });
 
-  test("end nothing while the server closes", async () => {
+  test("pipelined requests do not crash a closing server", async () => {
     for (let round = 0; round < 15; round++) {
       const server = await serve(slowNode());
       const raw = new RawClient(server.port);
@@ -223,32 +226,35 @@ describe("whole requests behind the last answer of a connection", () => {
 
 describe("invalid bytes after a request", () => {
   /** Both announce three bytes and send five: as much as is announced is a request, and the rest is not. */
-  test.each(["connection: close\r\n", "x: y\r\n"])("leaves its answer alone (%j)", async (header) => {
-    let finishCommand = () => {};
-    const execute = new Promise<void>((resolve) => {
-      finishCommand = resolve;
-    });
-    const outcome = {
-      index: 7,
-      ordinal: 0,
-      term: 3,
-      leader: "A",
-      result: { ok: true, results: [{ ok: true, ModifyIndex: 7 }] },
-    };
-    const node = fakeNode({ execute: () => execute.then(() => outcome) });
-    const server = await serve(node);
-    const client = new RawClient(server.port);
-    client.send(`PUT /v1/kv/x HTTP/1.1\r\nhost: x\r\ncontent-length: 3\r\n${header}\r\nvalue`);
-    // A reply to the rest would be here by now: it waits for no other node.
-    const witness = new RawClient(server.port);
-    witness.send("nonsense\r\n\r\n");
-    await witness.end();
-    expect(client.received).toBe("");
-    finishCommand();
-    expect(await client.end()).toMatch(/^HTTP\/1\.1 200 .*true$/s);
-  });
+  test.each(["connection: close\r\n", "x: y\r\n"])(
+    "invalid bytes after a request do not affect its response (%j)",
+    async (header) => {
+      let finishCommand = () => {};
+      const execute = new Promise<void>((resolve) => {
+        finishCommand = resolve;
+      });
+      const outcome = {
+        index: 7,
+        ordinal: 0,
+        term: 3,
+        leader: "A",
+        result: { ok: true, results: [{ ok: true, ModifyIndex: 7 }] },
+      };
+      const node = fakeNode({ execute: () => execute.then(() => outcome) });
+      const server = await serve(node);
+      const client = new RawClient(server.port);
+      client.send(`PUT /v1/kv/x HTTP/1.1\r\nhost: x\r\ncontent-length: 3\r\n${header}\r\nvalue`);
+      // A reply to the rest would be here by now: it waits for no other node.
+      const witness = new RawClient(server.port);
+      witness.send("nonsense\r\n\r\n");
+      await witness.end();
+      expect(client.received).toBe("");
+      finishCommand();
+      expect(await client.end()).toMatch(/^HTTP\/1\.1 200 .*true$/s);
+    },
+  );
 
-  test("get an error if no request is running, or if they are in the running request's body", async () => {
+  test("invalid bytes get an error response if no request is in flight, or if they are in that request's body", async () => {
     const server = await serve();
     for (const sent of [
       "GET /status HTTP/1.1\r\n\u0000\r\n\r\n",
@@ -262,17 +268,20 @@ describe("invalid bytes after a request", () => {
 });
 
 describe("a request that is answered before its body has come", () => {
-  test.each(["GET", "HEAD"])("%s gets the whole answer", async (method) => {
-    const server = await serve();
-    const client = new RawClient(server.port);
-    client.send(`${method} /status HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\n`);
-    expect(await client.receive(/\r\n\r\n/)).toMatch(/^HTTP\/1\.1 200 /);
-    client.socket.destroy();
-  });
+  test.each(["GET", "HEAD"])(
+    "%s gets a complete response before its announced body arrives",
+    async (method) => {
+      const server = await serve();
+      const client = new RawClient(server.port);
+      client.send(`${method} /status HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\n`);
+      expect(await client.receive(/\r\n\r\n/)).toMatch(/^HTTP\/1\.1 200 /);
+      client.socket.destroy();
+    },
+  );
 });
 
 describe("close", () => {
-  test("drops idle connections at once, those never used too", async () => {
+  test("close() immediately drops idle connections, including unused ones", async () => {
     const server = await serve();
     const agent = new Agent({ keepAlive: true });
     await get(agent, `${server.url}/status`);
@@ -285,7 +294,7 @@ describe("close", () => {
     agent.destroy();
   });
 
-  test("lets what is being answered finish, and ends its connection with the answer", async () => {
+  test("close() lets a request in flight finish, then closes its connection", async () => {
     const asked = Promise.withResolvers<void>();
     const answer = Promise.withResolvers<void>();
     const execute: NodeApi["execute"] = async () => {
@@ -305,7 +314,7 @@ describe("close", () => {
     await expect(fetch(`${server.url}/status`)).rejects.toThrow();
   });
 
-  test("cuts off what does not finish in time", async () => {
+  test("close() aborts requests that outlast the grace period", async () => {
     const asked = Promise.withResolvers<void>();
     const execute = (): Promise<never> => {
       asked.resolve();
@@ -319,7 +328,7 @@ describe("close", () => {
     await expect(reply).rejects.toThrow();
   });
 
-  test("may be called again", async () => {
+  test("close() is idempotent", async () => {
     const server = await serve();
     await Promise.all([server.close(), server.close()]);
     await server.close();

@@ -59,7 +59,7 @@ async function statusOf(path: string): Promise<number> {
 /** Resolves when large answers are refused. */
 const areRefused = () => eventually(() => statusOf("/v1/kv/same")).toBe(429);
 
-test("long answers that clients do not read are not continued, and no other is begun", async () => {
+test("streamed responses pause while clients do not read them, and no new stream starts", async () => {
   await serve(false, 60_000);
   piecesMade = 0;
   askAndLeave("/v1/kv/pieces", 8);
@@ -78,7 +78,7 @@ describe.each([
   ["the fast lane", true],
   ["node:http", false],
 ])("answers that clients do not read, by %s", (_name, hasFastLane) => {
-  test("large ones are refused then, small ones given", async () => {
+  test("while too many bytes are unread, large responses are refused with 429 and small ones are sent", async () => {
     await serve(hasFastLane, 60_000);
     askAndLeave("/v1/kv/whole", 4);
     await areRefused();
@@ -99,7 +99,7 @@ describe.each([
     await eventually(() => statusOf("/v1/kv/whole")).toBe(200);
   });
 
-  test("bytes that many clients share count once", async () => {
+  test("a response body that many clients share counts once toward the limit of unread bytes", async () => {
     await serve(hasFastLane, 60_000);
     askAndLeave("/v1/kv/same", 8);
     for (let count = 0; count < 10; count++) expect(await statusOf("/v1/kv/same")).toBe(200);

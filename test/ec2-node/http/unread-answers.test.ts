@@ -27,7 +27,7 @@ function lists(count: number) {
   return { made, readers };
 }
 
-test("lists that wait for memory go on in order, as soon as it is free", async () => {
+test("list responses that wait for memory resume in order as soon as memory is free", async () => {
   const { made } = lists(100);
   await vi.advanceTimersByTimeAsync(0);
   expect(made).toHaveLength(5);
@@ -36,7 +36,7 @@ test("lists that wait for memory go on in order, as soon as it is free", async (
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test("a list that is cancelled gives up its place", async () => {
+test("a cancelled list response leaves the queue for memory", async () => {
   const { made, readers } = lists(20);
   await Promise.all(readers.slice(5, 15).map((reader) => reader.cancel()));
   await vi.advanceTimersByTimeAsync(50);
@@ -68,7 +68,7 @@ test("while memory is short, only a client with unread bytes has the short timeo
   expect([stalled.timeout, reading.timeout]).toEqual([5000, 120_000]);
 });
 
-test("beyond the limit, bytes that already wait for another client are sent, unless they need an encrypted copy", () => {
+test("beyond the memory limit, a body already buffered for another client is still sent, except over TLS", () => {
   const unread = new UnreadAnswers({ maxBytes: 3 * PIECE });
   const statusOf = (body: Uint8Array, socket = connection(0)) =>
     unread.admit(nodeHttpHost.respond(body, { status: 200, headers: {} }), socket).status;
@@ -77,7 +77,7 @@ test("beyond the limit, bytes that already wait for another client are sent, unl
   expect(statusOf(shared, connection(0, { encrypted: true }))).toBe(429);
 });
 
-test("the lists of a closed connection are cancelled, also if their responses are not told, as in Node 22", () => {
+test("closing a connection cancels its list streams even if the responses emit no event, as in Node 22", () => {
   const unread = new UnreadAnswers();
   const socket = new EventEmitter() as Socket;
   const cancel = vi.fn();

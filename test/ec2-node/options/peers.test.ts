@@ -99,7 +99,7 @@ describe("an invalid peer is refused by name", () => {
     expect(error.message).not.toContain("\n");
   });
 
-  test("the message shows the notations and no control characters", () => {
+  test("the error for an invalid peer shows the valid formats and escapes control characters", () => {
     const { message } = refusal("h\u001b[31m:1");
     expect(message).toContain("ID=host:port");
     expect(message).toContain("\\u001b[31m");
@@ -107,7 +107,7 @@ describe("an invalid peer is refused by name", () => {
   });
 });
 
-test("any typed text is a list of peers or wrong usage", () => {
+test("parsePeers returns peers or throws a usage error, for any input", () => {
   const piece = fc.oneof(
     fc.string(),
     fc.string({ unit: "binary" }),
@@ -137,7 +137,7 @@ test("any typed text is a list of peers or wrong usage", () => {
   );
 });
 
-describe("words after --peers belong to it", () => {
+describe("arguments after --peers are joined into one list", () => {
   test.each([
     [
       ["--peers", "h:1,", "h:2", "--port", "8000"],

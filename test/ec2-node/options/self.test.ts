@@ -16,7 +16,7 @@ function kept(list: string, changes: Partial<SelfDescription> = {}): string[] {
   return withoutSelf(parsePeers([list]), { ...self, ...changes }).map(({ address }) => address);
 }
 
-describe("a list that names the node itself loses that entry", () => {
+describe("a node removes itself from its peer list", () => {
   test.each([
     ["its own id, wherever it points", "A=http://10.9.9.9:1,B=h:2"],
     ["loopback under the own port", "127.0.0.1:8000,h:2"],
@@ -29,18 +29,18 @@ describe("a list that names the node itself loses that entry", () => {
     expect(kept(list)).toEqual(list.includes(",") ? ["http://h:2"] : []);
   });
 
-  test("its advertised URL", () => {
+  test("a node removes its advertised URL from its peer list", () => {
     expect(kept("http://lb.example:80/A,h:2", { advertise: "http://lb.example/A" })).toEqual(["http://h:2"]);
   });
 
-  test("IPv6, where it listens on it", () => {
+  test("a node that listens on IPv6 removes its IPv6 addresses from its peer list", () => {
     expect(kept("[::1]:8000", { host: "::" })).toEqual([]);
     expect(kept("[fd00::5]:8000", { host: "::" })).toEqual([]);
     expect(kept("[::1]:8000", { host: "::1" })).toEqual([]);
   });
 });
 
-describe("others stay", () => {
+describe("addresses that may be other nodes stay in the peer list", () => {
   test.each([
     ["another port of this machine", "localhost:8001", {}],
     ["another machine under the same port", "172.31.20.250:8000", {}],
@@ -54,7 +54,7 @@ describe("others stay", () => {
   });
 });
 
-test("the node's own address under another id is wrong usage", () => {
+test("listing the node's own address under another id is a usage error", () => {
   let caught: unknown;
   try {
     kept("B=127.0.0.1:8000");

@@ -89,7 +89,7 @@ describe("HttpTransport", () => {
     expect((await harness.transport().post(address + base, "{}", LONG_MS)).body).toBe(`POST ${path}`);
   });
 
-  test("sends the secret, the type and the length", async () => {
+  test("HttpTransport sends the Authorization, Content-Type and Content-Length headers", async () => {
     const address = await harness.http((req, res) => res.end(JSON.stringify(req.headers)));
     const { body } = await harness.transport("s3cret").post(address, "\u00e4", LONG_MS);
     expect(JSON.parse(String(body))).toMatchObject({
@@ -97,18 +97,18 @@ describe("HttpTransport", () => {
     });
   });
 
-  test("without a secret sends none", async () => {
+  test("HttpTransport sends no Authorization header without a secret", async () => {
     const address = await harness.http((req, res) => res.end(JSON.stringify(req.headers)));
     expect(
       JSON.parse(String((await harness.transport().post(address, "", LONG_MS)).body)),
     ).not.toHaveProperty("authorization");
   });
 
-  test("a secret that no header carries is refused at the start", () => {
+  test("HttpTransport's constructor rejects a secret that is not a valid header value", () => {
     expect(() => new HttpTransport({ secret: "a\nb" })).toThrow(/the secret/);
   });
 
-  test("one connection serves one call after the other", async () => {
+  test("sequential RPCs reuse one connection", async () => {
     const ports = new Set<number | undefined>();
     const address = await harness.http((req, res) => {
       ports.add(req.socket.remotePort);
@@ -119,7 +119,7 @@ describe("HttpTransport", () => {
     expect(ports.size).toBe(1);
   });
 
-  test("a kept connection found dead is reported, and the call is not repeated", async () => {
+  test("an RPC on a dead keep-alive connection fails and is not retried", async () => {
     let requests = 0;
     const address = await harness.tcp((socket) => {
       socket.on("data", () => {
@@ -150,21 +150,21 @@ describe("HttpTransport", () => {
     ["half a header", "HTTP/1.1 200 OK\r\ncontent-le"],
     ["half a body", "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nhalf"],
     ["half a chunk", "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n10\r\nhalf"],
-  ])("%s: broken", async (_what, reply) => {
+  ])('an RPC fails as "broken" on this reply: %s', async (_what, reply) => {
     const address = await harness.tcp((socket) => void socket.once("data", () => socket.end(reply)));
     await expect(harness.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({
       ...{ name: "TransportError", failure: "broken" },
     });
   });
 
-  test("the time limit covers the reply's body", async () => {
+  test("the RPC timeout includes reading the reply's body", async () => {
     const address = await harness.http((_req, res) => {
       res.write("{");
     });
     await expect(harness.transport().post(address, "{}", 50)).rejects.toMatchObject({ failure: "timeout" });
   });
 
-  test("a reply without end is broken off", async () => {
+  test("an endless reply is aborted", async () => {
     const piece = Buffer.alloc(1_048_576, 0x20);
     const address = await harness.http((_req, res) => {
       const more = (): void => {
@@ -184,14 +184,14 @@ describe("HttpTransport", () => {
     expect((await harness.transport().post(address, "{}", LONG_MS)).body).toHaveLength(whole.length);
   });
 
-  test("TLS where none is spoken: broken", async () => {
+  test('an HTTPS RPC to a plain HTTP server fails as "broken"', async () => {
     const address = (await harness.http((_req, res) => res.end())).replace("http:", "https:");
     await expect(harness.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({
       failure: "broken",
     });
   });
 
-  test("close breaks off what is under way and refuses what comes later", async () => {
+  test("close() aborts RPCs in flight and rejects later RPCs", async () => {
     const asked = Promise.withResolvers<Socket>();
     const address = await harness.http((req) => asked.resolve(req.socket));
     const transport = harness.transport();

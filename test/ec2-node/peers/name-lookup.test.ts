@@ -44,8 +44,8 @@ function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-describe("looking names up", () => {
-  test("calls that ask at the same time share a lookup", async () => {
+describe("DNS lookups", () => {
+  test("concurrent requests for one host name share a DNS lookup", async () => {
     const desk = new Desk();
     const answers = [desk.find("b"), desk.find("b"), desk.find("b")];
     await desk.found("b", ONE);
@@ -53,7 +53,7 @@ describe("looking names up", () => {
     expect(desk.asked).toEqual(["b"]);
   });
 
-  test("the last result is used during a new lookup, and after that lookup has failed", async () => {
+  test("the cached address is used during a new lookup, and after that lookup fails", async () => {
     const desk = new Desk();
     const first = desk.find("b");
     await desk.found("b", ONE);
@@ -71,7 +71,7 @@ describe("looking names up", () => {
     expect(await desk.find("b")).toBe("10.0.0.2");
   });
 
-  test("two lookups run at a time, and only one of names that failed before", async () => {
+  test("at most two DNS lookups run at once, and at most one for names that failed before", async () => {
     const desk = new Desk();
     const lost = [desk.find("lost1"), desk.find("lost2")];
     const good = desk.find("good");
@@ -95,7 +95,7 @@ describe("looking names up", () => {
     expect(desk.asked).toEqual(["lost1", "other", "lost2"]);
   });
 
-  test("a name that failed is not looked up for as long as its lookup took, and its calls fail at once", async () => {
+  test("a failed DNS lookup is cached for as long as the lookup took", async () => {
     const desk = new Desk();
     const first = desk.find("lost");
     desk.now = 10_000;
@@ -110,7 +110,7 @@ describe("looking names up", () => {
     expect(desk.asked).toEqual(["lost", "lost"]);
   });
 
-  test("a socket that wants one address gets the first", async () => {
+  test("a lookup for a single address returns the first result", async () => {
     const desk = new Desk();
     const answer = new Promise((resolve) => {
       desk.names.lookup("b", {}, (_error, address, family) => resolve([address, family]));

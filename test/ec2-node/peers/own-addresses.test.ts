@@ -21,11 +21,11 @@ test.each([
     { clientPort: 9000, advertise: "https://d.example" },
     ["https://d.example", ":8000", "http://d.example:8000"],
   ],
-])("with %o peers try %o", (settings, addresses) => {
+])("with the settings %o, a node offers its peers the addresses %o", (settings, addresses) => {
   expect(ownPeerAddresses({ ...plain, ...settings })).toEqual(addresses);
 });
 
-test("with TLS, what the certificate names comes first, and localhost last", async () => {
+test("with TLS, a node offers its certificate's host names first, and localhost last", async () => {
   const ca = await createCa();
   const addressesWith = async (...hosts: string[]) =>
     ownPeerAddresses({ ...plain, certificate: (await issueCertificate(ca, hosts, 1)).cert });

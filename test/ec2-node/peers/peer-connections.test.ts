@@ -46,7 +46,7 @@ describe("connections of a peer", () => {
     return transport;
   }
 
-  test("the end of a peer's only connection is reported, once", async () => {
+  test("closing a peer's only connection is reported once", async () => {
     const { address, closed, someClosed } = await setUp();
     const peer = dial();
     await peer.post(address, "B", LONG_MS);
@@ -57,7 +57,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["B"]);
   });
 
-  test("the end of one of a peer's several connections is not reported", async () => {
+  test("closing one of a peer's several connections is not reported", async () => {
     const { address, closed, someClosed } = await setUp();
     const [first, second, other] = [dial(), dial(), dial()];
     await first.post(address, "B", LONG_MS);
@@ -74,7 +74,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["C", "B"]);
   });
 
-  test("the end of a proxy's connection (two peers on it) or of one without a peer is not reported", async () => {
+  test("closing a connection that carried two peers (a proxy) or no peer is not reported", async () => {
     const { address, closed, someClosed } = await setUp();
     const [proxy, stranger, peer] = [dial(), dial(), dial()];
     for (const name of ["B", "C", "B"]) await proxy.post(address, name, LONG_MS);
@@ -88,7 +88,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["D"]);
   });
 
-  test("a node that closes its own connections reports no peer", async () => {
+  test("a node that closes its own connections reports no peer as disconnected", async () => {
     const { address, connections, closed } = await setUp();
     await dial().post(address, "B", LONG_MS);
     connections.close();
@@ -96,19 +96,19 @@ describe("connections of a peer", () => {
     expect(closed).toEqual([]);
   });
 
-  test("a request that came another way is left alone", async () => {
+  test("tag() ignores a request that did not arrive on a socket", async () => {
     const connections = new PeerConnections(() => expect.unreachable());
     connections.tag(new Request("http://node.test/raft"), "B");
   });
 
-  test("probe: accepted while the server listens, refused afterwards", async () => {
+  test('probe() returns "accepted" while the server listens, and "refused" afterwards', async () => {
     const { address } = await setUp();
     expect(await probe(address, LONG_MS)).toBe("accepted");
     await server?.close(0);
     expect(await probe(address, LONG_MS)).toBe("refused");
   });
 
-  test("probe: dropped when the connection is taken and closed again, as by a process that is dying", async () => {
+  test('probe() returns "dropped" if the connection is accepted and then closed, as by a dying process', async () => {
     for (const end of [(socket: Socket) => socket.end(), (socket: Socket) => socket.resetAndDestroy()]) {
       const dying = createServer(end).listen(0, "127.0.0.1");
       await once(dying, "listening");
@@ -118,7 +118,7 @@ describe("connections of a peer", () => {
     }
   });
 
-  test("probe: what is no address is unknown", async () => {
+  test('probe() returns "unknown" for an invalid address', async () => {
     expect(await probe("nonsense", LONG_MS)).toBe("unknown");
   });
 });

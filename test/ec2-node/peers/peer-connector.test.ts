@@ -33,7 +33,7 @@ test("a node connects again when its partition has healed", () => {
   expect(connected()).toEqual(["b", "c"]);
 });
 
-test("a closed connector drops the round that it had planned, and plans no other", () => {
+test("a closed connector cancels its scheduled connection attempts and schedules no more", () => {
   const { connector, connected } = started();
   connector.close();
   expect(connected()).toEqual([]);

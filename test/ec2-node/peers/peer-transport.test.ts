@@ -126,7 +126,7 @@ testTransport("PeerTransport, where there are no streams,", async () => {
   );
 });
 
-describe("a stream", () => {
+describe("a peer stream", () => {
   let harness = new Harness();
   afterEach(async () => {
     vi.useRealTimers();
@@ -136,7 +136,7 @@ describe("a stream", () => {
 
   const echo: Exchange = async (body) => ({ status: 200, body });
 
-  test("carries one call after the other, and bytes as they are", async () => {
+  test("a peer stream carries sequential RPCs, and binary bodies unchanged", async () => {
     const { url } = await harness.node(echo);
     const transport = harness.transport();
     expect(transport.carriesBytes(url)).toBe(false);
@@ -151,7 +151,7 @@ describe("a stream", () => {
     expect(new Set(harness.heard)).toEqual(new Set(["stream"]));
   });
 
-  test("is opened ahead of need, once for each lane", async () => {
+  test("connect() opens one stream per lane in advance", async () => {
     const { url } = await harness.node(echo);
     const transport = harness.transport();
     const taken = vi.spyOn(PeerStreamsIn.prototype, "take");
@@ -166,7 +166,7 @@ describe("a stream", () => {
     taken.mockRestore();
   });
 
-  test("that cannot be opened ahead of need is no error", async () => {
+  test("connect() does not throw if no stream can be opened", async () => {
     const transport = harness.transport();
     for (const address of [await harness.unusedAddress(), await harness.plain(() => {}), "no address"]) {
       await transport.connect(address);
@@ -174,7 +174,7 @@ describe("a stream", () => {
     }
   });
 
-  test("that was opened ahead of need and went stale costs no second call", async () => {
+  test("stale pre-opened streams make only one RPC fail", async () => {
     let secret = "old";
     const { url } = await harness.node(echo, () => secret);
     const transport = harness.transport(() => secret);
@@ -184,7 +184,7 @@ describe("a stream", () => {
     expect((await transport.post(url, "{}", LONG_MS)).status).toBe(200);
   });
 
-  test("large bodies arrive, both ways", async () => {
+  test("a peer stream carries large bodies in both directions", async () => {
     const { url } = await harness.node(echo);
     const body = "\u00e4".repeat(RAFT_BODY_LIMIT_BYTES / 2);
     expect((await harness.transport().post(url, body, LONG_MS)).body === body).toBe(true);
@@ -200,7 +200,7 @@ describe("a stream", () => {
     expect(harness.heard).toHaveLength(1);
   });
 
-  test("is not given to a caller without the secret, which gets 401 over plain HTTP", async () => {
+  test("a caller without the secret gets no stream, and gets 401 over plain HTTP", async () => {
     const { url } = await harness.node(echo, "right");
     expect((await harness.transport("wrong").post(url, "{}", LONG_MS)).status).toBe(401);
     expect((await harness.transport().post(url, "{}", LONG_MS)).status).toBe(401);
@@ -209,7 +209,7 @@ describe("a stream", () => {
     expect(harness.heard).toEqual(["stream"]);
   });
 
-  test("ends when the secret that opened it is withdrawn", async () => {
+  test("a peer stream closes when the secret that opened it is revoked", async () => {
     let secret = "old";
     const { url } = await harness.node(echo, () => secret);
     const transport = harness.transport("old");
@@ -219,7 +219,7 @@ describe("a stream", () => {
     expect(harness.heard).toEqual(["stream"]);
   });
 
-  test("is not requested repeatedly from a peer that offers none", async () => {
+  test("the transport does not keep requesting an upgrade from a peer without stream support", async () => {
     const methods: (string | undefined)[] = [];
     const server = createServer((req, res) => {
       methods.push(req.method);
@@ -234,7 +234,7 @@ describe("a stream", () => {
     server.close().closeAllConnections();
   });
 
-  test("falls back to plain POSTs when the upgrade request gets no answer", async () => {
+  test("the transport falls back to plain POSTs if the upgrade request gets no response", async () => {
     const asked: string[] = [];
     const server = createServer((req, res) => {
       asked.push(req.method ?? "");
@@ -254,7 +254,7 @@ describe("a stream", () => {
     }
   });
 
-  test("is not asked for at an address with a path prefix, which is never a node process itself", async () => {
+  test("no stream is requested from an address with a path prefix, which is never a node process", async () => {
     const methods: (string | undefined)[] = [];
     const url = await harness.plain((req, res) => {
       methods.push(`${req.method} ${req.url}`);
@@ -264,7 +264,7 @@ describe("a stream", () => {
     expect(methods).toEqual(["POST /A/raft"]);
   });
 
-  test("calls under way at once each have a stream of their own", async () => {
+  test("concurrent RPCs each use a separate stream", async () => {
     const waiting: (() => void)[] = [];
     const { url } = await harness.node(async (body) => {
       await new Promise<void>((resolve) => {
@@ -279,7 +279,7 @@ describe("a stream", () => {
     expect(new Set(harness.tagged.map(({ socket }) => socket)).size).toBe(2);
   });
 
-  test("ends with the process at either end", async () => {
+  test("closing the transport closes its stream at the peer", async () => {
     const { url } = await harness.node(echo);
     const transport = harness.transport();
     await transport.post(url, "", LONG_MS);
@@ -288,7 +288,7 @@ describe("a stream", () => {
     await once(socket, "close");
   });
 
-  test("whose peer has gone is not used again", async () => {
+  test("a stream to a peer that has stopped is not reused", async () => {
     const server = await harness.node(echo);
     const transport = harness.transport();
     await transport.post(server.url, "", LONG_MS);
@@ -297,7 +297,7 @@ describe("a stream", () => {
     await expect(transport.post(server.url, "", LONG_MS)).rejects.toMatchObject({ failure: "refused" });
   });
 
-  test("is not taken over by a server that has closed", () => {
+  test("a closed server accepts no new stream", () => {
     const streams = new PeerStreamsIn({
       secret: undefined,
       exchange: () => Promise.reject(new Error("not to be asked")),
@@ -309,7 +309,7 @@ describe("a stream", () => {
     expect(socket.destroyed).toBe(true);
   });
 
-  test("of a peer that does not read its replies ends, before they fill the memory", async () => {
+  test("a stream whose peer does not read its replies is closed before they fill memory", async () => {
     const reply = "x".repeat(1 << 20);
     const { port } = await harness.node(async () => ({ status: 200, body: reply }));
     const socket = connect(port, "127.0.0.1").on("error", () => undefined);
@@ -328,7 +328,7 @@ describe("a stream", () => {
     await ended;
   });
 
-  test("a reply that is late ends it, and belongs to no later call", async () => {
+  test("a timed-out RPC closes its stream, so the late reply never reaches a later RPC", async () => {
     const late = Promise.withResolvers<void>();
     const { url } = await harness.node(async (body) => {
       if (body === "late") await late.promise;
@@ -341,7 +341,7 @@ describe("a stream", () => {
     expect((await transport.post(url, "next", LONG_MS)).body).toBe("next");
   });
 
-  test("every call has its own timeout, independent of earlier calls", async () => {
+  test("each RPC on a stream has its own timeout, independent of earlier RPCs", async () => {
     const never = new Promise<never>(() => undefined);
     const { url } = await harness.node(async (body) => (body === "silence" ? never : { status: 200, body }));
     const transport = harness.transport();
@@ -364,7 +364,7 @@ describe("a stream", () => {
     await expectTimeoutAfter(50);
   });
 
-  describe("with pipelined calls", () => {
+  describe("with pipelined RPCs", () => {
     /** A node that answers a call when the test says so, and a transport with an idle stream to it. */
     async function held() {
       const answers = new Map<string, () => void>();
@@ -382,7 +382,7 @@ describe("a stream", () => {
       };
     }
 
-    test("keeps their order, and gives each its own reply", async () => {
+    test("pipelined RPCs arrive in order, and each gets its own reply", async () => {
       const { url, transport, answers, heard } = await held();
       const bodies = Array.from({ length: MAX_PIPELINED_RPCS }, (_, at) =>
         `${at}`.padEnd(at % 2 ? 2 : 200_000),
@@ -398,7 +398,7 @@ describe("a stream", () => {
       expect(transport.pipelines(url, "entries")).toBe(false);
     });
 
-    test("does not hold up the other lane", async () => {
+    test("a pending RPC on the entries lane does not block the control lane", async () => {
       const { url, transport, answers, heard } = await held();
       transport.post(url, "entries", LONG_MS, "entries").catch(() => {});
       const heartbeat = transport.post(url, "heartbeat", LONG_MS, "control");
@@ -407,7 +407,7 @@ describe("a stream", () => {
       expect((await heartbeat).body).toBe("heartbeat");
     });
 
-    test("fails all of them with the first, and none as never sent", async () => {
+    test("when the first pipelined RPC times out, all fail, and none is reported as unsent", async () => {
       const { url, transport } = await held();
       const rpcs = [50, LONG_MS].map((ms) => transport.post(url, `${ms}`, ms, "control"));
       const failed = { reason: { failure: "timeout" } };
@@ -415,7 +415,7 @@ describe("a stream", () => {
       expect(transport.pipelines(url, "control")).toBe(false);
     });
 
-    test("counts a call's timeout from the reply to the one before", async () => {
+    test("a pipelined RPC's timeout starts at the reply to the previous RPC", async () => {
       const { url, transport, answers, heard } = await held();
       vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
       const first = transport.post(url, "first", LONG_MS, "entries");
@@ -431,7 +431,7 @@ describe("a stream", () => {
       expect(failed.mock.calls).toMatchObject([[{ failure: "timeout" }]]);
     });
 
-    test("is not offered to a release that does not announce them", async () => {
+    test("RPCs are not pipelined to a peer that does not announce support for pipelining", async () => {
       const url = await harness.tcp((socket) => {
         socket.once("data", () => {
           socket.write(`HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: ${PEER_PROTOCOL}\r\n\r\n`);
@@ -446,7 +446,7 @@ describe("a stream", () => {
     });
   });
 
-  describe("as it is on the wire", () => {
+  describe("wire format", () => {
     const ask = (...more: string[]) =>
       [
         "GET /raft HTTP/1.1",
@@ -465,7 +465,7 @@ describe("a stream", () => {
       return raw;
     }
 
-    test("a frame may come in pieces, and behind the request that asks for the stream", async () => {
+    test("a frame can arrive in several chunks, directly behind the upgrade request", async () => {
       const raw = new RawClient((await harness.node(echo)).port);
       const frame = encodeFrame(0, "body");
       raw.send(ask(), frame.subarray(0, 3));
@@ -474,7 +474,7 @@ describe("a stream", () => {
       await raw.receive(/body$/);
     });
 
-    test("a call beyond the announced number ends it", async () => {
+    test("exceeding the announced number of pipelined RPCs closes the stream", async () => {
       const raw = await open(() => new Promise(() => undefined));
       await raw.receive(new RegExp(`raft-lite-pipeline: ${MAX_PIPELINED_RPCS}\r\n`));
       raw.send(...Array.from({ length: MAX_PIPELINED_RPCS + 1 }, () => encodeFrame(0, "call")));
@@ -482,7 +482,7 @@ describe("a stream", () => {
       expect(harness.heard).toHaveLength(MAX_PIPELINED_RPCS);
     });
 
-    test("a refusal follows the replies to earlier calls", async () => {
+    test("the error for a bad frame is sent after the replies to earlier RPCs", async () => {
       const raw = await open();
       const bad = encodeFrame(0, "x");
       bad[bad.length - 1] = 0xff;
@@ -499,7 +499,7 @@ describe("a stream", () => {
       expect(harness.heard).toEqual([]);
     });
 
-    test("the end of the caller is the end of the connection", async () => {
+    test("the server closes a stream when the caller closes its side", async () => {
       const raw = await open();
       raw.socket.end();
       await raw.end();
@@ -509,7 +509,7 @@ describe("a stream", () => {
       ["another protocol", ask().replace(PEER_PROTOCOL, "h2c")],
       ["another method", ask().replace("GET", "POST")],
       ["another path", ask().replace("/raft", "/status")],
-    ])("%s is answered as any request", async (_what, request) => {
+    ])("an upgrade request with %s is handled as plain HTTP", async (_what, request) => {
       const raw = new RawClient((await harness.node(echo)).port);
       raw.send(request.replace("host: n", "host: n\r\ncontent-length: 0"));
       expect(await raw.receive(/\r\n\r\n/)).not.toContain("101");
@@ -519,7 +519,7 @@ describe("a stream", () => {
   test.each([
     ["a reply without a call", () => Buffer.concat([encodeFrame(200, "a"), encodeFrame(200, "b")])],
     ["a reply without end", () => Buffer.from([255, 255, 255, 255, 0, 200, 0])],
-  ])("%s: broken, or not used again", async (_what, reply) => {
+  ])('after %s, the RPC fails as "broken" or the stream is not reused', async (_what, reply) => {
     const url = await harness.tcp((socket) => {
       let asked = false;
       socket.on("data", () => {
@@ -539,7 +539,7 @@ describe("a stream", () => {
   });
 });
 
-test("an upgrade without a handler leaves the connection as it is", async () => {
+test("a server without an upgrade handler serves an upgrade request as plain HTTP", async () => {
   const server = await listen({
     host: "127.0.0.1",
     port: 0,
@@ -553,7 +553,7 @@ test("an upgrade without a handler leaves the connection as it is", async () => 
   await server.close(0);
 });
 
-test("a call whose time is over when its stream opens sets no negative timer", async () => {
+test("an RPC whose deadline passes while its stream opens sets no negative timer", async () => {
   const harness = new Harness();
   const { port } = await harness.node(async () => ({ status: 200, body: "{}" }));
   const timers = vi.spyOn(globalThis, "setTimeout");

@@ -19,7 +19,7 @@ function watch(leader: KnownLeader | null = LEADER) {
 }
 
 describe("peer lost", () => {
-  test("the leader's connection closed and its port refuses: lost", async () => {
+  test("the leader is reported as lost if its connection closes and a redial is refused", async () => {
     const { peers, dialled, lost } = watch();
     const done = peers.connectionClosed("B");
     expect(dialled.map(({ address }) => address)).toEqual([LEADER.address]);
@@ -28,15 +28,18 @@ describe("peer lost", () => {
     expect(lost).toEqual(["B"]);
   });
 
-  test.each(["accepted", "unknown"] as const)("a redial that is %s proves nothing", async (outcome) => {
-    const { peers, dialled, lost } = watch();
-    const done = peers.connectionClosed("B");
-    dialled[0]?.answer(outcome);
-    await done;
-    expect(lost).toEqual([]);
-  });
+  test.each(["accepted", "unknown"] as const)(
+    "the leader is not reported as lost if the redial's outcome is %s",
+    async (outcome) => {
+      const { peers, dialled, lost } = watch();
+      const done = peers.connectionClosed("B");
+      dialled[0]?.answer(outcome);
+      await done;
+      expect(lost).toEqual([]);
+    },
+  );
 
-  test("a redial that is dropped is made again: the process is dying", async () => {
+  test("a dropped redial is retried, because the leader's process may be exiting", async () => {
     const { peers, dialled, lost } = watch();
     const done = peers.connectionClosed("B");
     dialled[0]?.answer("dropped");
@@ -65,14 +68,14 @@ describe("peer lost", () => {
     ["a leader behind a path prefix", { ...LEADER, address: "http://127.0.0.1:8787/B" }, "B"],
     ["a leader behind TLS", { ...LEADER, address: "https://b.example" }, "B"],
     ["an address that is none", { ...LEADER, address: "10.0.0.2:8001" }, "B"],
-  ])("%s: not even a redial", async (_what, leader, closed) => {
+  ])("a closed connection causes no redial: %s", async (_what, leader, closed) => {
     const { peers, dialled, lost } = watch(leader);
     await peers.connectionClosed(closed);
     expect(dialled).toEqual([]);
     expect(lost).toEqual([]);
   });
 
-  test("a trailing slash is no path prefix", async () => {
+  test("a leader's address with only a trailing slash is redialled like one without a path", async () => {
     const { peers, dialled } = watch({ ...LEADER, address: "http://10.0.0.2:8001/" });
     void peers.connectionClosed("B");
     expect(dialled).toHaveLength(1);
@@ -82,16 +85,19 @@ describe("peer lost", () => {
     ["another leader", { id: "C", term: 4, address: "http://10.0.0.3:8002" }],
     ["the same one in a later term", { ...LEADER, term: 4 }],
     ["none", null],
-  ])("%s by the time the redial is refused: no loss is reported", async (_what, later) => {
-    const { peers, dialled, lost, world } = watch();
-    const done = peers.connectionClosed("B");
-    world.leader = later;
-    dialled[0]?.answer("refused");
-    await done;
-    expect(lost).toEqual([]);
-  });
+  ])(
+    "no loss is reported if the leader has changed to %s when the redial is refused",
+    async (_what, later) => {
+      const { peers, dialled, lost, world } = watch();
+      const done = peers.connectionClosed("B");
+      world.leader = later;
+      dialled[0]?.answer("refused");
+      await done;
+      expect(lost).toEqual([]);
+    },
+  );
 
-  test("one redial at a time, and again after it", async () => {
+  test("only one redial runs at a time, and a later disconnect starts a new one", async () => {
     const { peers, dialled } = watch();
     const first = peers.connectionClosed("B");
     await peers.connectionClosed("B");

@@ -65,13 +65,16 @@ test.each([
   ["2 Mbit/s", 250, 2, 200],
   ["2 Mbit/s, far away", 250, 100, 300],
   ["512 kbit/s", 64, 20, 400],
-])("at %s a large frame fills the link, and not its queue", async (_link, bytesPerMs, roundTripMs, maxMs) => {
-  const link = new Link(bytesPerMs, roundTripMs);
-  expect(await link.stream()(MEGABYTE)).toBeLessThan((1.1 * MEGABYTE.length) / bytesPerMs);
-  expect(link.maxQueueMs).toBeLessThan(maxMs);
-});
+])(
+  "at %s, a large frame uses the full bandwidth without building a long queue",
+  async (_link, bytesPerMs, roundTripMs, maxMs) => {
+    const link = new Link(bytesPerMs, roundTripMs);
+    expect(await link.stream()(MEGABYTE)).toBeLessThan((1.1 * MEGABYTE.length) / bytesPerMs);
+    expect(link.maxQueueMs).toBeLessThan(maxMs);
+  },
+);
 
-test("many small frames are held back like one large frame", async () => {
+test("the send window paces many small frames like one large frame", async () => {
   const link = new Link(250, 2);
   expect(await link.stream()(...Array.from({ length: 100 }, () => Buffer.alloc(10_000)))).toBeLessThan(4400);
   expect(link.maxQueueMs).toBeLessThan(200);
@@ -89,7 +92,7 @@ test("on a fast link a small frame is one write, and so is a large one while the
   expect(link.writes).toBeLessThanOrEqual(2);
 });
 
-test("a window that was learned on a fast link is not used after a pause", async () => {
+test("a send window that was learned on a fast link is reset after an idle period", async () => {
   const link = new Link(1_000_000, 0.2);
   const send = link.stream();
   await send(MEGABYTE);
@@ -99,7 +102,7 @@ test("a window that was learned on a fast link is not used after a pause", async
   expect(link.maxQueueMs).toBeLessThan(200);
 });
 
-test("a round trip that has grown is measured again", async () => {
+test("the send window adapts when the round-trip time grows", async () => {
   const link = new Link(100_000, 1);
   const send = link.stream();
   await send(MEGABYTE);

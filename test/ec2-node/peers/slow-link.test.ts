@@ -50,21 +50,21 @@ async function slowPeer(kind: Kind, { onTestFinished }: TestContext) {
 }
 
 describe.concurrent("over a slow link", () => {
-  test("a call outlasts its timeout while it makes progress, and little of it queues", async (context) => {
+  test("an RPC that makes progress on a slow link does not time out, and queues little data", async (context) => {
     const { transport, link, url } = await slowPeer("a stream", context);
     context.expect((await transport.post(url, LARGE, TIMEOUT_MS)).body).toBe("500000");
     context.expect(link.accepted).toBeLessThan(501_000);
     context.expect(link.maxQueued).toBeLessThan(LARGE.length / 2);
   });
 
-  test("a call that stops making progress times out, and the rest of it is not sent", async (context) => {
+  test("an RPC that stops making progress times out, and its remaining bytes are not sent", async (context) => {
     const { transport, link, url } = await slowPeer("a stream", context);
     link.bytesPerMs = 0;
     await context.expect(transport.post(url, LARGE, 100)).rejects.toMatchObject({ failure: "timeout" });
     context.expect(link.accepted).toBeLessThan(20_000);
   });
 
-  test("bytes need no text encoding while all streams are busy", async (context) => {
+  test("binary bodies are sent without text encoding even while all streams are busy", async (context) => {
     const { transport, url } = await slowPeer("a stream", context);
     const busy = [transport.post(url, "", LONG_MS), transport.post(url, "", LONG_MS)];
     context.expect(transport.carriesBytes(url)).toBe(true);
@@ -73,7 +73,7 @@ describe.concurrent("over a slow link", () => {
   });
 
   for (const kind of ["a stream of an earlier release", "plain HTTP"] as const) {
-    test(`on ${kind} a large call stays open while the peer answers other calls`, async (context) => {
+    test(`on ${kind}, a large RPC does not time out while the peer answers other RPCs`, async (context) => {
       const { transport, link, url } = await slowPeer(kind, context);
       link.bytesPerMs = 0;
       // The small call is first in the queue, and is answered after the large one has begun.
@@ -89,7 +89,7 @@ describe.concurrent("over a slow link", () => {
       context.expect((await large).body).toBe("500000");
     });
 
-    test(`on ${kind} a large call to a silent peer times out`, async (context) => {
+    test(`on ${kind}, a large RPC to an unresponsive peer times out`, async (context) => {
       const { transport, link, url } = await slowPeer(kind, context);
       link.bytesPerMs = 0;
       await context.expect(transport.post(url, LARGE, 100)).rejects.toMatchObject({ failure: "timeout" });

@@ -19,7 +19,7 @@ const LONG_MS = 20_000;
 
 /** What every Transport does (shared/node/ports.ts). */
 export function testTransport(name: string, make: () => Promise<TransportHarness>): void {
-  describe(`${name} is a transport`, () => {
+  describe(`${name} conforms to the Transport interface`, () => {
     let harness: TransportHarness | undefined;
     afterEach(async () => {
       await harness?.close();
@@ -46,7 +46,7 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
       ["JSON", '{"messages":[]}'],
       ["not ASCII", "\u00e4\u{1f600}\u2028\ufeff\u0000"],
       ["a mebibyte", "x".repeat(1_048_576)],
-    ])("carries a body both ways unchanged: %s", async (_what, body) => {
+    ])("the transport carries a body unchanged in both directions: %s", async (_what, body) => {
       const { transport, peer } = await setUp();
       const heard: string[] = [];
       const address = await peer(async (text) => {
@@ -63,31 +63,31 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
       expect(await transport.post(address, "{}", LONG_MS)).toEqual({ status, body: '{"code":"x"}' });
     });
 
-    test("no listener: refused", async () => {
+    test('an RPC to a port without a listener fails as "refused"', async () => {
       const { transport, unusedAddress } = await setUp();
       expect(await failure(transport.post(await unusedAddress(), "{}", LONG_MS))).toBe("refused");
     });
 
-    test("no answer in time: timeout", async () => {
+    test('an RPC without a timely reply fails as "timeout"', async () => {
       const { transport, peer } = await setUp();
       const address = await peer(() => new Promise(() => undefined));
       expect(await failure(transport.post(address, "{}", 50))).toBe("timeout");
     });
 
-    test("hung up on: broken, and not sent again", async () => {
+    test('an RPC whose peer disconnects fails as "broken" and is not resent', async () => {
       const { transport, hangingUp } = await setUp();
       expect(await failure(transport.post(await hangingUp(), "{}", LONG_MS))).toBe("broken");
     });
 
     test.each(["", "nonsense", "ftp://127.0.0.1/", "//127.0.0.1:1"])(
-      "address %j: broken",
+      'an RPC to the invalid address %j fails as "broken"',
       async (address) => {
         const { transport } = await setUp();
         expect(await failure(transport.post(address, "{}", LONG_MS))).toBe("broken");
       },
     );
 
-    test("replies find the calls they belong to", async () => {
+    test("out-of-order replies are matched to their RPCs", async () => {
       const { transport, peer } = await setUp();
       const waiting: (() => void)[] = [];
       const address = await peer(async (body) => {
@@ -103,7 +103,7 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
       expect(replies.map((reply) => reply.body)).toEqual(bodies.map((body) => `re ${body}`));
     });
 
-    test("a failure leaves nothing behind: the next call works", async () => {
+    test("the next RPC succeeds after a timeout", async () => {
       const { transport, peer } = await setUp();
       // The first call may give up before it has reached the peer.
       const address = await peer((body) =>

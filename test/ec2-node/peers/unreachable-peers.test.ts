@@ -84,7 +84,7 @@ const TRANSPORTS = [
 
 // Other systems refuse or reset a connection when the queue is full.
 test.skipIf(process.platform !== "linux")(
-  "an address that swallows packets is given up long before a large message would be",
+  "connecting to an address that drops packets times out long before a large RPC's timeout",
   async () => {
     const port = await blackHole();
     const startedAt = performance.now();
@@ -99,7 +99,7 @@ test.skipIf(process.platform !== "linux")(
 );
 
 describe.each(TRANSPORTS)("%s", (name, make) => {
-  test("says of a name without an address that it is unresolved, failed or pending", async () => {
+  test('an RPC fails as "unresolved" if the DNS lookup fails or is still pending', async () => {
     const pending = mockLookups();
     const transport = opened(make());
     const id = `${name}.example`;
@@ -111,7 +111,7 @@ describe.each(TRANSPORTS)("%s", (name, make) => {
   });
 });
 
-test("a probe uses the same name lookup", async () => {
+test("probe() uses the same DNS lookup as the transports", async () => {
   mockLookups();
   expect(await probe("http://probed.example:1")).toBe("unknown");
   expect(dns.lookup).toHaveBeenCalledOnce();

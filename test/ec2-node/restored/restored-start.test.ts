@@ -71,7 +71,7 @@ async function joiners(
 const ports = async (...given: Parameters<typeof joiners>) =>
   (await joiners(...given))?.map(({ port }) => port) ?? null;
 
-test("startNode refuses peers that have not joined, also after a start alone; the directory stays usable", async () => {
+test("startNode on a restored directory rejects peers that have not joined, and the directory stays usable", async () => {
   cpSync(at("alone"), at("A"), { recursive: true });
   const { ports, release } = await reservePorts(1);
   onTestFinished(release);
@@ -92,13 +92,13 @@ test("startNode refuses peers that have not joined, also after a start alone; th
   }
 });
 
-test("a name of the node itself is no peer", async () => {
+test("a restored node does not count its own address as a peer that must join", async () => {
   expect(await ports("alone", ["localhost:8000"])).toBeNull();
   expect(await ports("alone", ["localhost:8000", NOWHERE[0]])).toEqual([1]);
   expect(await ports("alone", ["[::1]:8000"], { host: "127.0.0.1" })).toEqual([8000]);
 });
 
-test("once the others have joined, every spelling of the list starts, and --join does", async () => {
+test("once its peers have joined, a restored node starts with any form of the peer list, or with --join", async () => {
   const { second, third } = urls;
   for (const directory of ["three", "shrunk"]) {
     expect(await ports(directory, [second, third])).toBeNull();
@@ -110,7 +110,7 @@ test("once the others have joined, every spelling of the list starts, and --join
   }
 });
 
-test("only the nodes that have not joined are named", async () => {
+test("a restored node lists only the peers that have not joined yet", async () => {
   const { second, third } = urls;
   expect(await ports("two", [NOWHERE[0], second])).toEqual([1]);
   expect(await ports("two", [NOWHERE[0], second.replace("127.0.0.1", "localhost")])).toEqual([1]);
@@ -118,20 +118,20 @@ test("only the nodes that have not joined are named", async () => {
   expect(await ports("three", [second, third, ...NOWHERE.slice(2)])).toEqual([3, 4]);
 });
 
-test("directories that were not restored are left alone", async () => {
+test("the check for unjoined peers applies only to restored directories", async () => {
   expect(await ports("ordinary", NOWHERE)).toBeNull();
   expect(await ports("second", NOWHERE, { id: "second" })).toBeNull();
   expect(await ports("empty", NOWHERE)).toBeNull();
 });
 
-test("addresses without ids get the ids that they had in the backup, or free ones", async () => {
+test("the join advice gives each address its id from the backup, or an unused id", async () => {
   const ids = async (directory: string, list: string[]) =>
     (await joiners(directory, list))?.map(({ id }) => id);
   expect(await ids("again", [urls.third, urls.second])).toEqual(["third", "second"]);
   expect(await ids("alone", [NOWHERE[0], `B=${NOWHERE[1]}`])).toEqual(["C", "B"]);
 });
 
-test("a node on another machine keeps the client port, and listens at its own address", async () => {
+test("the join advice for another machine keeps the client port and uses that machine's address", async () => {
   const settings = { host: "198.51.100.1", clientPort: 8500, tls: {} };
   expect(await joiners("alone", ["B=198.51.100.2:8001"], settings)).toEqual([
     {

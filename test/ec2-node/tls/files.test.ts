@@ -40,16 +40,16 @@ test.each([
   ["does not match", pem.cert, ca.key],
   ["is encrypted", pem.cert, encrypted],
   ["expired on", expired.cert, expired.key],
-])("a file that %s is refused in one line", (cause, cert, key) => {
+])("a TLS file that %s is rejected with a one-line error", (cause, cert, key) => {
   expect(() => read(cert, key)).toThrow(new RegExp(`^--tls-\\w+ \\S+ ${cause}.*$`));
 });
 
-test("one file may hold all, with the marks of a Windows editor", () => {
+test("one PEM file can hold key, certificate and CA, even with a byte order mark and CRLF", () => {
   const all = `\ufeffBag Attributes\n${pem.key}${pem.cert}${ca.cert}`.replaceAll("\n", "\r\n");
   expect(read(all, all).flaw).toBeNull();
 });
 
-test("a renewal counts once its files fit together, and a near expiry is logged once a day", async () => {
+test("renewed TLS files take effect once they match each other, and a near expiry is logged once a day", async () => {
   const directory = sandbox.folder("renewal");
   const first = await writeSet(directory, ca);
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "Date"] });
@@ -81,7 +81,7 @@ test("a renewal counts once its files fit together, and a near expiry is logged 
   tls.close();
 });
 
-test("certs renews under the same CA, and never replaces one", async () => {
+test("certs renews a certificate with the existing CA, and never overwrites a CA", async () => {
   const directory = sandbox.folder("certs");
   const set = await writeCertificates(directory, ["a.example", "::1"], 30);
   const before = identityOf(readTlsFiles(set));
@@ -109,11 +109,11 @@ test("certs makes missing parent directories", async () => {
   expect(identityOf(readTlsFiles(set)).flaw).toBeNull();
 });
 
-test.runIf(process.platform === "linux")("certs fails where the file system takes no new name", async () => {
+test.runIf(process.platform === "linux")("certs fails if its directory cannot be created", async () => {
   await expect(writeCertificates("/proc/raft-lite/x", ["a"], 30)).rejects.toThrow("cannot be written");
 });
 
-test("an address keeps its port over TLS", () => {
+test("converting an address to https keeps its port", () => {
   expect(["http://a", "http://a:443", "http://[::1]:1/B"].map(httpsAddress)).toEqual([
     "https://a:80",
     "https://a",
@@ -121,7 +121,12 @@ test("an address keeps its port over TLS", () => {
   ]);
 });
 
-test.each([824, 825])("a certificate for %i days is one that Apple accepts", async (days) => {
-  const { validFromDate, validToDate } = new X509Certificate((await issueCertificate(ca, ["a"], days)).cert);
-  expect(Number(validToDate) - Number(validFromDate)).toBe(825 * 86_400_000 - 1000);
-});
+test.each([824, 825])(
+  "a certificate requested for %i days stays within Apple's validity limit",
+  async (days) => {
+    const { validFromDate, validToDate } = new X509Certificate(
+      (await issueCertificate(ca, ["a"], days)).cert,
+    );
+    expect(Number(validToDate) - Number(validFromDate)).toBe(825 * 86_400_000 - 1000);
+  },
+);

@@ -36,7 +36,7 @@ async function listening(sandbox: Sandbox) {
   return { said, rpcAt, pem, port };
 }
 
-test("callers that give up in the handshake are reported only when that goes on", async ({ sandbox }) => {
+test("aborted TLS handshakes are logged only if they keep occurring", async ({ sandbox }) => {
   const { said, rpcAt, pem } = await listening(sandbox);
   // This caller hangs up without an alert, as one does whose time is over.
   const hangsUp = { ca: foreign.cert };
@@ -55,7 +55,7 @@ test("a handshake that OpenSSL refuses is reported at once", async ({ sandbox })
 });
 
 test.runIf(/OpenSSL/.test(String(spawnSync("curl", ["--version"]).stdout)))(
-  "so is curl's alert, with its address",
+  "a TLS alert from curl is logged immediately, with the caller's address",
   async ({ sandbox }) => {
     const { said, port } = await listening(sandbox);
     const { files } = await writeSet(sandbox.folder("foreign"), foreign);

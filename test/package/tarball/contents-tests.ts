@@ -18,7 +18,7 @@ export function testContents(project: () => Project): void {
       .map((file) => file.split(sep).join("/"))
       .filter((file) => statSync(join(installed(), file)).isFile());
 
-  test("is what runs, what describes it, and nothing else", () => {
+  test("the package contains only runtime files, types and documentation", () => {
     const places = new Set(files().map((file) => file.replace(/\/.*/, "/")));
     expect([...places].sort()).toEqual(["LICENSE", "README.md", "bin/", "dist/", "docs/", "package.json"]);
     const kinds = new Set(files().map((file) => /(\.d\.ts|\.[a-z]+|[A-Z]+|[a-z]+)$/.exec(file)?.[0]));
@@ -37,7 +37,7 @@ export function testContents(project: () => Project): void {
     expect(files().filter((file) => /(^|\/)(test|bench|scripts|examples)\//.test(file))).toEqual([]);
   });
 
-  test("is small", () => {
+  test("the package stays within its size limits", () => {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project().tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
@@ -49,7 +49,7 @@ export function testContents(project: () => Project): void {
     expect(onDisk).toBeLessThan(16_000_000);
   });
 
-  test("names no file that is not there", () => {
+  test("every relative import in the package resolves to a file", () => {
     const compiled = files().filter((file) => /^dist\/.*\.[jt]s$/.test(file));
     const missing = compiled.flatMap((file) =>
       imports(file).flatMap(({ specifier }) => {
@@ -64,7 +64,7 @@ export function testContents(project: () => Project): void {
     expect(compiled.length).toBeGreaterThan(300);
   });
 
-  test("holds no compiled file that nothing reaches", () => {
+  test("the package contains no unreachable compiled file", () => {
     const startedByPath = ["bin/raft-lite.js", "dist/cli/lock/watchdog-main.js"];
     const reached = new Set([
       ...startedByPath,
@@ -81,7 +81,7 @@ export function testContents(project: () => Project): void {
     expect(files().filter((file) => /\.[jt]s$/.test(file) && !reached.has(file))).toEqual([]);
   });
 
-  test("has the licence of every package that is bundled into the command line", () => {
+  test("the package includes the licence of every dependency that is bundled into the CLI", () => {
     const code = files()
       .filter((file) => /^dist\/cli\/.*\.js$/.test(file))
       .map(read)
@@ -93,7 +93,7 @@ export function testContents(project: () => Project): void {
     expect([...bundled].filter((name) => !listed.has(name))).toEqual([]);
   });
 
-  test("depends on four packages, and these on none", () => {
+  test("the package has four dependencies and no transitive ones", () => {
     const packages = globSync("node_modules/*", { cwd: project().directory })
       .map((path) => relative("node_modules", path))
       .sort();

@@ -82,7 +82,7 @@ test("the example checks its types, passes its tests and bundles", () => {
   expect(shell("wrangler deploy --dry-run")).toMatch(/env\.SHOWS \(Show\)/);
 });
 
-test("a show that was booked under wrangler dev goes on under Node", async ({ sandbox }) => {
+test("a show booked under wrangler dev can be backed up and restored on Node", async ({ sandbox }) => {
   const [port] = await sandbox.ports(1);
   const url = `http://127.0.0.1:${port}`;
   const stop = await wranglerDev(sandbox, project, port!);
@@ -132,7 +132,9 @@ test.skipIf(CHROMIUM === null)(
   },
 );
 
-test("the guide's first Worker books, and the example migrates its data", async ({ sandbox }) => {
+test("the guide's first Worker accepts a booking, and the seats example migrates its data", async ({
+  sandbox,
+}) => {
   const [port] = await sandbox.ports(1);
   const url = `http://127.0.0.1:${port}`;
   // The Worker's name decides which objects it gets.
@@ -170,11 +172,11 @@ describe("the guide to objects", () => {
   // The example's own tests would find the guide's.
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-  test("passes its test of an alarm", () => {
+  test("the alarm test in the objects guide passes", () => {
     expect(shell("vitest run", folder)).toMatch(/Tests +1 passed/);
   });
 
-  test("has a Worker whose socket shows a hold", async ({ sandbox }) => {
+  test("the Worker in the objects guide reports a held seat over its WebSocket", async ({ sandbox }) => {
     const [port] = await sandbox.ports(1);
     const stop = await wranglerDev(sandbox, folder, port!);
     const socket = new WebSocket(`ws://127.0.0.1:${port}/`);
@@ -190,7 +192,9 @@ describe("the guide to objects", () => {
     await stop();
   });
 
-  test("has a job that is sent again, under the same key, until it succeeds", async ({ sandbox }) => {
+  test("the job in the objects guide is retried with the same idempotency key until it succeeds", async ({
+    sandbox,
+  }) => {
     const [port] = await sandbox.ports(1);
     const keys: unknown[] = [];
     const server = createServer(({ headers }, response) => {
@@ -206,7 +210,7 @@ describe("the guide to objects", () => {
     expect(keys).toEqual([expect.any(String), keys[0]]);
   });
 
-  test("migrates, rolls back, copies and converts as it says", () => {
+  test("migration, rollback, copying and conversion work as the objects guide describes", () => {
     writeFileSync(
       join(folder, "years.ts"),
       `import { startNode } from "raft-lite/node-host";
@@ -252,7 +256,7 @@ describe("the guide to objects", () => {
   });
 });
 
-test("the guide's key-value group goes on under Node", async ({ sandbox }) => {
+test("the guide's key-value group can be moved from a Worker to Node", async ({ sandbox }) => {
   const [port, nodePort] = await sandbox.ports(2);
   const toml = settings.replace('"SHOWS"', '"RAFT_GROUPS"').replaceAll("Show", "Store");
   const stop = await wranglerDev(

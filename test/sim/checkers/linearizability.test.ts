@@ -22,7 +22,7 @@ function parse(operation: string): RegisterOperation {
   return { verb: verb === "DEL" ? "DEL" : "GET" };
 }
 
-describe("could have happened", () => {
+describe("the checker accepts a linearizable history", () => {
   test.each<[string, readonly Line[]]>([
     ["nothing at all", []],
     ["a read of what was never written", [[0, 1, "GET", null]]],
@@ -110,7 +110,7 @@ describe("could have happened", () => {
   });
 });
 
-describe("could not have happened", () => {
+describe("the checker rejects a history that is not linearizable", () => {
   test.each<[string, readonly Line[], answered: number]>([
     [
       "a stale read",
@@ -192,7 +192,7 @@ describe("could not have happened", () => {
     expect(refuteRegister(history)).toMatchObject({ call: history[answered], isExhaustive: true });
   });
 
-  test("says what the object may have held", () => {
+  test("a refutation lists the states that the register could have had", () => {
     const history = calls([
       [0, 1, "SET a", "OK"],
       [2, open, "SET b"],
@@ -220,7 +220,7 @@ test("a history full of writes without an answer is checked quickly", () => {
   expect(refuteRegister(calls(lines))).toBeNull();
 });
 
-test("agrees with a search through all orders", () => {
+test("the linearizability checker agrees with a brute-force search", () => {
   const random = new Random(SEED, "histories");
   let possible = 0;
   const histories = 4000;

@@ -7,7 +7,7 @@ import type { SimulatedMachine } from "../../../sim/cluster/machine.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
 import { statusOf } from "../support.ts";
 
-/** Machines that stand still: what the end of a run asks of them is shown to be asked. */
+/** Fake machines with a fixed state, for testing the checks at the end of a run. */
 
 interface Still {
   readonly id: string;
@@ -83,7 +83,7 @@ function shown({ id, leader, lastIndex = 1 }: Still): NodeStatus {
 const instead = (id: string, what: Partial<Still>) =>
   well.map((still) => (still.id === id ? { ...still, ...what } : still));
 
-test("a cluster that agrees and serves passes", async () => {
+test("the recovery check passes for a cluster that has converged and serves requests", async () => {
   await awaitLeader(recoveryOf(well));
   await finish(recoveryOf(well));
 });
@@ -91,7 +91,7 @@ test("a cluster that agrees and serves passes", async () => {
 test.each([
   ["comes forward is waited for", [0, 0.3, 0.6, 1], true],
   ["comes forward without an end is not", Array.from({ length: 30 }, (_, at) => at / 40), false],
-])("a node that is behind and %s", async (_what, indexes, isWell) => {
+])("recovery check: a lagging node that %s", async (_what, indexes, isWell) => {
   const behind = { id: "C", leader: "A", lastIndex: 0 };
   const steps = [...indexes];
   const recovery = recoveryOf([...well.slice(0, 2), behind]);
@@ -104,7 +104,7 @@ test.each([
   else await expect(end).rejects.toMatchObject(named("liveness", "the nodes differ"));
 });
 
-test("liveness: a node without a leader", async () => {
+test("the recovery check reports a liveness violation if a node has no leader", async () => {
   await expect(awaitLeader(recoveryOf(instead("B", { leader: null })))).rejects.toMatchObject(
     named("liveness", "no leader of all"),
   );
@@ -113,14 +113,17 @@ test("liveness: a node without a leader", async () => {
 test.each([
   ["one of three lost its disk", ["C"], "no leader of all"],
   ["two of three lost their disks", ["B", "C"], null],
-])("without a leader after %s", async (_what, lost, says) => {
-  const stills = well.map(({ id }) => ({ id, leader: null, hasLostDisk: lost.includes(id) }));
-  const end = awaitLeader(recoveryOf(stills));
-  if (says === null) expect(await end).toBe(false);
-  else await expect(end).rejects.toMatchObject(named("liveness", says));
-});
+])(
+  "the recovery check requires a leader only if a majority kept its disks: %s",
+  async (_what, lost, says) => {
+    const stills = well.map(({ id }) => ({ id, leader: null, hasLostDisk: lost.includes(id) }));
+    const end = awaitLeader(recoveryOf(stills));
+    if (says === null) expect(await end).toBe(false);
+    else await expect(end).rejects.toMatchObject(named("liveness", says));
+  },
+);
 
-test("two of three founders may stand still only if neither knows that the founding has committed", async () => {
+test("two of three initial members may stay leaderless only if neither knows that the founding entry committed", async () => {
   const after = (clusterId: string | null, commands: unknown[] = []) =>
     awaitLeader(
       recoveryOf(
@@ -148,7 +151,7 @@ test.each<[InvariantName, string, string, Partial<Still>]>([
   await expect(finish(recoveryOf(instead("C", what)))).rejects.toMatchObject(named(invariant, says));
 });
 
-test("liveness: a node that does not answer", async () => {
+test("the recovery check reports a liveness violation if a node does not respond", async () => {
   await expect(finish(recoveryOf(well, "unknown"))).rejects.toMatchObject(
     named("liveness", "A does not serve: outcome unknown of SET x=1"),
   );
@@ -159,7 +162,7 @@ test.each([
   ["older-members", false, false],
   ["no-leader", true, false],
 ])(
-  "a refusal with %s, at the first level %s, counts as service: %s",
+  "for a rejection with %s (at the first cluster level: %s), the recovery check passes: %s",
   async (code, isAtFirstLevel, isWell) => {
     const record = { operation: { name: "LOCK x" }, outcome: { type: "none", code } };
     const ask: Recovery["ask"] = (_machine, heard) => heard(record as HistoryRecord<{ name: string }>);
@@ -173,17 +176,20 @@ test.each([
   ["it is starting from a snapshot", 1, true],
   ["it is starting from a snapshot", 2, false],
   ["this node has stopped", 1, false],
-])("a node that says '%s' and refuses %i times is well: %s", async (reason, refusals, isWell) => {
-  let asked = 0;
-  const ask: Recovery["ask"] = (machine, heard) => {
-    Object.assign(machine.node!, { health: () => ({ healthy: false, reason }) });
-    const outcome = asked++ < refusals ? { type: "none", code: "stopping" } : { type: "ok" };
-    heard({ operation: { name: "GET x" }, outcome } as HistoryRecord<{ name: string }>);
-  };
-  const end = finish({ ...recoveryOf(well), ask });
-  if (isWell) await end;
-  else await expect(end).rejects.toMatchObject(named("liveness", "A does not serve"));
-});
+])(
+  "for a node that reports '%s' and rejects %i requests, the recovery check passes: %s",
+  async (reason, refusals, isWell) => {
+    let asked = 0;
+    const ask: Recovery["ask"] = (machine, heard) => {
+      Object.assign(machine.node!, { health: () => ({ healthy: false, reason }) });
+      const outcome = asked++ < refusals ? { type: "none", code: "stopping" } : { type: "ok" };
+      heard({ operation: { name: "GET x" }, outcome } as HistoryRecord<{ name: string }>);
+    };
+    const end = finish({ ...recoveryOf(well), ask });
+    if (isWell) await end;
+    else await expect(end).rejects.toMatchObject(named("liveness", "A does not serve"));
+  },
+);
 
 /** Each wait commits 1000 entries, of which the learner C takes `taken`. It gets its vote once it has no lag. */
 test.each([
@@ -192,7 +198,7 @@ test.each([
   ["shrinks without an end is not", 1020, "stuck"],
   ["stays is not excused", 1000, "stuck"],
   ["grows because it takes nothing is not excused", 0, "stuck"],
-])("a learner whose lag %s", async (_, taken, expected) => {
+])("recovery check: a learner whose lag %s", async (_, taken, expected) => {
   const recovery = recoveryOf(well);
   let [matched, isStopped] = [0, false];
   const logs = Object.assign(recovery.cluster.monitor.logs, { committedIndex: 500, of: () => ({ matched }) });

@@ -19,7 +19,7 @@ function record(operation: Op, outcome: Outcome, invokedAt: number, endedAt: num
   return { client: 0, node: "A", operation, outcome, invokedAt, endedAt, ...rest };
 }
 
-describe("a history that could have happened", () => {
+describe("refuteHistory accepts a linearizable history", () => {
   test.each<[string, HistoryRecord<Op>[]]>([
     ["nothing", []],
     ["one after the other", [record(add(1), ok(1), 0, 1), record(look, ok(1), 2, 3)]],
@@ -43,7 +43,7 @@ describe("a history that could have happened", () => {
   });
 });
 
-describe("one that could not", () => {
+describe("refuteHistory rejects a history that is not linearizable", () => {
   test.each<[string, HistoryRecord<Op>[], string]>([
     [
       "a lost command",

@@ -23,7 +23,7 @@ function numbers(storage: CrashingStorage): number[] {
 }
 
 describe("CrashingStorage", () => {
-  it("loses none, all, or a random suffix of what was not synced", async () => {
+  it("a simulated crash loses none, all, or a random suffix of the unsynced writes", async () => {
     const kept = async (share: number, survival?: "none" | "all") => {
       const storage = start();
       write(storage, 1);
@@ -39,7 +39,7 @@ describe("CrashingStorage", () => {
     expect(await kept(0.99)).toEqual([1, 2, 3, 4]);
   });
 
-  it("has made durable what a restarted machine finds", () => {
+  it("writes that survive a simulated crash are durable afterwards", () => {
     let storage = start();
     write(storage, 1);
     storage = storage.crash(() => 0, "all");
@@ -48,7 +48,7 @@ describe("CrashingStorage", () => {
     expect(numbers(storage.crash(() => 0, "none"))).toEqual([1]);
   });
 
-  it("refuses every call to the crashed storage, and never finishes its pending sync", async () => {
+  it("a crashed storage rejects every operation, and never completes its pending sync", async () => {
     const storage = start();
     write(storage, 1);
     let told = false;
@@ -67,7 +67,7 @@ describe("CrashingStorage", () => {
     expect(numbers(next)).toEqual([1]);
   });
 
-  it("finishes a sync when its delay has passed, over what was written before it", async () => {
+  it("a simulated sync completes after its delay, and covers only the writes before it", async () => {
     const due: (() => void)[] = [];
     const storage = start({ delay: (done) => due.push(done) });
     write(storage, 1);
@@ -82,7 +82,7 @@ describe("CrashingStorage", () => {
     expect(numbers(storage.crash(() => 0))).toEqual([1]);
   });
 
-  it("fails one sync, and then everything", async () => {
+  it("after an injected sync failure, every storage operation fails", async () => {
     const storage = start();
     write(storage, 1);
     storage.failNextSync();
@@ -93,7 +93,7 @@ describe("CrashingStorage", () => {
     expect(numbers(storage.crash(() => 0.99))).toEqual([1]);
   });
 
-  it("fails one write, and then everything", async () => {
+  it("after an injected write failure, every storage operation fails", async () => {
     const storage = start();
     await storage.sync();
     storage.failNextWrite();
@@ -107,7 +107,7 @@ describe("CrashingStorage", () => {
     expect(numbers(next)).toEqual([3]);
   });
 
-  it("stalls: writes go on, syncs wait for the end of it", async () => {
+  it("a stalled storage accepts writes, and completes syncs only after the stall", async () => {
     const storage = start();
     storage.stall();
     write(storage, 1);
@@ -123,7 +123,7 @@ describe("CrashingStorage", () => {
     expect(numbers(storage.crash(() => 0))).toEqual([1]);
   });
 
-  it("forgets what a failed transaction did", async () => {
+  it("CrashingStorage rolls back a failed transaction", async () => {
     const storage = start();
     await storage.sync();
     const attempt = () =>
@@ -137,7 +137,7 @@ describe("CrashingStorage", () => {
     expect(numbers(storage.crash(() => 0.99))).toEqual([1]);
   });
 
-  it("replays a long history, even if the buffer of a bound parameter is reused", async () => {
+  it("CrashingStorage replays a long history, even if a bound parameter's buffer is reused", async () => {
     let storage = start();
     const memory = new Uint8Array(1);
     for (let n = 1; n <= 5000; n++) {
@@ -153,7 +153,7 @@ describe("CrashingStorage", () => {
     expect(rows.every(({ n, v }) => new Uint8Array(v)[0] === n % 256)).toBe(true);
   });
 
-  it("does the same for the same calls", async () => {
+  it("CrashingStorage is deterministic", async () => {
     const run = async (): Promise<string> => {
       const random = randomFrom(7);
       let storage = start();

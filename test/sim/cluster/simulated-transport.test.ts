@@ -11,7 +11,7 @@ import { Random } from "../../../sim/random.ts";
 const ADDRESS = "http://b.example";
 const silent = (id: string): Endpoint => ({ id, port: "silent", receive() {}, connectionClosed() {} });
 
-test("too many calls on a stream end the simulation, although a node catches a call's errors", async () => {
+test("too many RPCs on one stream fail the simulation, even though the node catches RPC errors", async () => {
   const scheduler = new Scheduler(20);
   const counts = new Counts();
   const network = new SimulatedNetwork(scheduler, new Random(1, "transport"), counts, {

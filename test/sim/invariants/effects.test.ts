@@ -24,7 +24,7 @@ function apply(effects: EffectInvariants, id: string, entry: ReturnType<typeof c
 }
 
 describe("replicas", () => {
-  test("that apply the same commands with the same results pass", () => {
+  test("replicas that apply the same commands with the same results violate no invariant", () => {
     const found = watch((effects) => {
       for (const id of ["A", "B"]) {
         apply(effects, id, command(2, "SET x=1"), "OK");
@@ -50,7 +50,7 @@ describe("replicas", () => {
         effects.dumped("B", 1, "x=2");
       },
     ],
-  ])("state-machine-safety: they apply %s", (_, differ) => {
+  ])("state-machine-safety fires when replicas apply %s", (_, differ) => {
     const found = watch((effects) => {
       apply(effects, "A", command(1, "SET x=1"), "OK");
       differ(effects);
@@ -61,7 +61,7 @@ describe("replicas", () => {
   test.each([
     [false, "state-machine-safety"],
     [true, undefined],
-  ])("lose the result of a logged command only after a conversion: %s", (isConverted, violation) => {
+  ])("a replica may report result-lost only after a conversion (converted: %s)", (isConverted, violation) => {
     const found = watch((effects) => {
       apply(effects, "A", command(1, "SET x=1"), "OK");
       effects.isConverted = isConverted;
@@ -70,7 +70,7 @@ describe("replicas", () => {
     expect(found).toBe(violation);
   });
 
-  test("monotonic-applied: an entry is applied again in one run", () => {
+  test("monotonic-applied fires when an entry is applied twice without a restart", () => {
     const found = watch((effects) => {
       apply(effects, "A", command(2, "SET x=1"), "OK");
       apply(effects, "A", command(2, "SET x=1"), "OK");
@@ -81,18 +81,21 @@ describe("replicas", () => {
   test.each([
     [1, 1],
     [2, 2],
-  ])("applied-follows-commit: commit index %i, committed in term %i", (commit, committedTerm) => {
-    const found = watch((effects) => {
-      effects.applied("A", command(2, "SET x=1"), "OK", commit, committedTerm);
-    });
-    expect(found).toBe("applied-follows-commit");
-  });
+  ])(
+    "applied-follows-commit fires for an uncommitted entry (commit index %i, committed term %i)",
+    (commit, committedTerm) => {
+      const found = watch((effects) => {
+        effects.applied("A", command(2, "SET x=1"), "OK", commit, committedTerm);
+      });
+      expect(found).toBe("applied-follows-commit");
+    },
+  );
 });
 
 describe("clients", () => {
   const origin = { node: "A", boot: 1, sequence: 7 };
 
-  test("at-most-once: a command takes effect at two indexes", () => {
+  test("at-most-once fires when a command takes effect at two indexes", () => {
     const found = watch((effects) => {
       apply(effects, "A", command(1, "SET x=1", origin), "OK");
       apply(effects, "A", command(5, "SET x=1", origin), "OK");
@@ -100,7 +103,7 @@ describe("clients", () => {
     expect(found).toBe("at-most-once");
   });
 
-  test("none-means-none: a command takes effect after its client was told that it never would", () => {
+  test('none-means-none fires when a command takes effect after its client got the outcome "none"', () => {
     const found = watch((effects) => {
       effects.refused(origin);
       apply(effects, "B", command(1, "SET x=1", origin), "OK");
@@ -108,7 +111,7 @@ describe("clients", () => {
     expect(found).toBe("none-means-none");
   });
 
-  test("none-means-none: a client is told so of a command that has taken effect", () => {
+  test('none-means-none fires when a client gets the outcome "none" for a command that took effect', () => {
     const found = watch((effects) => {
       apply(effects, "B", command(1, "SET x=1", origin), "OK");
       effects.refused(origin);
@@ -119,7 +122,7 @@ describe("clients", () => {
   test.each<[string, number, unknown]>([
     ["of an effect at another index", 2, "OK"],
     ["of another result", 1, "no"],
-  ])("acknowledged-took-effect: a client is told %s", (_, index, result) => {
+  ])("acknowledged-took-effect fires when a client is told %s", (_, index, result) => {
     const found = watch((effects) => {
       apply(effects, "B", command(1, "SET x=1", origin), "OK");
       effects.answered(origin, index, result);
@@ -127,7 +130,7 @@ describe("clients", () => {
     expect(found).toBe("acknowledged-took-effect");
   });
 
-  test("acknowledged-took-effect: a client is told of an effect that there was not", () => {
+  test("acknowledged-took-effect fires when an acknowledged command was never applied", () => {
     expect(watch((effects) => effects.answered(origin, 1, "OK"))).toBe("acknowledged-took-effect");
   });
 });

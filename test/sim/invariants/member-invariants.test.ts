@@ -38,14 +38,14 @@ function elected(voters: string, holders = "AB"): Monitor {
 test.each([
   ["D", undefined],
   ["CE", "only-voters-count"],
-])("a leader by the votes of %s breaks: %s", (voters, invariant) => {
+])("for a leader elected by the votes of %s, the violated invariant is %s", (voters, invariant) => {
   expect(elected(voters).violation?.invariant).toBe(invariant);
 });
 
 test.each([
   ["AD", undefined],
   ["ACE", "committed-on-quorum"],
-])("a commit of what %s hold breaks: %s", (holders, invariant) => {
+])("for a commit of an entry that %s hold, the violated invariant is %s", (holders, invariant) => {
   const monitor = elected("B", holders);
   trace(monitor, "A", { type: "committed", index: 2, previous: 0 });
   expect(monitor.violation?.invariant).toBe(invariant);
@@ -57,7 +57,7 @@ test.each([
   ["a second change before the first is committed", 2, ["ABDE", "ABE"], "one-change-at-a-time"],
   ["a change before a commit in the leader's term", 1, ["ABDE"], "one-change-at-a-time"],
   ["a removed node that comes back", 2, ["ABCD"], "only-voters-count"],
-])("changes of members: %s", (_, index, changes, invariant) => {
+])("the monitor checks a membership change: %s", (_, index, changes, invariant) => {
   const monitor = elected("B");
   trace(monitor, "A", { type: "committed", index, previous: 0 });
   for (const [at, voters] of changes.entries()) {
@@ -69,7 +69,7 @@ test.each([
 test.each([
   ["C", undefined],
   ["D", "nobody-is-refused"],
-])("that %s ends as a removed node breaks: %s", (id, invariant) => {
+])("when %s shuts down as a removed node, the violated invariant is %s", (id, invariant) => {
   const monitor = elected("B");
   trace(monitor, "A", { type: "committed", index: 2, previous: 0 });
   monitor.retired(id);

@@ -97,14 +97,14 @@ const atTwo = [
   ["a/2", "v2", 2, 2],
 ] as const;
 
-test("the results that a store gives at each index are accepted", () => {
+test("compareWithLog accepts results that match the committed log", () => {
   const records = entries.map(([operation, result], at) => {
     return record(operation, result, { outcome: { type: "ok", result, index: at + 1 } });
   });
   expect(compareWithLog(records, log)).toBeNull();
 });
 
-test("a result that the log does not give at its index", () => {
+test("compareWithLog reports a result that differs from the committed log at its index", () => {
   const wrong = record(text(put("a/2", "v4", { value: "v9" })), true, {
     outcome: { type: "ok", result: true, index: 3 },
   });
@@ -113,7 +113,7 @@ test("a result that the log does not give at its index", () => {
   );
 });
 
-test("what was read at an index is what there was, to the last number", () => {
+test("a read must match the store's state at its index, including each key's indexes", () => {
   expect(compareWithLog([record(read("a/"), shown(2, ...atTwo))], log)).toBeNull();
   const young = shown(2, ["a/1", "v3", 2, 2], ["a/2", "v2", 2, 2]);
   expect(compareWithLog([record(read("a/"), young)], log)).toMatch(
@@ -123,7 +123,7 @@ test("what was read at an index is what there was, to the last number", () => {
   expect(compareWithLog([record(read("x"), shown(6))], log)).toBeNull();
 });
 
-test("a read is not older than what was committed before it, unless it is the node's own state that is asked for", () => {
+test("a read must reflect everything committed before it started, unless it is a local read", () => {
   const committedBefore = 4;
   // The entries after the second changed nothing.
   expect(compareWithLog([record(read("a/"), shown(2, ...atTwo), { committedBefore })], log)).toBeNull();
@@ -167,11 +167,14 @@ test.each([
   ["a lone put", each(put("x", "v")), 3, 1],
   ["a put by index", each(put("x", "v", { index: 1 })), 3, 2],
   ["a batch", each(put("x", "v"), del("y")), 3, 2],
-])("the index after %s of what is there (%#)", (_, again, level, modifyIndex) => {
-  const reference = new ReferenceStore();
-  for (const [at, operation] of [text(put("x", "v")), again].entries()) {
-    const { schema, bytes } = toNodeOperation(operation) as KeyValueOperation & { type: "command" };
-    replay(reference, { index: at + 1, level, schema, bytes, result: null });
-  }
-  expect(reference.get("x")?.modifyRevision).toBe(modifyIndex);
-});
+])(
+  "the reference store has the right modify index after %s rewrites the same value (%#)",
+  (_, again, level, modifyIndex) => {
+    const reference = new ReferenceStore();
+    for (const [at, operation] of [text(put("x", "v")), again].entries()) {
+      const { schema, bytes } = toNodeOperation(operation) as KeyValueOperation & { type: "command" };
+      replay(reference, { index: at + 1, level, schema, bytes, result: null });
+    }
+    expect(reference.get("x")?.modifyRevision).toBe(modifyIndex);
+  },
+);

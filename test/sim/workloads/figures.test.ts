@@ -30,7 +30,7 @@ test.each([
   ["no change of leader", { ...good, leaderChanges: 0 }, false],
   ["too little at once", { ...good, overlapping: 0.19 }, false],
   ["too short", { ...good, operations: 499 }, false],
-])("a history with %s", (_, figures, expected) => {
+])("isEvidence decides whether a history counts toward coverage: %s", (_, figures, expected) => {
   expect(isEvidence(figures)).toBe(expected);
 });
 
@@ -49,7 +49,7 @@ test("coverage fails when a kind of fault never occurred, and says when it has t
   });
 });
 
-test("three histories in five must count", () => {
+test("the coverage check fails unless 60 of 100 histories count as evidence", () => {
   const bad = { ...good, leaderChanges: 0 };
   const withGood = (count: number) => Array.from({ length: 100 }, (_, at) => (at < count ? good : bad));
   expect(checkCoverage(allEvents, withGood(60)).failed).toBe(false);
@@ -69,7 +69,7 @@ test("operations that are under way at the same time count as overlapping, in an
   expect(count([3, 4], [1, 2], [0, 9])).toBe(3);
 });
 
-test("only operations on the same keys overlap, and neither those that wait nor those that read one node's state", () => {
+test("only operations on the same keys count as overlapping, and watches and local reads never do", () => {
   const lines: Line[] = [
     [0, 10, each(put("a/1", "v1")), answer(done(1))],
     [1, 11, each(put("x", "v2")), answer(done(2))],

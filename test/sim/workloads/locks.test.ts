@@ -64,7 +64,7 @@ test.each([
   [A, 3, []],
   [A, 4, ["tokens-rise"]],
   [B, 4, ["one-session-per-key"]],
-])("a held key that is given to %s with token %i breaks %j", (session, token, broken) => {
+])("granting a held lock to %s with token %i violates the invariants %j", (session, token, broken) => {
   const script = new Script();
   script.lock(A, 3);
   script.lock(session, token);
@@ -74,7 +74,7 @@ test.each([
 test.each([
   [5, []],
   [3, ["tokens-rise", "tokens-fence"]],
-])("a holder that comes back after its successor with token %i breaks %j", (token, broken) => {
+])("a stale holder that acts after a successor with token %i violates the invariants %j", (token, broken) => {
   const script = new Script();
   const first = script.lock(A, 3);
   script.apply(transaction(step("unlock", "k", { session: A })), DONE);
@@ -87,28 +87,34 @@ test.each([
   [1000, 1500, 0],
   [1000, 1499, 2],
   [0, 9000, 3],
-])("a TTL of %i ms, renewed at 500 and expired at %i, is reported %i times", (ttlMs, expiredMs, times) => {
-  const script = new Script(ttlMs);
-  script.invariants.renewed(A, 500);
-  script.nowMs = expiredMs;
-  script.apply({ type: "expire", timers: [A, B] });
-  // This answer comes after the expiry.
-  script.invariants.renewed(B, 500);
-  expect(script.broken).toEqual(Array(times).fill("ttl-is-kept"));
-});
+])(
+  "a TTL of %i ms, renewed at 500 and expired at %i, violates ttl-is-kept %i times",
+  (ttlMs, expiredMs, times) => {
+    const script = new Script(ttlMs);
+    script.invariants.renewed(A, 500);
+    script.nowMs = expiredMs;
+    script.apply({ type: "expire", timers: [A, B] });
+    // This answer comes after the expiry.
+    script.invariants.renewed(B, 500);
+    expect(script.broken).toEqual(Array(times).fill("ttl-is-kept"));
+  },
+);
 
 test.each([
   [50, []],
   [49, ["lock-delay-is-kept"]],
-])("an acquisition %i ms after the holder's session has ended breaks %j", (afterMs, broken) => {
-  const script = new Script();
-  script.lock(A, 3);
-  script.apply({ type: "destroy", id: A });
-  expect([...script.invariants.timers]).toEqual([B, delayTimer(A)]);
-  script.nowMs = afterMs;
-  script.lock(B, 5);
-  expect(script.broken).toEqual(broken);
-});
+])(
+  "acquiring a lock %i ms after the holder's session ended violates the invariants %j",
+  (afterMs, broken) => {
+    const script = new Script();
+    script.lock(A, 3);
+    script.apply({ type: "destroy", id: A });
+    expect([...script.invariants.timers]).toEqual([B, delayTimer(A)]);
+    script.nowMs = afterMs;
+    script.lock(B, 5);
+    expect(script.broken).toEqual(broken);
+  },
+);
 
 test("a read-only transaction shows a state from between its request and its answer", () => {
   const script = new Script();
@@ -121,7 +127,7 @@ test("a read-only transaction shows a state from between its request and its ans
   expect(script.judge(read, refused, 2, 2)).toMatch(/the reference/);
 });
 
-test("a command is committed while its client waits, with the reference's result", () => {
+test("a command must commit between its request and its response, with the reference model's result", () => {
   const script = new Script();
   const request = transaction(step("delete", "k"));
   script.apply(request, DONE);

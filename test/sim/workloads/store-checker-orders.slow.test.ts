@@ -9,7 +9,7 @@ import { execute, hasOrder } from "./store-orders.ts";
 
 const shape: StoreShape = { directories: [{ prefix: "a/", keys: ["a/1", "a/2"] }], keys: ["a/1"] };
 
-test("what a store can have answered is accepted, however operations overlap", () => {
+test("checkStore accepts random histories of a correct store, however the operations overlap", () => {
   const random = new Random(1, "true histories");
   const refused: unknown[] = [];
   for (let count = 0; count < 1500; count++) {
@@ -20,7 +20,7 @@ test("what a store can have answered is accepted, however operations overlap", (
   expect(refused).toEqual([]);
 });
 
-test("long histories in which much was never answered are checked quickly", () => {
+test("checkStore is fast on long histories with many unanswered operations", () => {
   const random = new Random(3, "long histories");
   for (let count = 0; count < 6; count++) {
     const history = drawHistory(random, 800);
@@ -29,7 +29,7 @@ test("long histories in which much was never answered are checked quickly", () =
   }
 });
 
-test("agrees with a search through all orders about answers that were tampered with", () => {
+test("checkStore agrees with a brute-force search on histories with altered responses", () => {
   const random = new Random(2, "tampered histories");
   const wronglyRefused: unknown[] = [];
   let refused = 0;

@@ -23,7 +23,7 @@ import {
 const set = (key: string, value: string) => text(put(key, value));
 const ok = answer(done());
 
-describe("could have happened", () => {
+describe("checkStore accepts a linearizable history", () => {
   test.each<[string, readonly Line[]]>([
     ["nothing at all", []],
     [
@@ -107,7 +107,7 @@ describe("could have happened", () => {
   });
 });
 
-describe("could not have happened", () => {
+describe("checkStore rejects a history that is not linearizable", () => {
   test.each<[string, readonly Line[], says: RegExp]>([
     [
       "a lost write",

@@ -1,7 +1,7 @@
 import { test as base } from "vitest";
 import { Sandbox } from "./sandbox.ts";
 
-// What programs that are no tests use as well stands apart: vitest can be imported only where it runs.
+// Sandbox has its own file because scripts use it too, and vitest can be imported only inside a test run.
 export { BIN, CHECKOUT, oldNode, PINNED_NODE, Sandbox } from "./sandbox.ts";
 
 /** `test` with a sandbox of its own; what its processes said is printed when it fails. */

@@ -6,7 +6,7 @@ import { releasesHarness } from "./support/history-harness.ts";
 import { firstReleaseMissing } from "./support/release.ts";
 
 test.skipIf(firstReleaseMissing !== null)(
-  "clients of both releases' nodes see one store, while these are replaced",
+  "a cluster of mixed releases stays linearizable while its nodes are replaced",
   async () => {
     const { history, failure, transcript } = await runHistoryOn(releasesHarness, SEED, "releases");
     const verdict = verdictOn(history);

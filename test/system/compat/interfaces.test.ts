@@ -47,7 +47,7 @@ describe.each([
     return { bench, client, ask, stop };
   }
 
-  test("serve keys, the program's own routes and the peers", async () => {
+  test("implementations of a released version's interfaces serve keys, application routes and peer RPCs", async () => {
     const { bench, client, ask, stop } = await cluster(() => new KeyValueStore());
     expect(await bench.settle(client.put("a/b", "1", { cas: 0 }))).toMatchObject({ ok: true });
     expect(await ask("/v1/kv/a/c?cas=0", { method: "PUT", body: "2" })).toBe("200 true");
@@ -77,14 +77,17 @@ describe.each([
   test.each([
     ["by hand", written.stateMachine, ""],
     ["by a definition", () => defineStateMachine(written.definition).create(), "add "],
-  ])("replicate a state machine that is made %s", async (_how, create, verb) => {
-    const { bench, client, stop } = await cluster(create);
-    await bench.settle(client.command(`${verb}2`));
-    expect(await bench.settle(client.command(`${verb}3`))).toMatchObject({ result: 5 });
-    await stop();
-  });
+  ])(
+    "implementations of a released version's interfaces replicate a state machine made %s",
+    async (_how, create, verb) => {
+      const { bench, client, stop } = await cluster(create);
+      await bench.settle(client.command(`${verb}2`));
+      expect(await bench.settle(client.command(`${verb}3`))).toMatchObject({ result: 5 });
+      await stop();
+    },
+  );
 
-  test("pass a simulation", async () => {
+  test("a state machine and clients written for a released version pass a simulation", async () => {
     const { violation } = await simulate(written.stateMachine, written.clients(), { seed: 1 });
     expect(violation).toBeNull();
   });

@@ -16,7 +16,7 @@ async function refusals({ url }: TestNode): Promise<number> {
 }
 
 describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command on %s", ([, start]) => {
-  test("lock keeps its lock while there is no leader", async ({ sandbox }) => {
+  test("consul lock keeps its lock while there is no leader", async ({ sandbox }) => {
     const store = await openStore(sandbox, start, "ABC");
     const consul = new Program(sandbox, "consul", store);
     const holder = consul.start("lock", "job", `${holdUntil("end")}; echo done`);
@@ -36,7 +36,7 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
     expect(holder.lines).toEqual(["held", "done"]);
   });
 
-  test("kv reads, writes, compares, exports, imports and deletes", async ({ sandbox }) => {
+  test("consul kv reads, writes, compares, exports, imports and deletes", async ({ sandbox }) => {
     const store = await openStore(sandbox, start, "A");
     const shown = await new Program(sandbox, "sh", store).run(
       "-ec",
@@ -66,19 +66,22 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
     await expect(kv("put", "large", "@large")).rejects.toThrow(/413.*too large/);
   });
 
-  test.for([1, 2])("lock -n=%i lets the next one in when a holder ends", async (limit, { sandbox }) => {
-    const consul = new Program(sandbox, "consul", await openStore(sandbox, start, "A"));
-    const lock = ["lock", `-n=${limit}`];
-    for (let n = 0; n < limit; n++) await consul.start(...lock, "job", holdUntil(`end-${n}`)).line("held");
-    const next = consul.start(...lock, "job", "echo next");
-    await expect(consul.run(...lock, "-timeout=1s", "job", "true")).rejects.toThrow(/timeout/);
-    expect(next.lines).toEqual([]);
-    writeFileSync(join(consul.folder, "end-0"), "");
-    await next.line("next");
-    expect((await next.ended()).code).toBe(0);
-  });
+  test.for([1, 2])(
+    "consul lock -n=%i admits the next waiter when a holder exits",
+    async (limit, { sandbox }) => {
+      const consul = new Program(sandbox, "consul", await openStore(sandbox, start, "A"));
+      const lock = ["lock", `-n=${limit}`];
+      for (let n = 0; n < limit; n++) await consul.start(...lock, "job", holdUntil(`end-${n}`)).line("held");
+      const next = consul.start(...lock, "job", "echo next");
+      await expect(consul.run(...lock, "-timeout=1s", "job", "true")).rejects.toThrow(/timeout/);
+      expect(next.lines).toEqual([]);
+      writeFileSync(join(consul.folder, "end-0"), "");
+      await next.line("next");
+      expect((await next.ended()).code).toBe(0);
+    },
+  );
 
-  test("watch sees the changes of a key and of a prefix", async ({ sandbox }) => {
+  test("consul watch sees changes to a key and to a prefix", async ({ sandbox }) => {
     const consul = new Program(sandbox, "consul", await openStore(sandbox, start, "A"));
     const key = consul.start("watch", "-type=key", "-key=app/a", "cat");
     const prefix = consul.start("watch", "-type=keyprefix", "-prefix=app/", "cat");

@@ -42,7 +42,7 @@ async function openProject(sandbox: Sandbox, start: StartCluster, name: string, 
 
 for (const name of ["terraform", "tofu"]) {
   describe.skipIf(isMissing(name)).concurrent.for(HOSTS)(`${name} on %s`, ([, start]) => {
-    test("locks its state against a second run, keeps workspaces apart, and destroys", async ({
+    test("the Terraform backend locks the state against a second run, separates workspaces, and supports destroy", async ({
       sandbox,
     }) => {
       const { program, write, keys, stored, apply } = await openProject(sandbox, start, name);
@@ -64,7 +64,7 @@ for (const name of ["terraform", "tofu"]) {
     });
 
     test.for(["gzip=false", "gzip=true"])(
-      "writes a state of 3 MB in pieces, %s",
+      "the Terraform backend stores a 3 MB state in chunks, %s",
       async (setting, { sandbox }) => {
         const { keys, stored, apply } = await openProject(sandbox, start, name, setting);
         // The state has it as input, as result and as output.

@@ -12,7 +12,9 @@ import { isMissing, linesOfDocs, openStore, Program } from "./support/programs.t
 const RULE = "routers/shop/rule";
 
 describe.skipIf(isMissing("traefik")).concurrent.for(HOSTS)("Traefik on %s", ([, start]) => {
-  test("serves a route of the store, follows its changes, and outlasts the leader", async ({ sandbox }) => {
+  test("Traefik serves a route from the store, follows its changes, and survives the leader's loss", async ({
+    sandbox,
+  }) => {
     const store = await openStore(sandbox, start, "ABC");
     const [port, shopPort] = await sandbox.ports(2);
     const shop = createServer((_, response) => response.end("shop")).listen(shopPort, "127.0.0.1");

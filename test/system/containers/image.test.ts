@@ -87,7 +87,7 @@ describe.skipIf(!canRun("podman", "runc", "docker-compose", "curl"))("the Docker
   });
   afterAll(() => sandbox.dispose());
 
-  test("keeps every acknowledged write through the manual's procedures for Compose", async () => {
+  test("the manual's Compose procedures lose no acknowledged write", async () => {
     await follow("Start");
     await untilHealthyVoters(3);
     const inFirst = (code: string): Promise<string> =>
@@ -150,7 +150,7 @@ describe.skipIf(!canRun("podman", "runc", "docker-compose", "curl"))("the Docker
     expect(await namespace.run("podman ps -a --format '{{.State}}'")).toMatch(/^(Exited \(0\).*\n?){3}$/);
   });
 
-  test("founds, backs up and restores a cluster with the containers of the Kubernetes manifests", async () => {
+  test("the containers of the Kubernetes manifests create, back up and restore a cluster", async () => {
     const token = ["-H", `Authorization: Bearer ${TOKEN}`];
     const { startupProbe, livenessProbe, readinessProbe } = containerOf("cluster.yaml");
     await namespace.run(`podman network create pods; mkdir credentials

@@ -30,7 +30,7 @@ async function startApiServer(namespace: Namespace): Promise<void> {
 }
 
 test.skipIf(!canRun("etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "openssl"))(
-  "Kubernetes accepts the manifests with strict validation, and keeps the claims that the manual expects",
+  "Kubernetes accepts the manifests under strict validation, and keeps the volume claims as documented",
   async ({ sandbox }) => {
     const namespace = await Namespace.open(sandbox);
     await startApiServer(namespace);

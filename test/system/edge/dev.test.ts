@@ -47,7 +47,7 @@ async function followAdvice(sandbox: Sandbox, refused: Running, flags = ""): Pro
   return sandbox.run(line, "sh", ["-c", line], { cwd: CHECKOUT, env });
 }
 
-test("a port or a state that is in use is said in one line, with a command that works", async ({
+test("npm run dev reports a port or state directory in use in one line, and suggests a working command", async ({
   sandbox,
 }) => {
   const [taken] = (await sandbox.ports(3)) as [number];
@@ -60,7 +60,7 @@ test("a port or a state that is in use is said in one line, with a command that 
   await (await followAdvice(sandbox, second)).line(NODES);
 });
 
-test("RAFT_CHAOS=0 forbids faults, and `chaos` prints the line that allows them under wrangler", async ({
+test("RAFT_CHAOS=0 disables fault injection, and `chaos` prints the wrangler command that enables it", async ({
   sandbox,
 }) => {
   const [first, second] = (await sandbox.ports(2)) as [number, number];
@@ -72,14 +72,14 @@ test("RAFT_CHAOS=0 forbids faults, and `chaos` prints the line that allows them 
   await until("the fault", async () => (await cut(second).ended()).code === 0);
 });
 
-describe.skipIf(!existsSync("/proc/self/environ"))("however it ends", () => {
+describe.skipIf(!existsSync("/proc/self/environ"))("stopping npm run dev", () => {
   test.for([
     ["SIGINT", "itself"],
     ["SIGTERM", "itself"],
     ["SIGKILL", "itself"],
     ["SIGKILL", "wrangler"],
   ] as const)(
-    "%s to %s leaves no process behind, and the state to the next",
+    "npm run dev: %s to %s leaves no process behind and unlocks the state directory",
     async ([signal, whom], { sandbox }) => {
       const [port] = (await sandbox.ports(1)) as [number];
       const state = sandbox.folder("state");

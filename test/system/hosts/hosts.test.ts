@@ -40,7 +40,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
 
   const explain = () => onTestFailed(() => console.error(harness.sandbox.transcript()));
 
-  test("the lab, from the first election to the last restart", async () => {
+  test("the lab's scenarios pass on three hosts under systemd", async () => {
     explain();
     await runLab({
       cluster,
@@ -86,7 +86,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect(await asPeer(":8000/status")).toMatchObject({ output: "000" });
   });
 
-  test("the secret is in memory, for the node to read, and nowhere else", async () => {
+  test("the secret is stored only on tmpfs, where the node can read it", async () => {
     explain();
     for (const { host } of cluster.nodes) {
       expect(await host.insist("stat", "--format=%A %U %G", "/run/raft-lite/secret")).toBe(
@@ -107,7 +107,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect(harness.cloud.calls.filter((call) => call.includes(SECRET))).toEqual([]);
   });
 
-  test("the node is a user that can do nothing else", async () => {
+  test("the node runs as an unprivileged, sandboxed user", async () => {
     explain();
     for (const node of cluster.nodes) {
       const pid = await node.mainPid();
@@ -128,7 +128,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     await leader.insist(cmd);
   }
 
-  test("a leader that is cut off is replaced, and follows when it is back", async () => {
+  test("a partitioned leader is replaced, and becomes a follower when the partition heals", async () => {
     explain();
     const cut = await cluster.leader();
     const others = new Cluster(cluster.others(cut));
@@ -148,7 +148,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect(await cut.get("cut")).toBe("1");
   });
 
-  test("a follower that hears nothing of its leader disturbs no other node", async () => {
+  test("a follower that receives nothing from its leader does not disrupt the other nodes", async () => {
     explain();
     const leader = await cluster.leader();
     const [deaf, other] = cluster.others(leader) as [HostNode, HostNode];
@@ -181,7 +181,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     },
   );
 
-  test("one that comes back with an empty volume is refused, and says so", async () => {
+  test("a node that returns with an empty volume is refused, and logs why", async () => {
     explain();
     const node = await cluster.follower();
     const others = new Cluster(cluster.others(node));
@@ -201,7 +201,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect((await cluster.converged()).log.at(-1)?.cmd).toBe("SET wiped=2");
   });
 
-  test("one that is asked to keeps its id with an empty volume, once: wiped again, it is refused", async () => {
+  test("--keep-id lets a node rejoin with an empty volume once, and a second wipe is refused", async () => {
     explain();
     const node = await cluster.follower();
     const others = new Cluster(cluster.others(node));
@@ -258,7 +258,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect(await node.get("kept")).toBe("3");
   });
 
-  test("a new one joins in the place of one that is permanently gone", async () => {
+  test("a new node replaces a member that is permanently gone", async () => {
     explain();
     const { newcomer } = harness;
     const gone = cluster.node("B");

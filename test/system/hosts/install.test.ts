@@ -44,7 +44,7 @@ describe.skipIf(reason !== null)("a host", () => {
       return host.run("env", `RAFT_PATIENCE_SECONDS=${seconds}`, ...command);
     }
 
-    test("waits for its own volume, and takes no other", async () => {
+    test("the boot script waits for its own volume and ignores other volumes", async () => {
       explain();
       const [own, foreign] = [await harness.createVolume(), await harness.createVolume()];
       const host = await prepared(own);
@@ -78,7 +78,7 @@ describe.skipIf(reason !== null)("a host", () => {
     test.each([
       ["a partition table", 510, "55aa"],
       ["something unknown", 300_000, "01"],
-    ])("leaves a volume alone that holds %s", async (_what, at, bytes) => {
+    ])("the boot script does not modify a volume that holds %s", async (_what, at, bytes) => {
       explain();
       const volume = await harness.createVolume();
       volume.write(at, Buffer.from(bytes, "hex"));
@@ -128,7 +128,7 @@ describe.skipIf(reason !== null)("a host", () => {
       await host.powerOff();
     });
 
-    test("goes on by itself once its role is known", async () => {
+    test("the installation resumes automatically once the instance's IAM role takes effect", async () => {
       explain();
       const volume = await harness.createVolume();
       const host = await prepared(volume);
@@ -153,7 +153,7 @@ describe.skipIf(reason !== null)("a host", () => {
     });
   });
 
-  describe("that runs", () => {
+  describe("that is already installed", () => {
     let host: Host;
     let first: string;
 
@@ -186,7 +186,7 @@ describe.skipIf(reason !== null)("a host", () => {
     const versioned = (name: string) =>
       release(name, (program) => program.replace(/(\bRELEASE = )"[^"]+"/, `$1"${name}"`));
 
-    test("is updated, keeps the release before, and goes back to it", async () => {
+    test("an update keeps the previous release, and the host can roll back to it", async () => {
       explain();
       const { raft } = await node.status();
       const [second, third] = [await versioned("2.0.0"), await versioned("3.0.0")];
@@ -218,7 +218,7 @@ describe.skipIf(reason !== null)("a host", () => {
       return outcome;
     }
 
-    test("goes on as it was when a release cannot be fetched, is another one, or does not run at all", async () => {
+    test("an update leaves the node running if the new bundle cannot be fetched, has the wrong hash or cannot run", async () => {
       explain();
       const good = await versioned("4.0.0");
       harness.cloud.deny("s3");
@@ -243,7 +243,7 @@ describe.skipIf(reason !== null)("a host", () => {
       expect([await node.mainPid(), await version(), await answers()]).toEqual([process, "2.0.0", true]);
     });
 
-    test("gets the release before back when the new one runs but never answers", async () => {
+    test("an update rolls back if the new release starts but never responds", async () => {
       explain();
       const mute = await release("mute", (program) =>
         program.replace(
@@ -266,7 +266,7 @@ describe.skipIf(reason !== null)("a host", () => {
       expect([await version(), await answers()]).toEqual(["2.0.0", true]);
     });
 
-    test("starts with the secret that it had where the cloud does not give it", async () => {
+    test("the node restarts with its previous secret if Parameter Store denies access", async () => {
       explain();
       harness.cloud.deny("ssm");
       await host.insist("systemctl", "restart", "raft-lite");
@@ -284,7 +284,7 @@ describe.skipIf(reason !== null)("a host", () => {
       await until("it answers", answers);
     });
 
-    test("never writes beside its volume", async () => {
+    test("the node does not start, and writes nothing, if its data volume is not mounted", async () => {
       explain();
       await host.insist("systemctl", "stop", "raft-lite");
       await host.insist("umount", "/var/lib/raft-lite");

@@ -40,7 +40,7 @@ function forNode(script: string, at: number): string {
 }
 
 test.skipIf(whyNoHosts() !== null)(
-  "three machines with TLS are set up, get over a lost disk, and restart in turn",
+  "following the manual, three machines are set up with TLS, recover from a lost disk, and restart in turn",
   { timeout: 200_000 },
   async ({ sandbox }) => {
     const manual = new Manual(["machines"]);

@@ -87,11 +87,13 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
 }
 
 describe.skipIf(whyNoHosts() !== null)("the operating procedures", { timeout: 400_000 }, () => {
-  test("work as they stand", async ({ sandbox }) => {
+  test("the manual's operating procedures work exactly as written", async ({ sandbox }) => {
     await followManual(await Site.open(sandbox, (command) => command), new Manual());
   });
 
-  test("work with TLS by names and a client port", async ({ sandbox }) => {
+  test("the manual's operating procedures work with TLS, host names and a client port", async ({
+    sandbox,
+  }) => {
     const manual = new Manual();
     for (const words of [TRUST, TLS_FLAGS, CLIENT_FLAGS]) expect(manual.text).toContain(`\`${words}\``);
     const site = await Site.open(sandbox, withTlsAndClientPort);

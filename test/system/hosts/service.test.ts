@@ -14,7 +14,7 @@ const NODE_URL = "https://127.0.0.1:8000";
 const TLS = "--tls-cert keys/cert --tls-key keys/key --tls-ca keys/ca";
 
 test.skipIf(whyNoHosts() !== null)(
-  "a printed unit runs a checkout with TLS, takes a new token, outlives kill -9, and ends with its node's removal",
+  "a generated systemd unit runs with TLS, picks up a new token, survives kill -9, and stops on removal",
   async ({ sandbox }) => {
     const cloud = new Cloud(sandbox, "unused");
     cloud.addCheckout();

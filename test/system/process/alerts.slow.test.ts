@@ -177,7 +177,7 @@ function ruleTest({ history }: ScrapedCluster, { fires, mayFire = [] }: Case): o
   };
 }
 
-test("every rule has a case in which it fires", () => {
+test("every alert rule has a test case in which it fires", () => {
   const tested = Object.values(CASES).flatMap(({ fires }) => fires.map((name) => `RaftLite${name}`));
   expect(new Set(RULES.match(/(?<=alert: )\S+/g))).toEqual(new Set(tested));
 });
@@ -198,7 +198,9 @@ describe.skipIf(!has("promtool"))("promtool", () => {
     });
   }
 
-  test("accepts the rules and all metrics, and the manual lists exactly these", async ({ sandbox }) => {
+  test("promtool accepts the alert rules and all metrics, and the manual lists exactly those metrics", async ({
+    sandbox,
+  }) => {
     const file = join(sandbox.directory, "rules.yml");
     writeFileSync(file, RULES);
     expect(runTool("promtool", ["check", "rules", "--lint-fatal", file]).status).toBe(0);

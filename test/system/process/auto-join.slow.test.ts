@@ -9,7 +9,7 @@ import { until } from "../../support/process/until.ts";
 
 const TOKEN = "a-token-for-the-clients-of-this-test";
 
-test("nodes with equal settings, TLS, a secret and a token found, grow and heal a cluster", async ({
+test("identically configured auto-join nodes form, grow and repair a cluster with TLS, a secret and a token", async ({
   sandbox,
 }) => {
   await writeCertificates(sandbox.folder("tls"), ["127.0.0.1"], 30);

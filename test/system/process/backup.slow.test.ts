@@ -69,7 +69,7 @@ function count({ nodes }: Cluster): { last: number; stop(): Promise<void> } {
   return counter;
 }
 
-test("a loaded cluster is backed up and restored as it was at one moment", async ({ sandbox }) => {
+test("a backup of a cluster under load restores a consistent point in time", async ({ sandbox }) => {
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const follower = await cluster.follower();
@@ -102,7 +102,7 @@ test("a loaded cluster is backed up and restored as it was at one moment", async
   expect(await node.get("x")).toBe("5");
 });
 
-test("two of five nodes are gone, and the best of the others has all that was acknowledged", async ({
+test("after two of five nodes are lost, the most up-to-date survivor has every acknowledged write", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABCDE");
@@ -127,7 +127,7 @@ test("two of five nodes are gone, and the best of the others has all that was ac
   expect(written.filter((key) => !found.has(key))).toEqual([]);
 });
 
-test("CTRL+C leaves no part of a file behind", async ({ sandbox }) => {
+test("CTRL+C during a backup leaves no partial file", async ({ sandbox }) => {
   const server = createServer((_request, response) => void response.write("x".repeat(1000)));
   sandbox.atEnd(() => server.close().closeAllConnections());
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

@@ -7,7 +7,7 @@ import { CHROMIUM, openBrowser, openReboundSite, openSite } from "../../support/
 /** A real browser with pages of other sites open, on the machine of a cluster. */
 
 describe.skipIf(CHROMIUM === null)("in Chromium", () => {
-  test("pages of other sites execute nothing and read nothing, until they are allowed to", async ({
+  test("cross-origin pages can neither write to nor read from a node unless their origin is allowed", async ({
     sandbox,
   }) => {
     const [port] = (await sandbox.ports(1)) as [number];
@@ -46,7 +46,7 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     }
   });
 
-  test("the page of one member asks the others", async ({ sandbox }) => {
+  test("a page served by one member can query the other members", async ({ sandbox }) => {
     const cluster = await sandbox.cluster("ABC");
     for (const node of cluster.nodes) node.start();
     await cluster.leader();
@@ -65,7 +65,7 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     }
   });
 
-  test("a link to a node opens it", async ({ sandbox }) => {
+  test("following a link from another site to a node works", async ({ sandbox }) => {
     const [port] = (await sandbox.ports(1)) as [number];
     const node = sandbox.node({ id: "A", port, words: [] });
     node.start();

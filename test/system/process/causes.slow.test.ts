@@ -7,7 +7,7 @@ import { until } from "../../support/process/until.ts";
 
 /** The log tells why: on a terminal as in a pipe. */
 
-test.concurrent("a leader that was killed is named before the candidacy that follows", async ({
+test.concurrent("a candidate logs the loss of the killed leader before its candidacy", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");

@@ -3,7 +3,7 @@ import { startCluster } from "../../support/process/cluster-page.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-test("chaos says what it has ended, and what is left", async ({ sandbox }) => {
+test("raft-lite chaos prints which fault it ended and which faults remain", async ({ sandbox }) => {
   const { urls } = await startCluster(sandbox);
   const chaos = async (...words: string[]) => {
     const running = sandbox.raftLite("chaos", ["chaos", ...words, "--url", urls[0]!]);

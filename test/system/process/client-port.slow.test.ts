@@ -49,7 +49,7 @@ function upgrade(url: string): Promise<number> {
   });
 }
 
-test("the client port serves all client routes and none of the nodes' routes", async ({ sandbox }) => {
+test("the client port serves all client routes and no peer routes", async ({ sandbox }) => {
   const cluster = await twoPortCluster(sandbox, "ABC");
   for (const { node } of cluster) node.start();
   for (const { node } of cluster) await node.process.line(/Started on port/);
@@ -85,7 +85,7 @@ test("the client port serves all client routes and none of the nodes' routes", a
   await expect(call(`${first.node.url}/health`)).rejects.toMatchObject({ code: "ECONNREFUSED" });
 });
 
-test("the secret opens the nodes' routes at their own port alone", async ({ sandbox }) => {
+test("even with the secret, the peer routes are served only on the peer port", async ({ sandbox }) => {
   const [{ node, clients }] = (await twoPortCluster(sandbox, "A")) as [TwoPorts];
   const { url } = node;
   const running = sandbox.raftLite(
@@ -107,7 +107,7 @@ test("the secret opens the nodes' routes at their own port alone", async ({ sand
   ]);
 });
 
-test("a node that lists another by its clients' port is told so", async ({ sandbox }) => {
+test("a node that lists a peer by its client port logs that mistake", async ({ sandbox }) => {
   const [a, b] = (await twoPortCluster(sandbox, "AB")) as [TwoPorts, TwoPorts];
   const wrong = sandbox.node({ id: "B", port: b.node.port, words: ["--peers", `A=${a.clients.slice(7)}`] });
   a.node.start();

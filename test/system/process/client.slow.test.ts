@@ -46,7 +46,7 @@ class KeyWriter {
 }
 
 describe.each(HOSTS)("%s", (_host, start) => {
-  test("the leader dies during writes: what was acknowledged is there, and no outcome is unknown", async ({
+  test("when the leader is killed during writes, the client loses no acknowledged write and has no unknown outcome", async ({
     sandbox,
   }) => {
     const cluster = await start(sandbox, "ABC");
@@ -98,7 +98,7 @@ describe.each(HOSTS)("%s", (_host, start) => {
     expect(lists(({ unknown }) => unknown)).toEqual([]);
   });
 
-  test("16 callers lose responses while the leader is killed again and again: no error, no second effect", async ({
+  test("16 clients that lose responses during repeated leader kills see no error and no duplicate execution", async ({
     sandbox,
   }) => {
     const cluster = await start(sandbox, "ABC");

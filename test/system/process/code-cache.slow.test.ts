@@ -5,13 +5,16 @@ import { expectedTags, recordTags } from "../../support/process/v8-tags.ts";
 test.for([
   ["node", "--id", "A"],
   ["start", "--nodes", "1"],
-])("%s keeps Node's code cache, and then sets the flags for load", async (words, { sandbox }) => {
-  const [port] = await sandbox.ports(1);
-  const { env, read } = recordTags(sandbox.directory);
-  const running = sandbox.raftLite("A", [...words, "--host", "127.0.0.1", "--port", String(port)], { env });
-  await running.line(/Became Leader/);
-  running.signal("SIGTERM");
-  expect(await running.ended()).toEqual({ code: 0, signal: null });
-  expect(read()).toEqual([expectedTags()]);
-  expect(running.stderr).toBe("");
-});
+])(
+  "%s starts with Node's code cache, and sets V8's performance flags afterwards",
+  async (words, { sandbox }) => {
+    const [port] = await sandbox.ports(1);
+    const { env, read } = recordTags(sandbox.directory);
+    const running = sandbox.raftLite("A", [...words, "--host", "127.0.0.1", "--port", String(port)], { env });
+    await running.line(/Became Leader/);
+    running.signal("SIGTERM");
+    expect(await running.ended()).toEqual({ code: 0, signal: null });
+    expect(read()).toEqual([expectedTags()]);
+    expect(running.stderr).toBe("");
+  },
+);

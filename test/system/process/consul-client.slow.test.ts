@@ -103,7 +103,9 @@ async function putOddKeys(cluster: Cluster<TestNode>, host: string): Promise<voi
 }
 
 describe.each(HOSTS)("%s", (host, start) => {
-  test("a follower serves its keys, sessions, transactions and locks", async ({ sandbox }) => {
+  test("a follower serves keys, sessions, transactions and locks to the npm consul client", async ({
+    sandbox,
+  }) => {
     const cluster = await start(sandbox, "ABC");
     const client = clientOf(await cluster.follower());
     const { kv, status } = client;
@@ -185,7 +187,7 @@ describe.each(HOSTS)("%s", (host, start) => {
     await putOddKeys(cluster, host);
   });
 
-  test("watches tell of every last value, once and in order, over the death of the leader", async ({
+  test("the consul client's watches report each latest value once and in order, across a leader crash", async ({
     sandbox,
   }) => {
     const cluster = await start(sandbox, "ABC");

@@ -7,7 +7,7 @@ import { until } from "../../support/process/until.ts";
 
 const [OLD, NEW] = ["old", "new"].map((word) => word.repeat(10)) as [string, string];
 
-test("the secret and a token are changed in a running cluster, without a gap", async ({ sandbox }) => {
+test("the secret and a token can be rotated in a running cluster without downtime", async ({ sandbox }) => {
   const write = (name: string, text: string) => writeFileSync(join(sandbox.directory, name), text);
   const tokens = (...secrets: string[]) => secrets.map((secret) => `app ${secret} write:app/\n`).join("");
   write("secret", "first-secret");

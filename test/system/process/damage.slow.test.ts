@@ -19,7 +19,7 @@ function flipBitOf(node: ProcessNode, text: string): void {
   closeSync(file);
 }
 
-test("one flipped bit, whenever it came, ends the node with one line and is never served", async ({
+test("a flipped bit on disk stops the node with a one-line error, and the corrupt value is never served", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("A");

@@ -15,7 +15,7 @@ import { Writers } from "../../support/process/writers.ts";
 
 describe.runIf(await canInject())("a disk that fails (injected by strace)", () => {
   test.for(["leader", "follower"])(
-    "under the %s: it ends with one line, the others go on, it comes back",
+    "a %s whose disk fails exits with a one-line error, the cluster keeps serving, and the node can restart",
     async (role, { sandbox }) => {
       const cluster = await sandbox.cluster("ABC");
       cluster.start();
@@ -36,7 +36,9 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
     },
   );
 
-  test("a leader whose disk stalls gives up its leadership, and follows afterwards", async ({ sandbox }) => {
+  test("a leader whose disk stalls loses its leadership, and becomes a follower afterwards", async ({
+    sandbox,
+  }) => {
     const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const old = await cluster.leader();
@@ -61,7 +63,7 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
 });
 
 describe.runIf(canMount())("a full disk", () => {
-  test("the node waits and says so, the others go on, it comes back by itself when there is space", async ({
+  test("a node with a full disk reports it and waits, the cluster keeps serving, and the node resumes given space", async ({
     sandbox,
   }) => {
     const cluster = await sandbox.cluster("ABC");
@@ -94,7 +96,7 @@ describe.runIf(canMount())("a full disk", () => {
     await full.stop();
   });
 
-  test("a node that has replaced its own id, and is wiped to free space, does not do so again", async ({
+  test("a node that rejoined with --replace of its own id does not repeat that after being wiped to free space", async ({
     sandbox,
   }) => {
     const cluster = await sandbox.cluster("ABC");
@@ -123,7 +125,7 @@ describe.runIf(canMount())("a full disk", () => {
     await until("it is refused", () => running.stderr.includes("it was wiped or replaced"));
   });
 
-  test("another program fills it under all nodes: they come back by themselves, and nothing acknowledged is lost", async ({
+  test("all nodes recover automatically from a disk that another program filled, and lose no acknowledged write", async ({
     sandbox,
   }) => {
     mountSmallDisk(sandbox, sandbox.folder(".raft-lite"), "64m");

@@ -7,7 +7,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 const NO_TIMEOUT = ["--election-timeout", "590000-600000"];
 
 test.concurrent.for(["ABC", "CBA"])(
-  "nodes started in the order %s found their cluster without a timeout, and say so",
+  "nodes started in the order %s form a cluster without waiting for an election timeout, and log it",
   async (order, { sandbox }) => {
     const cluster = await sandbox.cluster("ABC", NO_TIMEOUT);
     for (const id of order) {

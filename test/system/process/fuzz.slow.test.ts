@@ -19,7 +19,7 @@ const clusters: fc.Arbitrary<ClusterPlan> = fc.constant({
   ...{ secret: null, token: null },
 });
 
-test("no request breaks a process", { timeout: 3_600_000 }, async ({ sandbox }) => {
+test("no fuzzed request breaks a node process", { timeout: 3_600_000 }, async ({ sandbox }) => {
   let running: Cluster | null = null;
   let count = 0;
   const { failure } = await fuzz({

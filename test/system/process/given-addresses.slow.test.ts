@@ -60,22 +60,22 @@ afterAll(() => sandbox.dispose());
 const run = (address: string, ...words: string[]) =>
   runRaftLite(sandbox, address, [...words, "--token-file", tokenFile]);
 
-test("status shows the leader through the given node", async () => {
+test("status reaches the leader only through the given address", async () => {
   expect((await run(gateway, "status")).stdout).toContain(`2 of 2 nodes follow ${leader.id}`);
 });
 
-test("locks gets all of the leader's times through the given node", async () => {
+test("locks fetches every lock's expiry time from the leader through the given address", async () => {
   expect((await run(gateway, "locks")).stdout.match(/ in \d+ s$/gm)).toHaveLength(LOCKS);
 });
 
 test.each(["status", "members", "backup file", "kv get key --timeout 1s", "chaos cut A"])(
-  "%s follows no redirect",
+  "raft-lite %s does not follow redirects",
   async (line) => {
     expect((await run(`${gateway}/moved`, ...line.split(" "))).code).toBe(1);
   },
 );
 
-test("chaos asks for a member's address, and uses it once it is given", async () => {
+test("chaos contacts a member only if its address is given in --url", async () => {
   const refusal = { code: 1, stderr: expect.stringContaining("add it to --url") };
   expect(await run(gateway, "chaos", "cut", leader.id)).toMatchObject(refusal);
   const both = `${gateway},${leader.url}`;

@@ -72,7 +72,7 @@ async function nodesIn(sandbox: Sandbox) {
 }
 
 test.for(["the founding", "a follower's restart", "a join"])(
-  "a hand-over opens no connection after %s",
+  "a leadership transfer needs no new connection after %s",
   async (change, { sandbox }) => {
     const cluster = await nodesIn(sandbox);
     await Promise.all([..."ABC"].map((id) => cluster.start(id)));

@@ -36,7 +36,7 @@ test("without a terminal a node rereads its files at SIGHUP, and keeps running",
   expect(await node.ended()).toEqual({ code: 0, signal: null });
 });
 
-test("the cluster of start outlasts a logout under nohup", async ({ sandbox }) => {
+test("a cluster of raft-lite start survives a logout under nohup", async ({ sandbox }) => {
   const { running, urls } = await startCluster(sandbox, 1);
   running.signalGroup("SIGHUP");
   await running.line(REREADS);
@@ -44,20 +44,32 @@ test("the cluster of start outlasts a logout under nohup", async ({ sandbox }) =
   expect(running.ending).toBeNull();
 });
 
-test.runIf(process.platform === "linux")("so does a node of npx, which itself dies", async ({ sandbox }) => {
-  const [port] = await sandbox.ports(1);
-  const flags = ["--id", "A", "--host", "127.0.0.1", "--port", `${port}`, "--data-dir", sandbox.folder("A")];
-  const npx = sandbox.run("npx", "npx", ["raft-lite", "node", ...flags], { cwd: CHECKOUT });
-  await npx.line(/Became Leader/);
-  npx.signalGroup("SIGHUP");
-  await npx.line(REREADS);
-  // The launcher looks for npm ten times a second.
-  const blocked = await call(`http://127.0.0.1:${port}/v1/kv/x?index=1&wait=2s`);
-  expect([blocked.status, (await call(`http://127.0.0.1:${port}/health`)).status]).toEqual([404, 200]);
-});
+test.runIf(process.platform === "linux")(
+  "a node started by npx survives SIGHUP, although npx itself exits",
+  async ({ sandbox }) => {
+    const [port] = await sandbox.ports(1);
+    const flags = [
+      "--id",
+      "A",
+      "--host",
+      "127.0.0.1",
+      "--port",
+      `${port}`,
+      "--data-dir",
+      sandbox.folder("A"),
+    ];
+    const npx = sandbox.run("npx", "npx", ["raft-lite", "node", ...flags], { cwd: CHECKOUT });
+    await npx.line(/Became Leader/);
+    npx.signalGroup("SIGHUP");
+    await npx.line(REREADS);
+    // The launcher looks for npm ten times a second.
+    const blocked = await call(`http://127.0.0.1:${port}/v1/kv/x?index=1&wait=2s`);
+    expect([blocked.status, (await call(`http://127.0.0.1:${port}/health`)).status]).toEqual([404, 200]);
+  },
+);
 
 test.runIf(spawnSync("script", ["--version"]).status === 0)(
-  "a node on a terminal stops when that is closed",
+  "a node on a terminal stops when the terminal is closed",
   async ({ sandbox }) => {
     const [port] = await sandbox.ports(1);
     const words = `node --id A --host 127.0.0.1 --port ${port} --data-dir ${sandbox.folder("A")}`;

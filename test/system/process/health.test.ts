@@ -18,7 +18,9 @@ async function health(
   return `${(await running.ended()).code}: ${running.stdout}${running.stderr}`.trim();
 }
 
-test("health reports the one node that it is given, with the reason", async ({ sandbox }) => {
+test("raft-lite health reports only the given node, with the reason if it is unhealthy", async ({
+  sandbox,
+}) => {
   const absent = `127.0.0.1:${(await sandbox.ports(1))[0]}`;
   const options = (id: string) => ({ id, host: "127.0.0.1", port: 0, dataDir: sandbox.folder(id) });
   await using well = await startNode(options("A"));
@@ -32,7 +34,7 @@ test("health reports the one node that it is given, with the reason", async ({ s
   expect(await health(sandbox, ["--url", `${absent},${well.url}`])).toMatch(/^2: .*checks one node/);
 });
 
-test("health needs no arguments beside a node with TLS and a token, and verifies a typed address", async ({
+test("raft-lite health needs no arguments in a TLS node's environment, and verifies an explicit address", async ({
   sandbox,
 }) => {
   const [port, absent] = await sandbox.ports(2);

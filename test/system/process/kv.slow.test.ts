@@ -39,7 +39,7 @@ async function shell(line: string, isTerminal = false): Promise<string> {
   return running.stdout + running.stderr;
 }
 
-test("get prints the bytes alone, or the row of HTTP, and exits with 3 for an absent key", async () => {
+test("kv get prints the raw value, or the HTTP API's row with --json, and exits with 3 for a missing key", async () => {
   expect(await kv("put", "one/a b//ü?", "-5", "--flags", "18446744073709551615")).toMatchObject(SILENT);
   expect(await kv("get", "one/a b//ü?")).toMatchObject({ code: 0, stdout: "-5", stderr: "" });
   const row = await (await fetch(`${address}/v1/kv/${encodeURIComponent("one/a b//ü?")}`)).text();
@@ -48,7 +48,7 @@ test("get prints the bytes alone, or the row of HTTP, and exits with 3 for an ab
   expect(await kv("get", "one/none")).toMatchObject({ code: 3, stdout: "", stderr });
 });
 
-test("put takes the largest value from a file or a pipe, an empty one, and no larger one", async () => {
+test("kv put reads values from empty to the maximum size from a file or pipe, and rejects larger ones", async () => {
   const largest = randomBytes(1_048_576);
   writeFileSync(join(sandbox.directory, "largest"), largest);
   expect(await kv("put", "size/file", "--file", "largest")).toMatchObject(SILENT);
@@ -63,7 +63,7 @@ test("put takes the largest value from a file or a pipe, an empty one, and no la
   expect(small.map((entry) => entry.text())).toEqual(["-", "", "\ufeffa\r\n", "b"]);
 });
 
-test("a guard that does not hold changes nothing, and exits with 3", async () => {
+test("a failed --cas check changes nothing and exits with 3", async () => {
   const index = String((await client.put("cas", "first")).modifyIndex);
   expect((await kv("put", "cas", "no", "--cas", "0")).code).toBe(3);
   expect((await kv("put", "cas", "second", "--cas", index)).code).toBe(0);
@@ -75,7 +75,7 @@ test("a guard that does not hold changes nothing, and exits with 3", async () =>
   expect((await kv("delete", "cas")).code).toBe(3);
 });
 
-test("list has one key a line, and delete takes a prefix", async () => {
+test("kv list prints one key per line, and kv delete accepts a prefix", async () => {
   await putAll("tree/a/1", "tree/a/2", "tree/b\nc", "trees");
   expect((await kv("list", "tree/", "--separator", "/")).stdout).toBe("tree/a/\ntree/b\\nc\n");
   expect(JSON.parse((await kv("list", "tree/b", "--json")).stdout)).toEqual(["tree/b\nc"]);
@@ -98,13 +98,13 @@ test.each([
   [["get", "a", "--url", ""], 2, "--url is empty"],
   [["put", "a", "--file", "missing"], 1, "cannot read missing: there is no such file"],
   [["import", "."], 1, "it is a directory"],
-])("%j is refused", async (words, code, cause) => {
+])("kv %j fails with an error that names the cause", async (words, code, cause) => {
   const ran = await kv(...words);
   expect(ran).toMatchObject({ code, stdout: "" });
   expect(ran.stderr.split("\n")[0]).toContain(cause);
 });
 
-test("an export is imported whole, with progress, and a bad file not at all", async () => {
+test("kv import loads a whole export and shows progress, and imports nothing from a bad file", async () => {
   const rows = Array.from({ length: 2500 }, (_, at) => ({
     key: `move/ü${String(at).padStart(4, "0")}`,
     flags: at,
@@ -123,7 +123,7 @@ test("an export is imported whole, with progress, and a bad file not at all", as
 });
 
 describe.skipIf(process.platform !== "linux")("standard output", () => {
-  test("may be a slow reader, one that leaves, or a full disk", async () => {
+  test("kv get handles a slow reader, a closed pipe and a full disk on stdout", async () => {
     await client.put("out", "x".repeat(500_000));
     expect((await shell("raft_lite kv get out | (sleep 3; wc -c)")).trim()).toBe("500000");
     expect(await shell("raft_lite kv get out | head -c 2")).toBe("xx");
@@ -132,13 +132,13 @@ describe.skipIf(process.platform !== "linux")("standard output", () => {
     );
   });
 
-  test("gets a line break and escapes if it is a terminal", async () => {
+  test("on a terminal, kv get escapes control characters and appends a newline", async () => {
     await client.put("terminal", "a\u001b[2J");
     expect(await shell("raft_lite kv get terminal", true)).toBe("a\\u001b[2J\r\n");
   });
 });
 
-test("locks shows each lock once, with the leader's time, and export skips the client's own keys", async () => {
+test("locks lists each lock once with the leader's expiry time, and kv export skips the client's internal keys", async () => {
   expect(await runRaftLite(sandbox, address, ["locks", "--json"])).toMatchObject({ code: 0, stdout: "[]\n" });
   await using lock = await client.lock("jobs/a", { holder: "worker\u001b 1", ttlMs: 60_000 });
   const { ID } = (await (await fetch(`${address}/v1/session/create`, { method: "PUT" })).json()) as {
@@ -191,7 +191,7 @@ test("an export omits the client's locks, and its import changes only the keys t
   expect((await kv("export", "same/")).stdout).toBe(stdout);
 });
 
-test("keys that a URL would change are imported, with small and large values", async () => {
+test("kv import handles keys that URL normalisation would change, with small and large values", async () => {
   const rows = [".", "..", "../a", ".\ufeff%2e\0"].map((key) => ({
     key,
     flags: 1,
@@ -204,7 +204,7 @@ test("keys that a URL would change are imported, with small and large values", a
     expect(exported.find((row) => row.key === key)?.value === value, key).toBe(true);
 });
 
-test("the words of other stores work, and a dash in a key or value stays", async () => {
+test("the aliases set, ls, rm and del work, and a Unicode dash in a key or value is preserved", async () => {
   expect(await kv("set", "–word", "—value")).toMatchObject(SILENT);
   expect((await client.get("–word"))?.text()).toBe("—value");
   expect((await kv("ls", "–w", "–json")).stdout).toBe('["–word"]\n');
@@ -215,7 +215,7 @@ test("the words of other stores work, and a dash in a key or value stays", async
   ).toHaveLength(3);
 });
 
-test("lock warns about its own flag after the program", async () => {
+test("raft-lite lock warns if one of its own flags follows the program's name", async () => {
   const ran = await runRaftLite(sandbox, address, ["lock", "late", "echo", "--try"]);
   expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining("--try is read as a flag of lock") });
 });
@@ -234,7 +234,7 @@ test("locks shows the waiters", async () => {
   await (await next).release();
 });
 
-test("watch and the other commands go on when the leader is killed", async () => {
+test("kv watch and the other commands keep working when the leader is killed", async () => {
   const leader = await cluster.leader();
   const all = [leader, ...cluster.others(leader)].map(({ url }) => url).join();
   await putAll("seen/old");

@@ -41,7 +41,9 @@ const statOf = (pid: string) =>
   process.platform === "linux" ? readFileSync(`/proc/${pid}/stat`, "utf8") : "";
 
 describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
-  test("gives each folder its own verdict, report and working directory", async ({ sandbox }) => {
+  test("lab --each gives each submission its own verdict, report and working directory", async ({
+    sandbox,
+  }) => {
     const odd = `-O'Neil, "Zoë" $x {id}`;
     handIn(sandbox, { [odd]: raft(), anna: raft("--bug forgets"), "index.html": "kill -9 $PPID" });
     const running = each(sandbox, "--json", "--scenarios", "1,2,restart", "--out", "class/out");
@@ -64,7 +66,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     expect(readdirSync(sandbox.directory)).toEqual(["class"]);
   });
 
-  test("starts a class with the guide's command and script", async ({ sandbox }) => {
+  test("lab --each runs a class with the guide's command and start script", async ({ sandbox }) => {
     sandbox.folder("examples");
     writeFileSync(join(sandbox.directory, START_SCRIPT_PATH), START_SCRIPT);
     const byPosition = STUDENTS.find(({ quirk }) => quirk === "by position")!;
@@ -89,7 +91,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     expect(mayComeFromLoad(JSON.parse(read(sandbox, "lab-report/cem/result.json")))).toBe(false);
   });
 
-  test("judges a submission again alone if a port was in use", async ({ sandbox }) => {
+  test("lab --each reruns a submission alone if one of its ports was in use", async ({ sandbox }) => {
     const firstLab = join(sandbox.directory, "first");
     const collides = `[ -e "${firstLab}" ] || echo $PPID > "${firstLab}"
       if grep -qx $PPID "${firstLab}"; then echo "OSError: Address already in use"; exit 1; fi`;
@@ -102,7 +104,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
   });
 
   test.for(["SIGINT", "SIGKILL"] as const)(
-    "keeps what was judged after %s, and leaves no process",
+    "after %s, lab --each keeps the finished results and leaves no process running",
     async (signal, { sandbox }) => {
       const hangs = `echo $$ $PPID >> "${join(sandbox.directory, "pids")}"; exec sleep 100`;
       handIn(sandbox, { anna: "kill -9 $PPID", ben: hangs, cem: hangs });
@@ -129,7 +131,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     ["--each class --cmd {submission} --scenarios nothing", "nothing"],
     ["--each class --cmd {submission} --name a", "--name"],
     ["--jobs 2", "--jobs needs --each"],
-  ] as const)("refuses %s", async ([words, message], { sandbox }) => {
+  ] as const)("lab rejects the arguments %s", async ([words, message], { sandbox }) => {
     handIn(sandbox, { anna: "" });
     const running = sandbox.raftLite("lab", ["lab", ...words.split(" ")]);
     expect((await running.ended()).code).toBe(2);

@@ -7,7 +7,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 
 /** The lab with other clusters than its own. */
 
-test.concurrent("five nodes, each with its peers in another notation, its own address among them", async ({
+test.concurrent("five nodes form a cluster although each writes --peers in another format, and one lists itself", async ({
   sandbox,
 }) => {
   const ids = ["A", "B", "C", "D", "E"];
@@ -75,7 +75,9 @@ test.runIf(hasIpv6).concurrent("three nodes on IPv6", async ({ sandbox }) => {
   expect(shown.text).toBe(`"[::1]:${leader.port}"`);
 });
 
-test("the handout's timing: an election, a leader that fails, its return", async ({ sandbox }) => {
+test("with --lab-timing, a cluster elects a leader, replaces it after a crash, and lets it rejoin", async ({
+  sandbox,
+}) => {
   const cluster = await sandbox.cluster("ABC", ["--lab-timing"]);
   cluster.start();
   const first = await cluster.leader();

@@ -62,7 +62,7 @@ function expectCaughtOrListed(run: Run, text: string): void {
 
 describe.concurrent("the lab", { timeout: 180_000 }, () => {
   test(
-    "passes the correct program, and lists only the rules that it never checks",
+    "the lab passes a correct program, and lists as unchecked only the rules that it never checks",
     rounds,
     async ({ sandbox }) => {
       const run = await judge(sandbox, "lab", []);
@@ -72,14 +72,17 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     },
   );
 
-  test.for(CHECKED)("catches a break of $name in $scenario", async ({ edits, scenario }, { sandbox }) => {
-    // A node with a disk comes back with an old term only after a change of the leader.
-    const list = scenario === "follower-failure" ? "2-4" : `2,${scenario}`;
-    expectCaught(await judge(sandbox, "lab", edits, "--scenarios", list, "--patience", "6"));
-  });
+  test.for(CHECKED)(
+    "the lab detects a violation of $name in the scenario $scenario",
+    async ({ edits, scenario }, { sandbox }) => {
+      // A node with a disk comes back with an old term only after a change of the leader.
+      const list = scenario === "follower-failure" ? "2-4" : `2,${scenario}`;
+      expectCaught(await judge(sandbox, "lab", edits, "--scenarios", list, "--patience", "6"));
+    },
+  );
 
   test.for(CHECKED)(
-    "without /status catches or lists $name",
+    "without /status, the lab detects a violation of $name or lists the rule as unchecked",
     async ({ edits, scenario, text }, { sandbox }) => {
       expectCaughtOrListed(
         await judge(sandbox, "none", edits, "--scenarios", `2,${scenario}`, "--patience", "6"),
@@ -88,11 +91,16 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     },
   );
 
-  test.for(UNCHECKED)("passes no break of $name without listing it", async ({ edits, text }, { sandbox }) => {
-    expectCaughtOrListed(await judge(sandbox, "lab", edits, "--patience", "6"), text);
-  });
+  test.for(UNCHECKED)(
+    "the lab detects a violation of $name or lists the rule as unchecked",
+    async ({ edits, text }, { sandbox }) => {
+      expectCaughtOrListed(await judge(sandbox, "lab", edits, "--patience", "6"), text);
+    },
+  );
 
-  test("lists prevLogTerm if the leader always sends its whole log", async ({ sandbox }) => {
+  test("the lab lists the prevLogTerm rule as unchecked if the leader always sends its whole log", async ({
+    sandbox,
+  }) => {
     const edits = [
       ...BROKEN_RULES["resets-next-index"],
       ...BROKEN_RULES["advances-next-index"],
@@ -101,7 +109,9 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     expectListed(await judge(sandbox, "lab", edits, "--scenarios", "7"), FIGURE_2["checks-prev-term"].text);
   });
 
-  test("compares lengths in a vote also after an election without a write", async ({ sandbox }) => {
+  test("the lab detects a voter that ignores log length, even after an election without a write", async ({
+    sandbox,
+  }) => {
     const { failure } = await judge(sandbox, "lab", BROKEN_RULES["compares-lengths"], "--scenarios", "8,9");
     expect(failure?.code).toBe("leader-is-complete");
   });

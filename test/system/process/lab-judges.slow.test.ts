@@ -19,27 +19,31 @@ const BUGS = [
 const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 
 describe.concurrent.for(Object.entries(PROGRAMS))("the lab checks a program in %s", ([, program]) => {
-  test("that is correct", rounds, async ({ sandbox }) => {
+  test("the lab passes a correct program", rounds, async ({ sandbox }) => {
     const { code, summary, notes } = await labRun(sandbox, "--cmd", program);
     expect({ code, summary, notes }).toEqual({ code: 0, summary: "10 of 10 scenarios held.", notes: [] });
   });
 
-  test.for(BUGS)("with the mistake %s", rounds, async ([bug, rule, evidence], { sandbox }) => {
-    const { code, failure, html, markdown } = await labRun(sandbox, "--cmd", `${program} --bug ${bug}`);
-    expect(failure).toMatchObject({ code: rule, evidence: expect.stringMatching(evidence) });
-    expect(code).toBe(1);
-    for (const report of [html, markdown]) expect(report).toContain(failure!.section);
-  });
+  test.for(BUGS)(
+    "the lab fails a program with the bug %s",
+    rounds,
+    async ([bug, rule, evidence], { sandbox }) => {
+      const { code, failure, html, markdown } = await labRun(sandbox, "--cmd", `${program} --bug ${bug}`);
+      expect(failure).toMatchObject({ code: rule, evidence: expect.stringMatching(evidence) });
+      expect(code).toBe(1);
+      for (const report of [html, markdown]) expect(report).toContain(failure!.section);
+    },
+  );
 });
 
 describe.concurrent("the lab", () => {
-  test("finds votes for a candidate with an old log", rounds, async ({ sandbox }) => {
+  test("the lab detects votes for a candidate with a stale log", rounds, async ({ sandbox }) => {
     const { failure } = await labRun(sandbox, "--cmd", `${PROGRAMS.JavaScript} --bug any-log`);
     expect(failure?.evidence).toMatch(/^committed entry lost/);
   });
 
   test.for(["", "--without /client"])(
-    "calls a forgotten term a loss in a restart %s",
+    "the lab reports a term that is not persisted as a survives-restart failure %s",
     async (words, { sandbox }) => {
       const { failure } = await labRun(
         sandbox,
@@ -53,12 +57,14 @@ describe.concurrent("the lab", () => {
     },
   );
 
-  test("passes a program that keeps its state, and has no /status", async ({ sandbox }) => {
+  test("the lab passes a program that persists its state and has no /status", async ({ sandbox }) => {
     const { code, summary } = await labRun(sandbox, "--cmd", `${PROGRAMS.JavaScript} --without /status`);
     expect({ code, summary }).toEqual({ code: 0, summary: "10 of 10 scenarios held." });
   });
 
-  test("checks a program that only elects on that, and does not pass it", async ({ sandbox }) => {
+  test("the lab runs only the election scenarios for a program without replication, and does not pass it", async ({
+    sandbox,
+  }) => {
     const program = `${PROGRAMS.JavaScript} --without /client,commit_index,log`;
     const { code, scenarios, markdown } = await labRun(sandbox, "--in-memory", "--cmd", program);
     expect(code).toBe(3);

@@ -8,7 +8,7 @@ import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 
 describe.concurrent("raft-lite lab", () => {
-  test("writes a report that agrees with the flight recorders", async ({ sandbox }) => {
+  test("the lab's report agrees with the nodes' flight recordings", async ({ sandbox }) => {
     const { code, leaders, scenarios, html, markdown } = await labRun(sandbox);
     expect(code).toBe(0);
     const { accepted, clusters } = await checkRecordings([join(sandbox.directory, "lab-report")]);
@@ -37,7 +37,7 @@ describe.concurrent("raft-lite lab", () => {
   test.skipIf(CHROMIUM === null).for([
     ["passed", ""],
     ["failed", "--bug no-majority"],
-  ])("fits a report that has %s on a phone", async ([verdict, bug], { sandbox }) => {
+  ])("a lab report with the verdict %s fits a phone's screen", async ([verdict, bug], { sandbox }) => {
     const program = `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir} ${bug}`;
     const run = await labRun(sandbox, "--name", "W".repeat(80), "--scenarios", "2,7", "--cmd", program);
     expect(run.verdict).toBe(verdict);
@@ -52,34 +52,40 @@ describe.concurrent("raft-lite lab", () => {
       /^node ([ABC]) exited at .* \(exit code 3\): Error: <img> in \1$/,
     ],
     ["sleep 100", /^node [ABC] does not answer GET http/],
-  ] as const)("does not judge %s, and names the node", async ([template, evidence], { sandbox }) => {
-    const { code, failure, notes, summary, html } = await labRun(
-      sandbox,
-      "--patience",
-      "2",
-      "--cmd",
-      template,
-    );
-    expect({ code, failure }).toEqual({ code: 3, failure: undefined });
-    expect(summary.replace(/^Not judged, .*?: /, "")).toMatch(evidence);
-    expect(notes[0]).toContain("no {port}");
-    expect(html).not.toContain("<img>");
-    expect(html).toMatch(/not judged<\/h1>.*never saw the program run Raft: node.*class="overview"/s);
-  });
+  ] as const)(
+    "the lab gives no verdict for the command %s, and names the failing node",
+    async ([template, evidence], { sandbox }) => {
+      const { code, failure, notes, summary, html } = await labRun(
+        sandbox,
+        "--patience",
+        "2",
+        "--cmd",
+        template,
+      );
+      expect({ code, failure }).toEqual({ code: 3, failure: undefined });
+      expect(summary.replace(/^Not judged, .*?: /, "")).toMatch(evidence);
+      expect(notes[0]).toContain("no {port}");
+      expect(html).not.toContain("<img>");
+      expect(html).toMatch(/not judged<\/h1>.*never saw the program run Raft: node.*class="overview"/s);
+    },
+  );
 
-  test.for(["SIGINT", "SIGKILL"] as const)("leaves no process after %s", async (signal, { sandbox }) => {
-    const running = sandbox.raftLite("lab", ["lab", "--cmd", "sleep 100 & echo $! > {id}.pid; wait"], {
-      env: { ...process.env, TMPDIR: sandbox.directory },
-    });
-    const pid = await until(
-      "C runs",
-      () => readFileSync(join(sandbox.directory, "C.pid"), "utf8").trim() || null,
-    );
-    running.signal(signal);
-    await running.ended();
-    await until("its child has ended", () => !existsSync(`/proc/${pid}/cwd`));
-    expect(existsSync(join(sandbox.directory, "lab-report/report.md"))).toBe(false);
-  });
+  test.for(["SIGINT", "SIGKILL"] as const)(
+    "the lab leaves no process running after %s",
+    async (signal, { sandbox }) => {
+      const running = sandbox.raftLite("lab", ["lab", "--cmd", "sleep 100 & echo $! > {id}.pid; wait"], {
+        env: { ...process.env, TMPDIR: sandbox.directory },
+      });
+      const pid = await until(
+        "C runs",
+        () => readFileSync(join(sandbox.directory, "C.pid"), "utf8").trim() || null,
+      );
+      running.signal(signal);
+      await running.ended();
+      await until("its child has ended", () => !existsSync(`/proc/${pid}/cwd`));
+      expect(existsSync(join(sandbox.directory, "lab-report/report.md"))).toBe(false);
+    },
+  );
 
   test.for([
     [["--edge", "--cmd", "x"], 2, "cannot be used with"],
@@ -87,7 +93,7 @@ describe.concurrent("raft-lite lab", () => {
     [["--command-route", "C:/Program Files/Git/submit"], 2, "is not a path"],
     [["--scenarios", "1,votes"], 2, 'unknown scenario "votes"'],
     [["--out", "file"], 1, "cannot write the report to file"],
-  ] as const)("refuses %j", async ([words, code, said], { sandbox }) => {
+  ] as const)("the lab rejects the arguments %j", async ([words, code, said], { sandbox }) => {
     writeFileSync(join(sandbox.directory, "file"), "");
     const running = sandbox.raftLite("lab", ["lab", ...words]);
     expect(await running.ended()).toMatchObject({ code });

@@ -25,7 +25,7 @@ function judge(sandbox: Sandbox, student: Student, source: string, ...words: str
 }
 
 describe.concurrent.for(STUDENTS)("$server, peers as $peers, $route, status $status", (student) => {
-  test("passes within a minute if it is correct", rounds, async ({ sandbox }) => {
+  test("a correct student program passes the lab within a minute", rounds, async ({ sandbox }) => {
     const { code, summary, notes, scenarios } = await judge(
       sandbox,
       student,
@@ -41,7 +41,7 @@ describe.concurrent.for(STUDENTS)("$server, peers as $peers, $route, status $sta
 });
 
 test.concurrent.for([...STUDENTS, ...FURTHER_STUDENTS])(
-  "a program that $fault, with the status $status, fails the scenarios about that",
+  "a program that $fault (status format $status) fails the scenarios that test for that fault",
   rounds,
   async (student, { sandbox }) => {
     const { code, failure, scenarios } = await judge(
@@ -67,14 +67,16 @@ describe.concurrent("the lab", () => {
   test.for([
     "refuses a command without spaces",
     "splits a command at its spaces when it applies it",
-  ] as const)("passes a program that %s", async (habit, { sandbox }) => {
+  ] as const)("the lab passes a program that %s", async (habit, { sandbox }) => {
     const source = sourceOf(PLAIN, false, HABITS[habit]);
     const { code, markdown } = await judge(sandbox, PLAIN, source, "--scenarios", "1-3");
     expect(code).toBe(0);
     expect(markdown).toContain('"cmd":"SET y = 10"');
   });
 
-  test("waits for the request of a slow node, and does not hold without it", async ({ sandbox }) => {
+  test("the lab waits for a slow node's RequestVote, and skips the scenario if none arrives", async ({
+    sandbox,
+  }) => {
     const slow = HABITS["gives node A a long timeout"];
     const source = sourceOf(PLAIN, false, [...slow, ...FAULTS["votes ignore the log"].edits]);
     expect((await judge(sandbox, PLAIN, source, "--scenarios", "old-log")).failure?.code).toBe(
@@ -86,7 +88,7 @@ describe.concurrent("the lab", () => {
   });
 
   test.for([PLAIN, WITHOUT_STATUS])(
-    "fits a course without a disk and without logs in votes, with the status $status",
+    "a program without persistence or the election restriction passes scenarios 1-8 (status format $status)",
     async (student, { sandbox }) => {
       const source = sourceOf(student, false, FAULTS["votes ignore the log"].edits);
       const { code, scenarios } = await judge(sandbox, student, source, "--in-memory", "--scenarios", "1-8");
@@ -94,7 +96,7 @@ describe.concurrent("the lab", () => {
     },
   );
 
-  test("gives a follower that commits a stale entry the code of safety, not of timing", async ({
+  test("the lab reports a follower that commits a stale entry as a safety failure, not a timing failure", async ({
     sandbox,
   }) => {
     const source = sourceOf(PLAIN, false, [...FAULTS["heartbeats carry nothing that was missed"].edits]);
@@ -105,7 +107,9 @@ describe.concurrent("the lab", () => {
     });
   });
 
-  test("does not judge a program that lacks a library, and shows its last lines", async ({ sandbox }) => {
+  test("the lab gives no verdict for a program with a missing library, and shows its last output", async ({
+    sandbox,
+  }) => {
     const source = sourceOf(PLAIN, false, [["import random\n", "import random, no_such_library\n"]]);
     const { code, failure, lastLines, html } = await judge(sandbox, PLAIN, source);
     expect([code, failure]).toEqual([3, undefined]);
@@ -113,7 +117,9 @@ describe.concurrent("the lab", () => {
     expect(html).toMatch(/last lines.*import random, no_such_library.*class="overview"/s);
   });
 
-  test("does not judge a program that understands none of its commands", async ({ sandbox }) => {
+  test("the lab gives no verdict for a program that understands none of the lab's commands", async ({
+    sandbox,
+  }) => {
     const edit = ["        index, term =", '        request["operation"]\n        index, term ='] as const;
     const source = sourceOf({ ...PLAIN, server: "Flask" }, false, [edit]);
     const { code, notes } = await judge(sandbox, PLAIN, source, "--scenarios", "1,2", "--patience", "3");
@@ -123,14 +129,16 @@ describe.concurrent("the lab", () => {
     ]);
   });
 
-  test("does not judge a program that shows only the lengths of its logs", async ({ sandbox }) => {
+  test("the lab gives no verdict for a program whose status shows only log lengths", async ({ sandbox }) => {
     const student = { ...PLAIN, status: "log_length" } as const;
     const source = sourceOf(student, false, [['request["cmd"]', 'request["cmd"].encode().hex()']]);
     const { code, summary } = await judge(sandbox, student, source, "--scenarios", "1,2");
     expect([code, summary]).toEqual([3, expect.stringContaining("only the lengths of the logs")]);
   });
 
-  test("finds a voter that refuses a shorter log only if the last terms are equal", async ({ sandbox }) => {
+  test("the lab detects a voter that rejects a stale log only if the last terms are equal", async ({
+    sandbox,
+  }) => {
     const source = sourceOf(PLAIN, false, [
       [
         '(request["last_log_term"], request["last_log_index"]) >= own',
@@ -141,7 +149,7 @@ describe.concurrent("the lab", () => {
     expect(failure?.code).toBe("leader-is-complete");
   });
 
-  test("names both faults of a program", async ({ sandbox }) => {
+  test("the lab reports both faults of a program that has two", async ({ sandbox }) => {
     const source = sourceOf(PLAIN, false, [
       ...FAULTS["never sends old entries again"].edits,
       ...FAULTS["answers OK without a majority"].edits,
@@ -154,7 +162,9 @@ describe.concurrent("the lab", () => {
     expect(failed.filter((one) => !/catches-up|majority-commits/.test(one))).toEqual([]);
   });
 
-  test("passes a leader that answers nothing while it waits for a majority", async ({ sandbox }) => {
+  test("the lab passes a leader that serves no request while it waits for a majority", async ({
+    sandbox,
+  }) => {
     const source = sourceOf(PLAIN, false, [
       ["self.commit_index >= index, 2)", "self.commit_index >= index or self.term != term)"],
       [
@@ -169,7 +179,7 @@ describe.concurrent("the lab", () => {
   });
 
   test.for(["log_length", "none"] as const)(
-    "finds a log that is saved only with a new term, with the status %s",
+    "the lab detects a log that is persisted only when the term changes (status format %s)",
     async (status, { sandbox }) => {
       const saves = `        self.voted_for = None
         with open(args.id, "w") as file:
@@ -198,7 +208,9 @@ describe.concurrent("the lab", () => {
     },
   );
 
-  test("does not judge a program whose route it cannot find, until it is named", async ({ sandbox }) => {
+  test("the lab gives no verdict for a program with an unknown command route until --command-route is given", async ({
+    sandbox,
+  }) => {
     const student = { ...PLAIN, route: "/do/it" };
     const source = sourceOf(student, false);
     const unnamed = await judge(sandbox, student, source, "--in-memory");
@@ -208,7 +220,7 @@ describe.concurrent("the lab", () => {
     expect((await judge(sandbox, student, source, "--in-memory", "--command-route", "do/it")).code).toBe(0);
   });
 
-  test("does not blame a program whose form of the peers it cannot find", async ({ sandbox }) => {
+  test("the lab gives no verdict if it cannot find the program's peer list format", async ({ sandbox }) => {
     const source = sourceOf(PLAIN, false, [["    return peer\n", '    return "none"\n']]);
     const { code, notes, markdown } = await judge(sandbox, PLAIN, source, "--in-memory", "--patience", "3");
     expect(code).toBe(3);
@@ -216,7 +228,7 @@ describe.concurrent("the lab", () => {
     expect(markdown).toContain("no call of a node reached a peer");
   });
 
-  test("quotes the error that has kept a program from calling its peers", async ({ sandbox }) => {
+  test("the lab quotes the error that kept a program from contacting its peers", async ({ sandbox }) => {
     const source = sourceOf(PLAIN, false, [
       ["threading.excepthook = on_exception", ""],
       ["for peer in PEERS:", "for peer in OTHERS:"],
@@ -225,7 +237,7 @@ describe.concurrent("the lab", () => {
     expect(summary).toContain("printed: NameError: name 'OTHERS' is not defined");
   });
 
-  test("blames a program that never stands for election", async ({ sandbox }) => {
+  test("the lab fails a program that never starts an election", async ({ sandbox }) => {
     const source = sourceOf(PLAIN, false, [["in_thread(node.run_timer)", ""]]);
     const { code, failure } = await judge(sandbox, PLAIN, source, "--in-memory", "--patience", "2");
     expect([code, failure?.code, failure?.hint]).toEqual([
@@ -235,7 +247,7 @@ describe.concurrent("the lab", () => {
     ]);
   });
 
-  test("finds from the calls alone that a program keeps nothing", async ({ sandbox }) => {
+  test("the lab detects from RPCs alone that a program persists nothing", async ({ sandbox }) => {
     const { scenarios } = await judge(sandbox, WITHOUT_STATUS, sourceOf(WITHOUT_STATUS, false));
     expect(scenarios.flatMap(({ failure }) => failure?.code ?? [])).toEqual(["survives-restart"]);
   });

@@ -31,7 +31,7 @@ async function labCluster(
 }
 
 describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
-  test("startup, election, replication, leader crash, follower crash, reads, restart", async ({
+  test("the lab's steps pass: startup, election, replication, leader crash, follower crash, reads and restart", async ({
     sandbox,
   }) => {
     const cluster = await labCluster(sandbox, "ABC", peers);
@@ -58,7 +58,9 @@ describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
   });
 });
 
-test.concurrent("every route, field and way of writing a command, through any node", async ({ sandbox }) => {
+test.concurrent("every node accepts each of the lab's command routes, fields and syntaxes", async ({
+  sandbox,
+}) => {
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
@@ -108,7 +110,9 @@ test.concurrent("every route, field and way of writing a command, through any no
   await two.process.line(`[Node ${two.id}] Apply → Set  y=a=b c`);
 });
 
-test.concurrent("raft-forward: never is answered as the lab's followers answered", async ({ sandbox }) => {
+test.concurrent("with raft-forward: never, a follower rejects a command in the original lab's format", async ({
+  sandbox,
+}) => {
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
@@ -131,7 +135,7 @@ test.concurrent("raft-forward: never is answered as the lab's followers answered
   expect((await follower.status()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
 });
 
-test.concurrent("a single node, in the directory of the node next door and then in its own", async ({
+test.concurrent("a single node keeps its data across a restart, and another id cannot use its directory", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("A");

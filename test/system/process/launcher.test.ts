@@ -105,7 +105,7 @@ function stateOf(pid: number): string | undefined {
 const count = (text: string, part: string) => text.split(part).length - 1;
 
 describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
-  test("passes arguments, output and the exit code on", async () => {
+  test("the launcher passes on arguments, output and the exit code", async () => {
     const output = launch("exit", "SET x=5", "--port", "8000");
     expect(await once(output.process, "close")).toEqual([7, null]);
     expect(output.stdout).toContain(`arguments ["exit","SET x=5","--port","8000"]`);
@@ -113,11 +113,11 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
     expect(output.stderr).toBe("");
   });
 
-  test("exits when the program has nothing left to do", async () => {
+  test("the launcher exits when the program finishes", async () => {
     expect(await once(launch("return").process, "close")).toEqual([0, null]);
   });
 
-  test("forwards SIGTERM", async () => {
+  test("the launcher forwards SIGTERM", async () => {
     const output = launch("wait");
     await programOf(output);
     output.process.kill("SIGTERM");
@@ -125,14 +125,14 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
     expect(output.stdout).toContain("got SIGTERM");
   });
 
-  test("ends by the signal that ended the program", async () => {
+  test("the launcher exits by the same signal that killed the program", async () => {
     const output = launch("wait-without-listeners");
     await programOf(output);
     output.process.kill("SIGTERM");
     expect(await once(output.process, "close")).toEqual([null, "SIGTERM"]);
   });
 
-  test("forwards each signal that lock passes on, however soon after the one before", async () => {
+  test("the launcher forwards every signal that raft-lite lock relays, even in quick succession", async () => {
     const output = launch("lock");
     await programOf(output);
     for (const signal of ["SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const) {
@@ -145,7 +145,7 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
     }
   });
 
-  test("a node without a terminal outlasts a SIGHUP that comes before it has a listener", async () => {
+  test("a node without a terminal survives a SIGHUP that arrives before its handler is installed", async () => {
     const output = launch("node", "slow");
     await programOf(output);
     process.kill(-output.process.pid!, "SIGHUP");
@@ -157,7 +157,7 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
 
   const AS_PROCESS_1 = ["--pid", "--fork"];
   const canBeProcess1 = spawnSync("unshare", [...AS_PROCESS_1, "true"]).status === 0;
-  test.runIf(canBeProcess1)("as process 1 ends with the exit code of a killed program", async () => {
+  test.runIf(canBeProcess1)("as PID 1, the launcher exits with 137 when the program is killed", async () => {
     const words = [...AS_PROCESS_1, process.execPath, join(home, "bin/raft-lite.js"), "be-killed"];
     expect(await once(run("unshare", words, "--no-strip-types").process, "close")).toEqual([137, null]);
   });
@@ -165,16 +165,19 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
   test.runIf(canBeProcess1).each([
     ["SIGTERM", 143],
     ["SIGINT", 130],
-  ])("as process 1 ends at a %s that comes before the program has a listener", async (signal, code) => {
-    writeFileSync(
-      join(home, "cli/main.ts"),
-      `process.kill(process.pid, "${signal}"); setTimeout(() => {}, 5000);`,
-    );
-    const words = [...AS_PROCESS_1, process.execPath, join(home, "bin/raft-lite.js"), "node"];
-    expect(await once(run("unshare", words, "").process, "close")).toEqual([code, null]);
-  });
+  ])(
+    "as PID 1, the launcher exits on a %s that arrives before the program has a handler",
+    async (signal, code) => {
+      writeFileSync(
+        join(home, "cli/main.ts"),
+        `process.kill(process.pid, "${signal}"); setTimeout(() => {}, 5000);`,
+      );
+      const words = [...AS_PROCESS_1, process.execPath, join(home, "bin/raft-lite.js"), "node"];
+      expect(await once(run("unshare", words, "").process, "close")).toEqual([code, null]);
+    },
+  );
 
-  test("delivers a CTRL+C once, though the terminal sends it to both", async () => {
+  test("the program gets CTRL+C once, although the terminal signals both it and the launcher", async () => {
     const output = launch("wait");
     await programOf(output);
     process.kill(-output.process.pid!, "SIGINT");
@@ -184,26 +187,29 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
     expect(count(output.stdout, "got SIGINT")).toBe(1);
   });
 
-  test("ends the program when it is killed", async () => {
+  test("killing the launcher ends the program", async () => {
     const output = launch("wait");
     const pid = await programOf(output);
     output.process.kill("SIGKILL");
     await vi.waitFor(() => expect([undefined, "Z"]).toContain(stateOf(pid)), { timeout: 20_000 });
   });
 
-  test.runIf(process.platform === "linux")("stops and continues the program with itself", async () => {
-    const output = launch("wait");
-    const pid = await programOf(output);
-    output.process.kill("SIGSTOP");
-    await vi.waitFor(() => expect(stateOf(pid)).toBe("T"), { timeout: 20_000 });
-    const ticks = count(output.stdout, "tick");
-    output.process.kill("SIGCONT");
-    await vi.waitFor(() => expect(count(output.stdout, "tick")).toBeGreaterThan(ticks + 2), {
-      timeout: 20_000,
-    });
-  });
+  test.runIf(process.platform === "linux")(
+    "SIGSTOP and SIGCONT to the launcher also stop and resume the program",
+    async () => {
+      const output = launch("wait");
+      const pid = await programOf(output);
+      output.process.kill("SIGSTOP");
+      await vi.waitFor(() => expect(stateOf(pid)).toBe("T"), { timeout: 20_000 });
+      const ticks = count(output.stdout, "tick");
+      output.process.kill("SIGCONT");
+      await vi.waitFor(() => expect(count(output.stdout, "tick")).toBeGreaterThan(ticks + 2), {
+        timeout: 20_000,
+      });
+    },
+  );
 
-  test("says in one line which Node it needs when none is there", async () => {
+  test("without a pinned Node, the launcher says in one line which Node it needs", async () => {
     rmSync(join(home, "node_modules"), { recursive: true });
     const output = launch("exit");
     expect(await once(output.process, "close")).toEqual([1, null]);
@@ -227,7 +233,7 @@ describe("the launcher of the package", () => {
     return run(process.execPath, [join(home, "bin/raft-lite.js"), ...args], nodeOptions);
   }
 
-  test("runs what is compiled, in its own process", async () => {
+  test("the package's launcher runs the compiled CLI without a child process", async () => {
     const output = launchPackage("", "exit", "SET x=5");
     expect(await once(output.process, "close")).toEqual([7, null]);
     expect(output.stdout).toContain(`pid ${output.process.pid}\n`);
@@ -236,7 +242,7 @@ describe("the launcher of the package", () => {
     expect(output.stderr).toBe("");
   });
 
-  test("runs the same Node again with the flag for SQLite, where it takes one", async () => {
+  test("the package's launcher reruns Node with --experimental-sqlite if that flag is needed", async () => {
     const output = launchPackage("--no-experimental-sqlite", "exit", "SET x=5");
     expect(await once(output.process, "close")).toEqual([7, null]);
     expect(output.stdout).not.toContain(`pid ${output.process.pid}\n`);
@@ -245,29 +251,32 @@ describe("the launcher of the package", () => {
     expect(output.stderr).toBe("");
   });
 
-  test.skipIf(IS_WINDOWS)("a node runs in its own process too, with flags for V8", async () => {
-    const output = launchPackage("", "node", "--id", "A");
-    expect(await once(output.process, "close")).toEqual([0, null]);
-    expect(output.stdout).toContain(`pid ${output.process.pid}\n`);
-    expect(output.stdout).toContain(`arguments ["node","--id","A"]`);
-    expect(output.stdout).toMatch(/^flags --min-semi-space-size=16,.*--no-parallel-scavenge/m);
-    expect(output.stderr).toBe("");
-  });
+  test.skipIf(IS_WINDOWS)(
+    "the package's launcher runs a node with V8 flags, without a child process",
+    async () => {
+      const output = launchPackage("", "node", "--id", "A");
+      expect(await once(output.process, "close")).toEqual([0, null]);
+      expect(output.stdout).toContain(`pid ${output.process.pid}\n`);
+      expect(output.stdout).toContain(`arguments ["node","--id","A"]`);
+      expect(output.stdout).toMatch(/^flags --min-semi-space-size=16,.*--no-parallel-scavenge/m);
+      expect(output.stderr).toBe("");
+    },
+  );
 
-  test("start has the flags for its nodes, on every platform", async () => {
+  test("raft-lite start gets the V8 flags for its nodes on every platform", async () => {
     const output = launchPackage("", "start");
     expect(await once(output.process, "close")).toEqual([0, null]);
     expect(output.stdout).toMatch(/^flags --min-semi-space-size=16,.*--no-parallel-scavenge/m);
   });
 
-  test("keeps the options that Node was given", async () => {
+  test("the package's launcher keeps Node's options when it reruns Node", async () => {
     const child = ["--max-old-space-size=64", join(home, "bin/raft-lite.js"), "return"];
     const output = run(process.execPath, child, "--no-experimental-sqlite");
     expect(await once(output.process, "close")).toEqual([0, null]);
     expect(output.stdout).toContain("flags --experimental-sqlite,--max-old-space-size=64\n");
   });
 
-  test("ends the program when it is killed", async () => {
+  test("killing the package's launcher ends the program", async () => {
     const output = launchPackage("--no-experimental-sqlite", "wait");
     const pid = await programOf(output);
     expect(pid).not.toBe(output.process.pid);
@@ -276,18 +285,24 @@ describe("the launcher of the package", () => {
   });
 
   const old = oldNode();
-  test.runIf(old !== null)("says in one line which Node it needs", async () => {
-    const output = run(old!, [join(home, "bin/raft-lite.js"), "exit"]);
-    expect(await once(output.process, "close")).toEqual([1, null]);
-    expect(output.stderr).toMatch(/^raft-lite needs Node 22\.12 or newer and this is v\d+\.\d+\.\d+\n$/);
-  });
+  test.runIf(old !== null)(
+    "on an old Node, the package's launcher says in one line which Node it needs",
+    async () => {
+      const output = run(old!, [join(home, "bin/raft-lite.js"), "exit"]);
+      expect(await once(output.process, "close")).toEqual([1, null]);
+      expect(output.stderr).toMatch(/^raft-lite needs Node 22\.12 or newer and this is v\d+\.\d+\.\d+\n$/);
+    },
+  );
 });
 
 describe.runIf(process.platform === "linux")("the launcher under npm", () => {
-  test.each(["SIGTERM", "SIGKILL"] as const)("stops cleanly when npm is ended by %s", async (signal) => {
-    const output = run("npm", ["start"]);
-    await programOf(output);
-    output.process.kill(signal);
-    await vi.waitFor(() => expect(output.stdout).toContain("got SIGTERM"), { timeout: 20_000 });
-  });
+  test.each(["SIGTERM", "SIGKILL"] as const)(
+    "the program stops cleanly when npm is killed by %s",
+    async (signal) => {
+      const output = run("npm", ["start"]);
+      await programOf(output);
+      output.process.kill(signal);
+      await vi.waitFor(() => expect(output.stdout).toContain("got SIGTERM"), { timeout: 20_000 });
+    },
+  );
 });

@@ -39,7 +39,7 @@ const WAITER = `
   console.log(lock.token);`;
 
 describe.skipIf(process.platform !== "linux").concurrent("locks of real processes", () => {
-  test("a holder that is paused beyond its TTL finds its token refused", async () => {
+  test("a lock holder that is paused beyond its TTL has its fencing token rejected", async () => {
     let highest = 0;
     await using server = createServer((request, response) => {
       const token = Number(request.url!.slice(1));
@@ -59,7 +59,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
   });
 
   test.each(["SIGSTOP", "SIGKILL"] as const)(
-    "after %s of raft-lite lock its command ends before the lock is free",
+    "after %s to raft-lite lock, the child command ends before the lock is released",
     async (signal) => {
       const { running, pids } = await stubborn(signal);
       running.signal(signal);
@@ -70,7 +70,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     },
   );
 
-  test("waiters are served in order past one that was killed, exit by themselves, and leave no session", async () => {
+  test("lock waiters are served in order, skip a killed waiter, exit on their own and leave no session", async () => {
     const first = await client.lock("queue");
     const queued = (count: number) =>
       until(
@@ -97,7 +97,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     await until("the last session has expired", async () => (await sessions()).length === 0);
   });
 
-  test("when the key is deleted, the command ends before the next holder begins", async () => {
+  test("when a lock's key is deleted, the child command ends before the next holder starts", async () => {
     const { running, pids } = await stubborn("deleted");
     await client.delete("deleted");
     await using _next = await client.lock("deleted");
@@ -106,7 +106,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     expect(running.stderr).toContain('the lock "deleted" is lost');
   });
 
-  test("the command gets its words, the token and signals, and gives its exit code", async () => {
+  test("raft-lite lock passes arguments, fencing token and signals to its command, and returns its exit code", async () => {
     const script = 'trap "exit 7" INT; sleep 100 & echo "$! $RAFT_LOCK_TOKEN $*"; wait';
     const running = locked("job", "--", "sh", "-c", script, "sh", "--peers", "a", "--version");
     const [pid, token, ...words] = (await running.line(/^\d/)).split(" ");

@@ -36,7 +36,9 @@ async function fails(running: Running, reason: string): Promise<void> {
   expect(running.stderr).toContain(reason);
 }
 
-test("three become five, and the leader and a dead node are replaced", async ({ sandbox }) => {
+test("a cluster grows from three to five nodes, and its leader and a dead node are replaced", async ({
+  sandbox,
+}) => {
   const cluster = await sandbox.cluster("ABC", LOCAL);
   cluster.start();
   const leader = await cluster.leader();
@@ -68,7 +70,7 @@ test("three become five, and the leader and a dead node are replaced", async ({ 
   expect(await g.insist("GET x")).toMatchObject({ result: "1" });
 });
 
-test("with a secret and a token: refusals, a learner, removals, and a join after a restore", async ({
+test("with a secret and a token, rejected joins, a learner, removals and a join after a restore all work", async ({
   sandbox,
 }) => {
   for (const name of ["secret", "token"]) writeFileSync(join(sandbox.directory, name), `the-${name}`);
@@ -112,7 +114,7 @@ async function advisedWords(running: Running): Promise<string[]> {
     .split(" ");
 }
 
-test("a wiped member prints the line that brings it back under its id", async ({ sandbox }) => {
+test("a wiped member prints the command that lets it rejoin under its id", async ({ sandbox }) => {
   const cluster = await sandbox.cluster("ABC", LOCAL);
   cluster.start();
   const leader = await cluster.leader();
@@ -134,9 +136,7 @@ test("a wiped member prints the line that brings it back under its id", async ({
   expect(await succeeds(old.process)).toContain("was removed from its cluster");
 });
 
-test("a node of `start` whose directory was removed leaves its port to the line that it prints", async ({
-  sandbox,
-}) => {
+test("a wiped node of `start` frees its port for the rejoin command that it prints", async ({ sandbox }) => {
   const [port] = await sandbox.ports(3);
   const words = ["start", "--port", String(port)];
   const first = sandbox.raftLite("start", words);
@@ -155,9 +155,7 @@ test("a node of `start` whose directory was removed leaves its port to the line 
     .line("[Node B] Has joined the cluster as a voter");
 });
 
-test("nodes with a client port and a host of their own are stored with their nodes' ports", async ({
-  sandbox,
-}) => {
+test("members with a separate client port and host are stored with their peer port", async ({ sandbox }) => {
   const ports = await sandbox.ports(6);
   const nodes: ProcessNode[] = [];
   for (const [at, id] of ["A", "B", "C"].entries()) {
@@ -191,7 +189,7 @@ test("nodes with a client port and a host of their own are stored with their nod
   expect(raft.peers).toMatchObject([{ address: a.url }, { address: b.url }]);
 });
 
-test("--join on the directory of another cluster ends with the reason", async ({ sandbox }) => {
+test("--join with another cluster's data directory exits with the reason", async ({ sandbox }) => {
   const [a, d] = await Promise.all([start(sandbox, "A"), start(sandbox, "D")]);
   await Promise.all([a.insist("SET x=a"), d.insist("SET x=d")]);
   await d.stop();

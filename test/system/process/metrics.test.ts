@@ -42,7 +42,7 @@ test("/metrics has the version of package.json, sessions, held locks, and the re
   });
 });
 
-test("/metrics times clients' requests in both lanes and on both ports, but no long polls or probes", async ({
+test("/metrics times client requests in the fast lane and node:http on both ports, except long polls and probes", async ({
   sandbox,
 }) => {
   await using node = await startNode({

@@ -24,14 +24,14 @@ async function runningNode(sandbox: Sandbox): Promise<ProcessNode> {
 }
 
 describe.concurrent("a port in use", () => {
-  test("by another node", async ({ sandbox }) => {
+  test("a node fails with one line if another node uses its port", async ({ sandbox }) => {
     const node = await runningNode(sandbox);
     const second = sandbox.raftLite("B", ["node", "--id", "B", "--port", String(node.port)]);
     await expectOneLine(second, new RegExp(`port ${node.port} is in use: .*--port`));
     expect(await node.get("x")).toBe("5");
   });
 
-  test("by another program, for node and for start", async ({ sandbox }) => {
+  test("node and start fail with one line if another program uses their port", async ({ sandbox }) => {
     const [first, second] = (await sandbox.ports(3)) as [number, number, number];
     const server = createServer().listen({ host: "127.0.0.1", port: second });
     sandbox.atEnd(() => server.close());
@@ -42,7 +42,7 @@ describe.concurrent("a port in use", () => {
 });
 
 describe.concurrent("a data directory", () => {
-  test("of a node that runs", async ({ sandbox }) => {
+  test("a node fails with one line if a running node uses its data directory", async ({ sandbox }) => {
     const node = await runningNode(sandbox);
     const [port] = await sandbox.ports(1);
     const args = ["node", "--id", "A", "--port", String(port), "--data-dir", node.dataDirectory];
@@ -54,7 +54,7 @@ describe.concurrent("a data directory", () => {
     expect(await node.get("x")).toBe("6");
   });
 
-  test("of another id", async ({ sandbox }) => {
+  test("a node fails with one line if the data directory belongs to another id", async ({ sandbox }) => {
     const node = await runningNode(sandbox);
     await node.kill();
     const args = ["node", "--id", "B", "--port", String(node.port), "--data-dir", node.dataDirectory];
@@ -63,7 +63,7 @@ describe.concurrent("a data directory", () => {
     expect(await node.insist("GET x")).toMatchObject({ result: "5" });
   });
 
-  test("that is a file", async ({ sandbox }) => {
+  test("a node fails with one line if its data directory is a file", async ({ sandbox }) => {
     const file = join(sandbox.directory, "file");
     writeFileSync(file, "");
     const [port] = await sandbox.ports(1);
@@ -73,7 +73,7 @@ describe.concurrent("a data directory", () => {
     }
   });
 
-  test("with a database that is none", async ({ sandbox }) => {
+  test("a node fails with one line if its database file is not a valid database", async ({ sandbox }) => {
     const node = await runningNode(sandbox);
     await node.kill();
     for (const entry of readdirSync(node.dataDirectory, { withFileTypes: true })) {
@@ -86,7 +86,7 @@ describe.concurrent("a data directory", () => {
 
   // Root may read everything, so the test runs the node as another user.
   const isRoot = process.getuid?.() === 0;
-  test("that this user may not read", async ({ sandbox }) => {
+  test("a node fails with one line if the user may not read its data directory", async ({ sandbox }) => {
     chmodSync(sandbox.directory, 0o755);
     const directory = sandbox.folder("private");
     chmodSync(directory, isRoot ? 0o700 : 0o000);
@@ -106,7 +106,7 @@ describe.concurrent("a data directory", () => {
 
 describe.concurrent("an id", () => {
   test.for(["../x", "..", "a/b", "", "a b", "status", "x".repeat(33), "\u001b[2J"])(
-    "%j",
+    "the node id %j is a usage error",
     async (id, { sandbox }) => {
       const [port] = await sandbox.ports(1);
       const cwd = sandbox.folder("here");

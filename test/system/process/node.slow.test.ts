@@ -58,7 +58,7 @@ function says(running: Process, text: string): Promise<true> {
 
 describe("a node's process", () => {
   test.each(["SIGINT", "SIGTERM"] as const)(
-    "starts when it says so and stops cleanly at %s",
+    'a node serves as soon as it logs "Started", and stops cleanly on %s',
     async (signal) => {
       const node = runNode(0);
       await says(node, "[Node A] Started on port ");
@@ -72,7 +72,7 @@ describe("a node's process", () => {
     },
   );
 
-  test("ends at a second signal, too", async () => {
+  test("a node also exits with 0 on repeated signals", async () => {
     const node = runNode(0);
     await says(node, "Started");
     node.child.kill("SIGINT");
@@ -81,7 +81,7 @@ describe("a node's process", () => {
     clearInterval(again);
   });
 
-  test("says in one line that its port is in use, and leaves nothing behind", async () => {
+  test("a node reports a port in use in one line, and leaves nothing behind", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => server.once("listening", resolve));
     const { port } = server.address() as AddressInfo;
@@ -97,7 +97,7 @@ describe("a node's process", () => {
     ["a token alone", ["token"], 1],
     ["a token and a secret", ["token", "secret"], 0],
     ["a secret alone", ["secret"], 0],
-  ])("with %s warns of what that does not guard", async (_what, files, warnings) => {
+  ])("a node with %s warns of any routes that stay unprotected", async (_what, files, warnings) => {
     const flags = files.flatMap((name) => {
       const file = join(directory, `${name}-file`);
       writeFileSync(file, "a-word\n");
@@ -113,7 +113,7 @@ describe("a node's process", () => {
     expect(node.stderr()).not.toContain("a-word");
   });
 
-  test("keeps running when the reader of its log is gone", async () => {
+  test("a node keeps running when its stdout is closed", async () => {
     const node = runNode(0, "--verbose");
     await says(node, "Became Leader");
     const port = /Started on port (\d+)/.exec(node.stdout())?.[1];
@@ -129,7 +129,7 @@ describe("a node's process", () => {
     expect(await node.ended).toBe(0);
   });
 
-  test("does not wait for a slow reader of its log", async () => {
+  test("a slow reader of stdout does not block the node", async () => {
     const node = runNode(0, "--verbose");
     await says(node, "Became Leader");
     const port = /Started on port (\d+)/.exec(node.stdout())?.[1];
@@ -149,7 +149,7 @@ describe("a node's process", () => {
     expect(await node.ended).toBe(0);
   });
 
-  test("--log json gives one object a line", async () => {
+  test("--log json prints one JSON object per line", async () => {
     const node = runNode(0, "--log", "json");
     await says(node, '"leader"');
     node.child.kill("SIGTERM");

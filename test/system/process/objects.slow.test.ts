@@ -19,7 +19,7 @@ async function backUp(sandbox: Sandbox, ...source: string[]): Promise<string> {
   return file;
 }
 
-test("an alarm whose leader is killed in the run rings at the next, and the recordings are accepted", async ({
+test("an alarm whose leader is killed mid-run fires on the next leader, and the recordings pass verify", async ({
   sandbox,
 }) => {
   const cluster = await ledgerNodes(sandbox, "ABC");
@@ -42,7 +42,7 @@ test("an alarm whose leader is killed in the run rings at the next, and the reco
   expect(verify.lines.at(-1)).toMatch(/^Accepted: 3 recordings/);
 });
 
-test("clients get results and details, and their commands take effect once across kill -9", async ({
+test("an object's clients get results and error details, and each command takes effect once despite kill -9", async ({
   sandbox,
 }) => {
   const cluster = await ledgerNodes(sandbox, "ABC");
@@ -87,7 +87,7 @@ describe("a backup", () => {
   }
 
   test.for(["running", "stopped"])(
-    "of a %s node has the state, its migration and its alarm, and others join the restored node",
+    "a backup of a %s node has the object's state, migration and alarm, and other nodes join after a restore",
     async (kind, { sandbox }) => {
       const old = await released(sandbox);
       await old.deploy("converting");
@@ -112,7 +112,7 @@ describe("a backup", () => {
     },
   );
 
-  test("of a log that ends between the pieces of a change lacks that change, and takes others", async ({
+  test("a backup whose log ends inside a multi-entry change omits that change, and accepts new ones", async ({
     sandbox,
   }) => {
     const cluster = await ledgerNodes(sandbox, "AB");
@@ -136,7 +136,9 @@ describe("a backup", () => {
     expect((await node.read()).memos.map(({ length }) => length)).toEqual([4, 600_000]);
   });
 
-  test("of an unconverted directory is restored for its old program, and converts", async ({ sandbox }) => {
+  test("a backup of an unconverted directory is restored for the old program, and can then be converted", async ({
+    sandbox,
+  }) => {
     const old = await released(sandbox);
     const content = await old.read();
     await old.deploy("converting");

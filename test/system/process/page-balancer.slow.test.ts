@@ -30,7 +30,7 @@ async function startBalancer(sandbox: Sandbox, backends: readonly string[]): Pro
 }
 
 describe.skipIf(CHROMIUM === null)("the page behind a load balancer", () => {
-  test("shows each node's state, outlives its first node, and sends the token nowhere else", async ({
+  test("behind a load balancer, the page shows every node, survives a node's loss, and sends the token nowhere else", async ({
     sandbox,
   }) => {
     writeFileSync(join(sandbox.directory, "token"), "sesame");

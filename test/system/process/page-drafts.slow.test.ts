@@ -22,8 +22,10 @@ async function openDraft(sandbox: Sandbox) {
   return { client, seen, box, save, stored: async () => (await client.get("motto"))?.text() };
 }
 
-describe.skipIf(CHROMIUM === null)("a typed text", () => {
-  test("stays beside each new value, and replaces only a value that was read again", async ({ sandbox }) => {
+describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
+  test("a draft is kept when the stored value changes, and overwrites that value only after it is reread", async ({
+    sandbox,
+  }) => {
     const { client, seen, box, save, stored } = await openDraft(sandbox);
     await box.fill("C:\\new\nline");
     await seen.tab("Cluster");
@@ -47,7 +49,7 @@ describe.skipIf(CHROMIUM === null)("a typed text", () => {
     expect(seen.errors).toEqual([]);
   });
 
-  test("stays when the key is deleted, and creates it again", async ({ sandbox }) => {
+  test("a draft is kept when its key is deleted, and saving recreates the key", async ({ sandbox }) => {
     const { client, seen, save, stored } = await openDraft(sandbox);
     await client.delete("motto");
     await save("Not saved");
@@ -57,7 +59,7 @@ describe.skipIf(CHROMIUM === null)("a typed text", () => {
     expect(await stored()).toBe("mine");
   });
 
-  test("stays after a failed read, a failed write and a declined reload, until Cancel", async ({
+  test("a draft is kept after a failed read, a failed write and a declined reload, until Cancel", async ({
     sandbox,
   }) => {
     const { seen, box, save } = await openDraft(sandbox);
@@ -76,14 +78,16 @@ describe.skipIf(CHROMIUM === null)("a typed text", () => {
     expect(await box.inputValue()).toBe("old");
   });
 
-  test("stays if it was typed during a save", async ({ sandbox }) => {
+  test("text typed during a save is kept as a draft", async ({ sandbox }) => {
     const { seen, box, save, stored } = await openDraft(sandbox);
     await seen.page.route("**/v1/kv", (route) => box.fill("mine, and more").then(() => route.continue()));
     await save("Saved motto. The text that you typed after that is not saved.");
     expect([await stored(), await box.inputValue()]).toEqual(["mine", "mine, and more"]);
   });
 
-  test("stays through a change of the token, and the page follows the new rights", async ({ sandbox }) => {
+  test("a draft is kept when the token changes, and the page adapts to the new permissions", async ({
+    sandbox,
+  }) => {
     const [admin, reader] = ["a".repeat(32), "r".repeat(32)];
     writeFileSync(join(sandbox.directory, "tokens"), `admin ${admin} all\nreader ${reader} read:app/\n`);
     const cluster = await sandbox.cluster("A", ["--token-file", "tokens"]);

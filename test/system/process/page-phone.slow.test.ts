@@ -8,7 +8,7 @@ const PHONE = { viewport: { width: 360, height: 700 } };
 const LONG = "W".repeat(70);
 
 describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
-  test("lists a lock's waiters in their order, until each has the lock", async ({ sandbox }) => {
+  test("the page lists a lock's waiters in order until each gets the lock", async ({ sandbox }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
     const lock = (holder: string) => createClient({ nodes: urls }).lock(LONG, { holder, ttlMs: 60_000 });
     const seen = await ClusterPage.open(browser, urls[0]!, PHONE);
@@ -30,7 +30,9 @@ describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
     expect(seen.errors).toEqual([]);
   });
 
-  test("fits both tabs and the editors, with long keys and values", async ({ sandbox }) => {
+  test("both tabs and the editors fit a phone's screen, even with long keys and values", async ({
+    sandbox,
+  }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
     const client = createClient({ nodes: urls });
     const key = `${LONG}/${LONG}`;
@@ -57,7 +59,7 @@ describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
     await fits("Created");
   });
 
-  test("fits a node with a long id", async ({ sandbox }) => {
+  test("a node with a long id fits a phone's screen", async ({ sandbox }) => {
     const [port] = await sandbox.ports(1);
     const words = [
       "node",

@@ -9,7 +9,7 @@ import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 
 describe.skipIf(CHROMIUM === null)("the page", () => {
-  test("shows the lab under npm start: writes, a partition, crashes", async ({ sandbox }) => {
+  test("under npm start, the page shows writes, a partition and crashes", async ({ sandbox }) => {
     const [{ running, urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
     const seen = await ClusterPage.open(browser, urls[0]!);
     await writesAndEdits(seen, urls[0]!);
@@ -20,7 +20,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     expect(await running.ended()).toMatchObject({ code: 0 });
   });
 
-  test("fits three sizes, and shows picture, logs and faults on a laptop without scrolling", async ({
+  test("the page fits three screen sizes, and shows diagram, logs and faults on a laptop without scrolling", async ({
     sandbox,
   }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
@@ -36,7 +36,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     }
   });
 
-  test("takes a pause of its own tab for no failure", async ({ sandbox }) => {
+  test("the page does not mistake a suspended browser tab for a node failure", async ({ sandbox }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
     const seen = await ClusterPage.open(browser, urls[0]!);
     await seen.leader();
@@ -64,7 +64,9 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     expect(await seen.region("What happened").innerText()).not.toMatch(/stops answering|answers again/);
   });
 
-  test("says that a cluster is nearly full, and then that it refuses writes", async ({ sandbox }) => {
+  test("the page warns that a cluster is nearly full, and then that it rejects writes", async ({
+    sandbox,
+  }) => {
     const cluster = await sandbox.cluster("ABC", ["--quota", "4MB"]);
     cluster.start();
     const [browser, { url }] = await Promise.all([openBrowser(sandbox), cluster.leader()]);
@@ -83,7 +85,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     );
   });
 
-  test("on a phone asks once for a token, and sees a node that only its own node reaches", async ({
+  test("on a phone, the page asks for a token once, and shows a node that only its serving node can reach", async ({
     sandbox,
   }) => {
     writeFileSync(join(sandbox.directory, "token"), "sesame");
@@ -129,7 +131,9 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
   });
 });
 
-test("a node of start comes back from a crash by itself, and is still cut off", async ({ sandbox }) => {
+test("a node of raft-lite start restarts after an injected crash, and stays partitioned", async ({
+  sandbox,
+}) => {
   const {
     running,
     urls: [url],
@@ -147,7 +151,7 @@ test("a node of start comes back from a crash by itself, and is still cut off", 
   });
 });
 
-test("a node that is started by hand with RAFT_CHAOS=1 cuts its own links, and no more", async ({
+test("a manually started node with RAFT_CHAOS=1 can cut its own links, but allows no other fault", async ({
   sandbox,
 }) => {
   const [port] = await sandbox.ports(1);

@@ -14,7 +14,7 @@ async function failsToGetVotes(node: ProcessNode, times: number): Promise<void> 
   await until(`${node.id} fails to get votes ${times} times`, () => asks() >= wanted);
 }
 
-test.concurrent("a cut between the leader and one follower: no election, no new term; it catches up on healing", async ({
+test.concurrent("a partition between the leader and one follower causes no election, and the follower catches up afterwards", async ({
   sandbox,
 }) => {
   const { cluster, cut, heal } = await wired(sandbox, "ABC", ASKING);

@@ -28,7 +28,7 @@ describe.skipIf(missingPackages.length > 0)("Debian's programs, unmodified", () 
     expect((await python.ended()).code, python.stderr).toBe(0);
   });
 
-  test.concurrent("Patroni keeps its primary when our leader is killed, and moves the role when the primary is", {
+  test.concurrent("Patroni keeps its primary when the Raft leader is killed, and fails over when the primary is killed", {
     timeout: 240_000,
   }, async ({ sandbox }) => {
     const cluster = await sandbox.cluster("ABC");

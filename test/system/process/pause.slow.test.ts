@@ -7,7 +7,7 @@ import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
 import { OneKeyClients } from "../../verification/histories/one-key-clients.ts";
 
-test.concurrent("the leader is paused for 5 s and resumes: no stale read, nothing lost, it follows", async ({
+test.concurrent("a leader that is paused for 5 s serves no stale read, loses no write, and becomes a follower", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");
@@ -41,7 +41,9 @@ test.concurrent("the leader is paused for 5 s and resumes: no stale read, nothin
   expect(log.length).toBeGreaterThanOrEqual(clients.acknowledged);
 });
 
-test.concurrent("a follower is paused and resumes: the leader and the term stay", async ({ sandbox }) => {
+test.concurrent("pausing and resuming a follower changes neither the leader nor the term", async ({
+  sandbox,
+}) => {
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
@@ -86,7 +88,9 @@ test.concurrent("both followers are paused: nothing is acknowledged meanwhile, a
   expect(await leader.get("x")).toBe(executed === 1 ? "2" : "1");
 });
 
-test.concurrent("a watch leaves a paused node long before its wait is over", async ({ sandbox }) => {
+test.concurrent("a watch switches from a paused node to another node long before its wait expires", async ({
+  sandbox,
+}) => {
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   await (await cluster.leader()).insist("SET x=old");

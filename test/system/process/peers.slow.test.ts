@@ -57,7 +57,7 @@ test.concurrent("a name that cannot be resolved does not keep the other members 
   );
 });
 
-test.concurrent("a member that comes back on another port is taken back, though the others were told the old one", async ({
+test.concurrent("a member that restarts on another port is accepted, although its peers list the old port", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");

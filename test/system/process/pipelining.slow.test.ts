@@ -72,47 +72,50 @@ function watchStreams(onCall: (body: Buffer, inFlight: number) => (() => void) |
 test.for([
   ["without TLS", false],
   ["with TLS", true],
-] as const)("every command is applied once although pipelines break, %s", async ([, hasTls], { sandbox }) => {
-  const { nodes, relays } = await distantCluster(sandbox, hasTls);
-  await Promise.all(nodes.map((node) => node.read(() => {}, LONG_TIMEOUT)));
+] as const)(
+  "every command is applied exactly once although pipelined streams break, %s",
+  async ([, hasTls], { sandbox }) => {
+    const { nodes, relays } = await distantCluster(sandbox, hasTls);
+    await Promise.all(nodes.map((node) => node.read(() => {}, LONG_TIMEOUT)));
 
-  let isLoaded = true;
-  sandbox.atEnd(() => {
+    let isLoaded = true;
+    sandbox.atEnd(() => {
+      isLoaded = false;
+    });
+    /** The position in the list that each command was answered with. */
+    const positions = new Map<string, number>();
+    const clients = nodes.flatMap((node, at) =>
+      Array.from({ length: CLIENTS_PER_NODE }, async (_, client) => {
+        for (let number = 0; isLoaded; number++) {
+          const item = `item ${at} ${client} ${number}`;
+          positions.set(item, (await node.execute(list.commands.push(item), LONG_TIMEOUT)).result);
+          // Clients that are answered together would otherwise share one call forever.
+          await new Promise((resolve) => setTimeout(resolve, (7 * (client + number)) % (2 * ONE_WAY_MS)));
+        }
+      }),
+    );
+
+    let isArmed = false;
+    let brokenPipelines = 0;
+    using _watch = watchStreams((body, inFlight) => {
+      if (!isArmed || inFlight < SEVERAL || !body.includes("item ")) return;
+      isArmed = false;
+      for (const relay of relays) relay.heal();
+      return () => brokenPipelines++;
+    });
+    for (let drop = 1; drop <= 5; drop++) {
+      const before = positions.size;
+      await until("commands are answered", () => positions.size >= before + 2 * clients.length);
+      isArmed = true;
+      await until("a connection breaks with several calls in flight", () => brokenPipelines === drop);
+    }
     isLoaded = false;
-  });
-  /** The position in the list that each command was answered with. */
-  const positions = new Map<string, number>();
-  const clients = nodes.flatMap((node, at) =>
-    Array.from({ length: CLIENTS_PER_NODE }, async (_, client) => {
-      for (let number = 0; isLoaded; number++) {
-        const item = `item ${at} ${client} ${number}`;
-        positions.set(item, (await node.execute(list.commands.push(item), LONG_TIMEOUT)).result);
-        // Clients that are answered together would otherwise share one call forever.
-        await new Promise((resolve) => setTimeout(resolve, (7 * (client + number)) % (2 * ONE_WAY_MS)));
-      }
-    }),
-  );
+    await Promise.all(clients);
 
-  let isArmed = false;
-  let brokenPipelines = 0;
-  using _watch = watchStreams((body, inFlight) => {
-    if (!isArmed || inFlight < SEVERAL || !body.includes("item ")) return;
-    isArmed = false;
-    for (const relay of relays) relay.heal();
-    return () => brokenPipelines++;
-  });
-  for (let drop = 1; drop <= 5; drop++) {
-    const before = positions.size;
-    await until("commands are answered", () => positions.size >= before + 2 * clients.length);
-    isArmed = true;
-    await until("a connection breaks with several calls in flight", () => brokenPipelines === drop);
-  }
-  isLoaded = false;
-  await Promise.all(clients);
-
-  for (const node of nodes) {
-    const items = await node.read(({ state }) => [...state.items], LONG_TIMEOUT);
-    expect(items).toHaveLength(positions.size);
-    expect(new Map(items.map((item, at) => [item, at + 1]))).toEqual(positions);
-  }
-});
+    for (const node of nodes) {
+      const items = await node.read(({ state }) => [...state.items], LONG_TIMEOUT);
+      expect(items).toHaveLength(positions.size);
+      expect(new Map(items.map((item, at) => [item, at + 1]))).toEqual(positions);
+    }
+  },
+);

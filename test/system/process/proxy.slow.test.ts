@@ -41,7 +41,7 @@ test("the largest value passes a proxy that limits bodies to 1 MiB, at every nod
   expect((await status(sandbox, nodes)).code).toBe(0);
 });
 
-test("a limit that no part passes is in the log, /health and status, until it is raised", async ({
+test("a proxy body limit that blocks replication is reported in the log, /health and status until it is raised", async ({
   sandbox,
 }) => {
   const [cluster, proxy] = await behindProxy(sandbox);

@@ -21,7 +21,7 @@ async function verify(sandbox: Sandbox, ...paths: string[]): Promise<Verified> {
   return { code, verdict: JSON.parse(process.stdout) as Verdict };
 }
 
-test.concurrent("kill -9 of the leader, a restart, a clean stop: the three directories are accepted; one that was edited is not", async ({
+test.concurrent("verify accepts the recordings of a leader kill, a restart and a clean stop, and rejects an edited one", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");
@@ -76,7 +76,7 @@ test.concurrent("kill -9 of the leader, a restart, a clean stop: the three direc
   expect(edited.verdict.findings[0]?.records.at(-1)?.text).toContain('"event":"leader"');
 });
 
-test.concurrent("--trace says where, or that there is nothing to be recorded", async ({ sandbox }) => {
+test.concurrent("--trace sets the recording directory, or turns recording off", async ({ sandbox }) => {
   const [port] = (await sandbox.ports(1)) as [number];
   const node = sandbox.node({ id: "A", port, words: ["--trace", "traces/A"] });
   node.start();

@@ -77,22 +77,25 @@ function takeDirectory(sandbox: Sandbox, from: keyof typeof STOCKED, id: string)
 }
 
 describe.concurrent("a wiped directory under its old id", () => {
-  test.for(ordersOf(1))("started in the order %s", async (order, { sandbox }) => {
-    const cluster = await sandbox.cluster("ABC");
-    const [a, b, c] = cluster.nodes as [ProcessNode, ProcessNode, ProcessNode];
-    takeDirectory(sandbox, "here", "A");
-    takeDirectory(sandbox, "here", "C");
-    await startInOrder([a, b, c], order);
-    await expectServing(new Cluster([a, c]), ["SET here=1"]);
-    const theirs =
-      /^\[Node .\] node B.* has another data directory than the node that joined as B: it was wiped/;
-    await a.process.line(theirs);
-    await c.process.line(theirs);
-    await b.process.line(/^\[Node B\] \S+ refuses this node: node B has another data directory/);
-    await expectRefused(b, { lastIndex: 0, term: 0 });
-  });
+  test.for(ordersOf(1))(
+    "a wiped node that uses its old id is refused (start order %s)",
+    async (order, { sandbox }) => {
+      const cluster = await sandbox.cluster("ABC");
+      const [a, b, c] = cluster.nodes as [ProcessNode, ProcessNode, ProcessNode];
+      takeDirectory(sandbox, "here", "A");
+      takeDirectory(sandbox, "here", "C");
+      await startInOrder([a, b, c], order);
+      await expectServing(new Cluster([a, c]), ["SET here=1"]);
+      const theirs =
+        /^\[Node .\] node B.* has another data directory than the node that joined as B: it was wiped/;
+      await a.process.line(theirs);
+      await c.process.line(theirs);
+      await b.process.line(/^\[Node B\] \S+ refuses this node: node B has another data directory/);
+      await expectRefused(b, { lastIndex: 0, term: 0 });
+    },
+  );
 
-  test("while the others run", async ({ sandbox }) => {
+  test("a node that is wiped while its peers run is refused", async ({ sandbox }) => {
     const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const leader = await cluster.leader();
@@ -115,7 +118,7 @@ describe.concurrent("a node of another cluster", () => {
     { order, from: "namesake", id: "C" } as const,
   ]);
   test.for(cases)(
-    "where the third of this one should be, as $id, order $order",
+    "a node of another cluster at a member's address is refused (id $id, start order $order)",
     async ({ order, from, id }, { sandbox }) => {
       const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
       const words = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];
@@ -137,56 +140,72 @@ describe.concurrent("a node of another cluster", () => {
 });
 
 describe.concurrent("two nodes of one id", () => {
-  test.for(ordersOf(0))("started in the order %s", async (order, { sandbox }) => {
-    const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
-    const peers = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];
-    const a = sandbox.node({ id: "A", port: one, words: peers(two, three) });
-    const b = sandbox.node({ id: "B", port: two, words: peers(one, three), cwd: sandbox.folder("b") });
-    const twin = sandbox.node({ id: "B", port: three, words: peers(one, two), cwd: sandbox.folder("twin") });
-    await startInOrder([a, b, twin], order);
-    await a.insist("SET x=1");
-    await a.process.line(/^\[Node A\] two nodes answer as B, at \S+ and at \S+: give each an id of its own$/);
-    await b.process.line(/^\[Node B\] .*another node answers as B.*: give each node an id of its own$/);
-    await twin.process.line(/^\[Node B\] .*another node answers as B.*: give each node an id of its own$/);
-    const [member, stranger] = (await b.status()).raft.lastIndex > 0 ? [b, twin] : [twin, b];
-    await expectRefused(stranger, { lastIndex: 0, term: 0 });
-    expect(await member.get("x")).toBe("1");
-  });
+  test.for(ordersOf(0))(
+    "of two nodes with the same id, one is refused (start order %s)",
+    async (order, { sandbox }) => {
+      const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
+      const peers = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];
+      const a = sandbox.node({ id: "A", port: one, words: peers(two, three) });
+      const b = sandbox.node({ id: "B", port: two, words: peers(one, three), cwd: sandbox.folder("b") });
+      const twin = sandbox.node({
+        id: "B",
+        port: three,
+        words: peers(one, two),
+        cwd: sandbox.folder("twin"),
+      });
+      await startInOrder([a, b, twin], order);
+      await a.insist("SET x=1");
+      await a.process.line(
+        /^\[Node A\] two nodes answer as B, at \S+ and at \S+: give each an id of its own$/,
+      );
+      await b.process.line(/^\[Node B\] .*another node answers as B.*: give each node an id of its own$/);
+      await twin.process.line(/^\[Node B\] .*another node answers as B.*: give each node an id of its own$/);
+      const [member, stranger] = (await b.status()).raft.lastIndex > 0 ? [b, twin] : [twin, b];
+      await expectRefused(stranger, { lastIndex: 0, term: 0 });
+      expect(await member.get("x")).toBe("1");
+    },
+  );
 });
 
 describe.concurrent("one node under two URLs of a list", () => {
-  test.for(ORDERS)("started in the order %s", async (order, { sandbox }) => {
-    const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
-    const words = (list: string) => ["--peers", list];
-    const a = sandbox.node({ id: "A", port: one, words: words(`127.0.0.1:${two},localhost:${two}`) });
-    const b = sandbox.node({ id: "B", port: two, words: words(`127.0.0.1:${one},127.0.0.1:${three}`) });
-    const c = sandbox.node({ id: "C", port: three, words: words(`127.0.0.1:${one},127.0.0.1:${two}`) });
-    await startInOrder([a, b, c], order);
-    await expectServing(new Cluster([b, c]), []);
-    await a.process.line(/^\[Node A\] \S+ and \S+ are the same node B: list it once$/);
-    // The leader has a reason to call that node.
-    const leader = await new Cluster([b, c]).leader();
-    await leader.process.line(
-      / refuses this node: node A lists one node at two addresses and takes no part until that is mended/,
-    );
-    await expectRefused(a, { lastIndex: 0, term: 0 });
-  });
+  test.for(ORDERS)(
+    "a node that lists one peer under two URLs is refused (start order %s)",
+    async (order, { sandbox }) => {
+      const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
+      const words = (list: string) => ["--peers", list];
+      const a = sandbox.node({ id: "A", port: one, words: words(`127.0.0.1:${two},localhost:${two}`) });
+      const b = sandbox.node({ id: "B", port: two, words: words(`127.0.0.1:${one},127.0.0.1:${three}`) });
+      const c = sandbox.node({ id: "C", port: three, words: words(`127.0.0.1:${one},127.0.0.1:${two}`) });
+      await startInOrder([a, b, c], order);
+      await expectServing(new Cluster([b, c]), []);
+      await a.process.line(/^\[Node A\] \S+ and \S+ are the same node B: list it once$/);
+      // The leader has a reason to call that node.
+      const leader = await new Cluster([b, c]).leader();
+      await leader.process.line(
+        / refuses this node: node A lists one node at two addresses and takes no part until that is mended/,
+      );
+      await expectRefused(a, { lastIndex: 0, term: 0 });
+    },
+  );
 });
 
 describe.concurrent("peer lists of different length", () => {
-  test.for(ordersOf(1))("started in the order %s", async (order, { sandbox }) => {
-    const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
-    const words = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];
-    const a = sandbox.node({ id: "A", port: one, words: words(two, three) });
-    const b = sandbox.node({ id: "B", port: two, words: words(one) });
-    const c = sandbox.node({ id: "C", port: three, words: words(one, two) });
-    await startInOrder([a, b, c], order);
-    await expectServing(new Cluster([a, c]), []);
-    for (const node of [a, b, c]) {
-      await node.process.line(
-        / counts \d nodes by its peer list, this node \d nodes: every node must list all others$/,
-      );
-    }
-    await expectRefused(b, { lastIndex: 0, term: 0 });
-  });
+  test.for(ordersOf(1))(
+    "a node whose peer list has another length is refused (start order %s)",
+    async (order, { sandbox }) => {
+      const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
+      const words = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];
+      const a = sandbox.node({ id: "A", port: one, words: words(two, three) });
+      const b = sandbox.node({ id: "B", port: two, words: words(one) });
+      const c = sandbox.node({ id: "C", port: three, words: words(one, two) });
+      await startInOrder([a, b, c], order);
+      await expectServing(new Cluster([a, c]), []);
+      for (const node of [a, b, c]) {
+        await node.process.line(
+          / counts \d nodes by its peer list, this node \d nodes: every node must list all others$/,
+        );
+      }
+      await expectRefused(b, { lastIndex: 0, term: 0 });
+    },
+  );
 });

@@ -44,7 +44,7 @@ describe("npm start", () => {
     return { port, directory, flags: `--nodes 1 --port ${port} --data-dir '${directory}'` };
   }
 
-  test("at a port in use", async ({ sandbox }) => {
+  test("npm start suggests a working command if its port is in use", async ({ sandbox }) => {
     const { port, directory, flags } = await place(sandbox);
     const server = createServer().listen(port, "127.0.0.1");
     sandbox.atEnd(() => server.close());
@@ -56,7 +56,9 @@ describe("npm start", () => {
     expect(existsSync(join(directory, "A"))).toBe(true);
   });
 
-  test("a second time, and then with another number of nodes", async ({ sandbox }) => {
+  test("npm start suggests working commands when run twice, or with another number of nodes", async ({
+    sandbox,
+  }) => {
     const { port, flags } = await place(sandbox);
     const first = type(sandbox, `npm start -- ${flags}`, CHECKOUT);
     await first.line(/Became Leader/);
@@ -70,7 +72,7 @@ describe("npm start", () => {
     await type(sandbox, await printed(larger, /start it with `(.*?)`/), CHECKOUT).line(/Became Leader/);
   });
 
-  test("with a directory that cannot be made", async ({ sandbox }) => {
+  test("npm start suggests a working command if its directory cannot be created", async ({ sandbox }) => {
     const { port, directory, flags } = await place(sandbox);
     writeFileSync(directory, "");
     const refused = type(sandbox, `npm start -- ${flags}`, CHECKOUT);
@@ -79,19 +81,27 @@ describe("npm start", () => {
     await type(sandbox, other, CHECKOUT).line(`[Node A] Started on port ${port}`);
   });
 
-  test.for(["--port PORT", "--port=PORT"])("with %s before the --", async (flag, { sandbox }) => {
-    const { port, directory } = await place(sandbox);
-    const typed = `npm start ${flag.replace("PORT", String(port))} -- --nodes 1 --data-dir '${directory}'`;
-    const line = await printed(type(sandbox, typed, CHECKOUT), /npm has kept --port for itself\. Run: (.*)/);
-    await type(sandbox, line, CHECKOUT).line(`[Node A] Started on port ${port}`);
-  });
+  test.for(["--port PORT", "--port=PORT"])(
+    "npm start suggests a working command if %s comes before the --",
+    async (flag, { sandbox }) => {
+      const { port, directory } = await place(sandbox);
+      const typed = `npm start ${flag.replace("PORT", String(port))} -- --nodes 1 --data-dir '${directory}'`;
+      const line = await printed(
+        type(sandbox, typed, CHECKOUT),
+        /npm has kept --port for itself\. Run: (.*)/,
+      );
+      await type(sandbox, line, CHECKOUT).line(`[Node A] Started on port ${port}`);
+    },
+  );
 
-  test("with several flags before the --", async ({ sandbox }) => {
+  test("npm start names all flags that npm consumed before the --", async ({ sandbox }) => {
     const refused = type(sandbox, "npm start --nodes 0 --port 0", CHECKOUT);
     await refused.line(/kept --nodes and --port for itself: type the same flags behind npm start --$/);
   });
 
-  test("from another directory, and afresh", async ({ sandbox }) => {
+  test("npm start's command to delete the data works when npm was run from another directory", async ({
+    sandbox,
+  }) => {
     const { port } = await place(sandbox);
     const relativeToCheckout = `${"../".repeat(CHECKOUT.split("/").length)}${sandbox.directory.slice(1)}/state`;
     const deep = sandbox.folder("a/".repeat(CHECKOUT.split("/").length + 1));
@@ -132,14 +142,19 @@ describe("after a start without --peers", () => {
     expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=1"]);
   }
 
-  test.for(["A", "ABC"])("%s starts afresh, with the right line", async (ids, { sandbox }) => {
-    const cluster = await withForgotten(sandbox, ids);
-    cluster.start();
-    for (const id of ids) await startAfresh(sandbox, cluster.node(id));
-    await expectOneCluster(cluster);
-  });
+  test.for(["A", "ABC"])(
+    "after %s first ran without --peers, the suggested reset command leads to one cluster",
+    async (ids, { sandbox }) => {
+      const cluster = await withForgotten(sandbox, ids);
+      cluster.start();
+      for (const id of ids) await startAfresh(sandbox, cluster.node(id));
+      await expectOneCluster(cluster);
+    },
+  );
 
-  test("A starts afresh, after the others have formed the cluster", async ({ sandbox }) => {
+  test("a node that first ran without --peers can be reset and join the cluster that its peers formed", async ({
+    sandbox,
+  }) => {
     const cluster = await withForgotten(sandbox, "A");
     for (const id of "BC") cluster.node(id).start();
     await cluster.node("B").insist("GET x");
@@ -149,7 +164,9 @@ describe("after a start without --peers", () => {
     for (const id of "BC") expect(cluster.node(id).lines.join("\n")).not.toMatch(TO_DISCARD);
   });
 
-  test("A keeps its data, and B joins it", async ({ sandbox }) => {
+  test("a node that first ran without --peers keeps its data if a peer runs the suggested join command", async ({
+    sandbox,
+  }) => {
     const cluster = await sandbox.cluster("ABC");
     const [a, b] = [sandbox.node({ id: "A", port: cluster.node("A").port, words: [] }), cluster.node("B")];
     await a.start().line(/Became Leader/);
@@ -172,16 +189,16 @@ describe("after a start without --peers", () => {
   });
 });
 
-describe("the command in a printed line", () => {
+describe("how suggested commands invoke the CLI", () => {
   const HELP = /^\((.*--help) explains it\)$/;
 
-  test("in the checkout is npx", async ({ sandbox }) => {
+  test("in the checkout, suggested commands use npx raft-lite", async ({ sandbox }) => {
     const line = await printed(type(sandbox, "npx raft-lite restore", CHECKOUT), HELP);
     expect(line).toBe("npx raft-lite restore --help");
     expect(await succeeds(type(sandbox, line, CHECKOUT))).toMatch(/^Usage: raft-lite restore/);
   });
 
-  test("after a global install is its name", async ({ sandbox }) => {
+  test("after a global install, suggested commands use plain raft-lite", async ({ sandbox }) => {
     const bin = sandbox.folder("bin");
     symlinkSync(join(CHECKOUT, "bin/raft-lite.js"), join(bin, "raft-lite"));
     const env = { PATH: [bin, dirname(PINNED_NODE), process.env.PATH].join(delimiter) };
@@ -189,7 +206,9 @@ describe("the command in a printed line", () => {
     expect(line).toBe("raft-lite restore --help");
   });
 
-  test("elsewhere is its file", async ({ sandbox }) => {
+  test("outside a checkout or a global install, suggested commands use the script's path", async ({
+    sandbox,
+  }) => {
     const refused = sandbox.raftLite("node", ["node", "--id", "A", "--tls-cert", "node.pem"]);
     const line = await printed(refused, /To make them, see (.*)/);
     expect(line).not.toContain("npx");
@@ -197,7 +216,7 @@ describe("the command in a printed line", () => {
   });
 });
 
-test("a process without faults gets them by the variable", async ({ sandbox }) => {
+test("the environment variable that chaos suggests enables fault injection", async ({ sandbox }) => {
   const [port] = (await sandbox.ports(1)) as [number];
   const cut = () => sandbox.raftLite("chaos", ["chaos", "cut", "A", "--url", `127.0.0.1:${port}`]);
   const plain = sandbox.node({ id: "A", port, words: [] });

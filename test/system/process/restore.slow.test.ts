@@ -44,7 +44,7 @@ async function source(sandbox: Sandbox): Promise<string> {
   return url;
 }
 
-test("restored at every node, none serves; the lines of one make a cluster, which starts with --peers", async ({
+test("nodes that each restored the backup refuse to start, and one node's suggested commands form a cluster", async ({
   sandbox,
 }) => {
   writeFileSync(join(sandbox.directory, "file"), storedBackup());
@@ -74,7 +74,7 @@ test("restored at every node, none serves; the lines of one make a cluster, whic
   await untilVoters(`http://127.0.0.1:${ports[1]}`, ["A", "B", "C"]);
 });
 
-test("the lines that restore prints make three nodes", async ({ sandbox }) => {
+test("the commands that restore prints create a cluster of three nodes", async ({ sandbox }) => {
   writeFileSync(join(sandbox.directory, "file"), storedBackup());
   const [port] = await sandbox.ports(3);
   follow(
@@ -96,7 +96,7 @@ test("restore --advertise gives the member its address", async ({ sandbox }) => 
   );
 });
 
-test("a list may name only the restored node", async ({ sandbox }) => {
+test("a restored node starts with a --peers list that names only itself", async ({ sandbox }) => {
   writeFileSync(join(sandbox.directory, "file"), storedBackup());
   const [port] = await sandbox.ports(1);
   await ends(sandbox, `raft-lite restore file --id A --data-dir A --port ${port}`);
@@ -108,7 +108,7 @@ test("a list may name only the restored node", async ({ sandbox }) => {
 });
 
 test.skipIf(firstReleaseMissing !== null)(
-  "a directory that 6b8edf9 has restored is refused too",
+  "a directory restored by release 0.2 also rejects peers that have not joined",
   async ({ sandbox }) => {
     writeFileSync(join(sandbox.directory, "file"), storedBackup());
     const bin = join(unpackRelease(sandbox, "second").folder, "bin/raft-lite.js");
@@ -120,7 +120,7 @@ test.skipIf(firstReleaseMissing !== null)(
   },
 );
 
-test("a backup goes through every kind of pipe", async ({ sandbox }) => {
+test("backup and restore work through every kind of pipe", async ({ sandbox }) => {
   const from = `--url ${await source(sandbox)}`;
   const { stdout, stderr } = await ends(sandbox, `raft-lite backup - ${from} > file`);
   expect(stdout).toBe("");
@@ -139,7 +139,7 @@ test("a backup goes through every kind of pipe", async ({ sandbox }) => {
   }
 });
 
-test("a reader that goes away, a full disk and a cut answer fail a backup in one line", async ({
+test("a closed pipe, a full disk or a truncated response fails a backup with a one-line error", async ({
   sandbox,
 }) => {
   const from = `--url ${await source(sandbox)}`;
@@ -156,7 +156,9 @@ test("a reader that goes away, a full disk and a cut answer fail a backup in one
   expect(cut.stderr).toMatch(/^raft-lite: .* its end is missing.*\n$/);
 });
 
-test("a pipe that is cut, damaged or empty leaves the directory as it was", async ({ sandbox }) => {
+test("restoring from a truncated, corrupt or empty pipe leaves the directory unchanged", async ({
+  sandbox,
+}) => {
   writeFileSync(join(sandbox.directory, "file"), storedBackup());
   mkdirSync(join(sandbox.directory, "empty"));
   for (const [writer, directory] of [
@@ -187,9 +189,12 @@ test("CTRL+C while restore waits for a pipe leaves nothing behind", async ({ san
   expect(readdirSync(sandbox.directory)).toEqual(["fifo"]);
 });
 
-test.skipIf(spawnSync("script", ["--version"]).status !== 0)("a terminal is refused", async ({ sandbox }) => {
-  for (const words of ["backup - --data-dir A", "restore - --id A --data-dir A"]) {
-    const { stdout } = await ends(sandbox, `script -qec 'raft-lite ${words}' /dev/null`, 2);
-    expect(stdout).toMatch(/standard (in|out)put is a terminal/);
-  }
-});
+test.skipIf(spawnSync("script", ["--version"]).status !== 0)(
+  "backup and restore refuse to use a terminal for the backup data",
+  async ({ sandbox }) => {
+    for (const words of ["backup - --data-dir A", "restore - --id A --data-dir A"]) {
+      const { stdout } = await ends(sandbox, `script -qec 'raft-lite ${words}' /dev/null`, 2);
+      expect(stdout).toMatch(/standard (in|out)put is a terminal/);
+    }
+  },
+);

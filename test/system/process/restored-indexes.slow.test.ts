@@ -4,7 +4,7 @@ import { runRaftLite } from "../../support/process/command-line.ts";
 import { PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { storedBackup } from "../compat/support/released-data.ts";
 
-test("the commands take and print the 16-digit indexes of a restored cluster", async ({ sandbox }) => {
+test("the CLI accepts and prints the 16-digit indexes of a restored cluster", async ({ sandbox }) => {
   const [port] = (await sandbox.ports(1)) as [number];
   const node = sandbox.node({ id: "N", port, words: [] });
   const restore = ["restore", "-", "--data-dir", node.dataDirectory, "--id", "N", "--port", String(port)];

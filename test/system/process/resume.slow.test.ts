@@ -3,7 +3,9 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 
-test("a node says when it resumes, until the lab's page has deleted its data", async ({ sandbox }) => {
+test("a node logs that it resumes from stored data, until the lab guide's command deletes that data", async ({
+  sandbox,
+}) => {
   const page = readFileSync(join(CHECKOUT, "docs/start/lab.md"), "utf8");
   const directory = /^npx raft-lite node --id A .* --data-dir (\S+)$/m.exec(page)![1]!;
   const [port] = (await sandbox.ports(1)) as [number];

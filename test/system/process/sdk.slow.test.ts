@@ -52,11 +52,11 @@ describe.skipIf(!hasStrace)("the AWS SDK", () => {
     ["verify ."],
     ["ec2 --help"],
     ["ec2 up --nodes 4"],
-  ])("is not opened by: %s", async ([line, last], { sandbox }) => {
+  ])("raft-lite %s does not load the AWS SDK", async ([line, last], { sandbox }) => {
     expect(await sdkFiles(sandbox, line, last)).toEqual([]);
   });
 
-  test("is opened by a command of ec2", async ({ sandbox }) => {
+  test("raft-lite ec2 loads the AWS SDK", async ({ sandbox }) => {
     expect((await sdkFiles(sandbox, "ec2 status")).length).toBeGreaterThan(10);
   });
 });

@@ -47,7 +47,9 @@ async function tabTo({ page }: ClusterPage, name: RegExp): Promise<void> {
 }
 
 describe.skipIf(CHROMIUM === null)("the simulator", () => {
-  test("is served by a node, runs by itself, and asks and stores nothing", async ({ sandbox }) => {
+  test("the simulator page is served by a node, plays automatically, sends no requests and stores nothing", async ({
+    sandbox,
+  }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
     const seen = await ClusterPage.open(browser, urls[0]!);
     await seen.page.getByRole("link", { name: "Simulator" }).click();
@@ -79,7 +81,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
   });
 
   test.for(["nodes=5", "scenario=figure-8-without-rule"])(
-    "goes through the states of Node in %s, step by step",
+    "the simulator steps through the same states in the browser as under Node: %s",
     async (start, { sandbox }) => {
       const author = played(start, 5, start === "nodes=5" ? 30 : 0);
       author.goTo(0);
@@ -99,23 +101,26 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     },
   );
 
-  test.for(SIZES)("tells Figure 8 on a $name", async ({ name, viewport }, { sandbox }) => {
-    const seen = await openFile(sandbox, "seed=1", { viewport });
-    await seen.page.getByLabel("Scenario").selectOption("Figure 8 without the rule");
-    await seen.page.getByLabel("Speed").selectOption("real");
-    for (let scene = 1; scene < 8; scene++) {
-      if (name === "laptop") expect(await seen.outOfSight(".picture, .node, .scene")).toEqual([]);
-      await seen.press("Continue");
-      await stateOf(seen);
-    }
-    await seen.shows(/A committed write is gone.*An acknowledged write is lost/);
-    expect(await seen.page.evaluate("document.documentElement.scrollWidth")).toBe(viewport.width);
-    await seen.press("Next: Figure 8 with the rule");
-    await seen.shows("Is a majority enough?");
-  });
+  test.for(SIZES)(
+    "the simulator plays the Figure 8 lesson on a $name",
+    async ({ name, viewport }, { sandbox }) => {
+      const seen = await openFile(sandbox, "seed=1", { viewport });
+      await seen.page.getByLabel("Scenario").selectOption("Figure 8 without the rule");
+      await seen.page.getByLabel("Speed").selectOption("real");
+      for (let scene = 1; scene < 8; scene++) {
+        if (name === "laptop") expect(await seen.outOfSight(".picture, .node, .scene")).toEqual([]);
+        await seen.press("Continue");
+        await stateOf(seen);
+      }
+      await seen.shows(/A committed write is gone.*An acknowledged write is lost/);
+      expect(await seen.page.evaluate("document.documentElement.scrollWidth")).toBe(viewport.width);
+      await seen.press("Next: Figure 8 with the rule");
+      await seen.shows("Is a majority enough?");
+    },
+  );
 
   test.for(WINDOWS)(
-    "shows each scene with its logs on one screen of a $name",
+    "each simulator scene and its logs fit on one screen of a $name",
     async ({ viewport, inSight }, { sandbox }) => {
       const seen = await openFile(sandbox, "seed=1", { viewport });
       for (const { name } of SCENARIOS) {
@@ -133,7 +138,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     },
   );
 
-  test("keeps the course's opening text until the reader continues", async ({ sandbox }) => {
+  test("the simulator shows the course's introduction until the reader continues", async ({ sandbox }) => {
     const seen = await openFile(sandbox, "");
     await seen.shows(/scene 2 of.*With Raft, several computers.*That election took/);
     await seen.press("Continue");
@@ -141,7 +146,9 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     expect(await seen.page.innerText(".scene")).not.toContain("With Raft");
   });
 
-  test("fits 360 px in every scene, after a takeover, and with a long command", async ({ sandbox }) => {
+  test("the simulator fits 360 px in every scene, after the user takes over, and with a long command", async ({
+    sandbox,
+  }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
     const seen = await ClusterPage.open(browser, `${urls[0]}/sim#seed=1`, {
       viewport: { width: 360, height: 700 },
@@ -175,22 +182,27 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
   test.for([
     ["light", WINDOWS[0]!.viewport],
     ["dark", WINDOWS[1]!.viewport],
-  ] as const)("gives axe nothing to find in the %s theme", async ([colorScheme, viewport], { sandbox }) => {
-    const seen = await openFile(sandbox, "scenario=figure-7", { colorScheme, viewport });
-    expect(await axeFindings(seen)).toEqual([]);
-    await seen.page.getByLabel("Scenario").selectOption("Two against three");
-    for (let presses = 0; presses < 6; presses++) await seen.press("Continue");
-    await seen.press("State of B");
-    expect(await axeFindings(seen)).toEqual([]);
-    await seen.page.keyboard.press("Escape");
-    await seen.press("Take over");
-    await seen.press("Crash B");
-    expect(await axeFindings(seen)).toEqual([]);
-    await seen.page.keyboard.press("?");
-    expect(await axeFindings(seen)).toEqual([]);
-  });
+  ] as const)(
+    "the simulator passes axe's accessibility checks in the %s theme",
+    async ([colorScheme, viewport], { sandbox }) => {
+      const seen = await openFile(sandbox, "scenario=figure-7", { colorScheme, viewport });
+      expect(await axeFindings(seen)).toEqual([]);
+      await seen.page.getByLabel("Scenario").selectOption("Two against three");
+      for (let presses = 0; presses < 6; presses++) await seen.press("Continue");
+      await seen.press("State of B");
+      expect(await axeFindings(seen)).toEqual([]);
+      await seen.page.keyboard.press("Escape");
+      await seen.press("Take over");
+      await seen.press("Crash B");
+      expect(await axeFindings(seen)).toEqual([]);
+      await seen.page.keyboard.press("?");
+      expect(await axeFindings(seen)).toEqual([]);
+    },
+  );
 
-  test("serves a presenter: keys, a node's state, a partition and a timeout", async ({ sandbox }) => {
+  test("a presenter can use keyboard shortcuts, inspect a node, and trigger a partition and a timeout", async ({
+    sandbox,
+  }) => {
     const seen = await openFile(sandbox, "scenario=write");
     const { keyboard } = seen.page;
     await keyboard.press("Space");
@@ -222,7 +234,9 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     expect(await seen.page.getByRole("textbox", { name: "Command" }).inputValue()).toBe("a b?");
   });
 
-  test("is used by the keyboard alone, and a message by a pointer too", async ({ sandbox }) => {
+  test("the simulator can be operated by keyboard alone, and a message also by pointer", async ({
+    sandbox,
+  }) => {
     const player = new Player("seed=1", 0);
     player.goTo(3000);
     const leader = player.simulation.leader!.id;

@@ -73,8 +73,8 @@ class StoredCounter implements StateMachine {
   }
 }
 
-describe("a node in a program", () => {
-  test("runs the program's own state machine, and finds it again", async () => {
+describe("a node embedded with startNode", () => {
+  test("startNode runs a custom state machine, and restores its state after a restart", async () => {
     const first = await start({ stateMachine: tally.create() });
     expect((await first.execute(tally.commands.add({ ...ticket(1), by: 5 }))).result).toBe(5);
     expect((await first.execute(tally.commands.push({ ...ticket(2), item: "a" }))).result).toBe(1);
@@ -89,7 +89,7 @@ describe("a node in a program", () => {
     expect((await second.execute(tally.commands.shift(ticket(3)))).result).toBe("a");
   });
 
-  test("stores what the program's state machine holds, and applies only later commands at the next start", async () => {
+  test("startNode stores a state machine's state, and replays only later commands at the next start", async () => {
     const first = await start({ stateMachine: tally.create() });
     const item = "x".repeat(10_000);
     for (let number = 1; number <= 40; number++)
@@ -106,7 +106,7 @@ describe("a node in a program", () => {
     expect((await second.execute(tally.commands.shift(ticket(41)))).result).toBe(`1 ${item}`);
   });
 
-  test("gives a state machine that keeps its state in SQL what it wrote", async () => {
+  test("a state machine that keeps its state in SQL finds it again after a restart", async () => {
     const first = await start({ stateMachine: new StoredCounter() });
     const add = (by: number) => ({ schema: 7, bytes: Uint8Array.of(by) });
     await first.execute(add(3));
@@ -118,7 +118,7 @@ describe("a node in a program", () => {
     expect(second.stateMachine.opened).toBeGreaterThan(2);
   });
 
-  test("is the key-value store by default, with its routes", async () => {
+  test("startNode runs the key-value store and its routes by default", async () => {
     const node = await startNode({ id: "A", port: 0, dataDir: join(home, "A") });
     running.push(node);
     expect(await node.execute("SET x=5")).toMatchObject({ ordinal: 0, leader: "A", result: "OK" });
@@ -129,7 +129,7 @@ describe("a node in a program", () => {
     expect(node.status().log).toEqual([{ term: 1, cmd: "SET x=5" }]);
   });
 
-  test("executes a command whose handler throws only once, although its client retries", async () => {
+  test("a command whose handler throws is executed only once, although the client retries", async () => {
     const counter = defineStateMachine({
       initial: () => ({ calls: 0 }),
       commands: {
@@ -155,7 +155,7 @@ describe("a node in a program", () => {
     expect(await node.read(({ state }) => state.calls)).toBe(2);
   });
 
-  test("serves the program's routes beside its own, and tells of their errors", async () => {
+  test("startNode serves the application's routes too, and reports their errors to onRequestError", async () => {
     const errors: unknown[] = [];
     const node = await start({
       stateMachine: tally.create(),
@@ -179,7 +179,7 @@ describe("a node in a program", () => {
     expect(errors).toEqual([expect.objectContaining({ message: "a fault" })]);
   });
 
-  test("has a port for clients where it is told to, and gives it back", async () => {
+  test("startNode opens a client port on request, and closes it on stop()", async () => {
     const lines: string[] = [];
     const node = await start({
       stateMachine: tally.create(),
@@ -196,7 +196,7 @@ describe("a node in a program", () => {
     expect((await start({ stateMachine: tally.create() })).clientPort).toBeNull();
   });
 
-  test("says what happens, as lines and as events", async () => {
+  test("startNode reports activity through the log and onEvent callbacks", async () => {
     const lines: string[] = [];
     const events: string[] = [];
     const node = await start({
@@ -215,7 +215,7 @@ describe("a node in a program", () => {
   test.each([
     ["alone", undefined],
     ["beside lines, which only count at such a rate", () => undefined],
-  ])("every step of every command is an event: %s", async (_name, log) => {
+  ])("onEvent receives every step of every command: %s", async (_name, log) => {
     const steps = new Map<string, number>();
     const node = await start({
       stateMachine: tally.create(),
@@ -232,7 +232,7 @@ describe("a node in a program", () => {
     }
   });
 
-  test("stops once, however often it is asked to, and answers no request afterwards", async () => {
+  test("stop() is idempotent, and the node serves no request afterwards", async () => {
     const node = await start({ stateMachine: tally.create() });
     await node.execute(tally.commands.add({ ...ticket(1), by: 5 }));
     await Promise.all([node.stop(), node.stop()]);
@@ -240,7 +240,7 @@ describe("a node in a program", () => {
     await expect(fetch(node.url)).rejects.toThrow();
   });
 
-  test("three in one process elect, forward, and lose nothing with their leader", async () => {
+  test("three nodes in one process elect a leader, forward commands, and lose nothing when the leader stops", async () => {
     const { ports, release } = await reservePorts(3);
     const ids = ["A", "B", "C"];
     const peers = ids.map((id, at) => `${id}=127.0.0.1:${ports[at]}`);
@@ -271,7 +271,7 @@ describe("a node in a program", () => {
     }
   });
 
-  test("that fails tells the program, once", async () => {
+  test("a node that fails calls onFatal once", async () => {
     const failed = vi.fn();
     const stateMachine = {
       ...new StoredCounter(),
@@ -294,7 +294,7 @@ describe("a node in a program", () => {
   });
 });
 
-describe("a failure that the program does not listen for ends it, with the cause on stderr", () => {
+describe("without onFatal, a node's failure ends the process with the cause on stderr", () => {
   /** Runs a program to its end. */
   function run(program: string): SpawnSyncReturns<string> {
     const file = join(home, "program.ts");
@@ -303,7 +303,7 @@ describe("a failure that the program does not listen for ends it, with the cause
     return spawnSync(PINNED_NODE, ["--import", useSources, file], { encoding: "utf8", timeout: 60_000 });
   }
 
-  test("of the state machine", () => {
+  test("an unhandled state machine failure ends the process with the cause on stderr", () => {
     const ended = run(
       `import { startNode } from "raft-lite/node-host";
        const stateMachine = {
@@ -320,7 +320,7 @@ describe("a failure that the program does not listen for ends it, with the cause
     expect(ended.stderr).toContain("the state machine is broken");
   });
 
-  test("of the disk", () => {
+  test("an unhandled disk failure ends the process with the cause on stderr", () => {
     const ended = run(
       `import fs from "node:fs";
        import { syncBuiltinESMExports } from "node:module";
@@ -343,7 +343,7 @@ describe("a failure that the program does not listen for ends it, with the cause
 });
 
 describe("a failed start leaves nothing behind", () => {
-  test("a port in use", async () => {
+  test("startNode fails if its port is in use, and releases the directory", async () => {
     const first = await start({ stateMachine: tally.create() });
     const again = start({ id: "B", port: first.port, stateMachine: tally.create() });
     await expect(again).rejects.toMatchObject({ code: "port-in-use" });
@@ -351,7 +351,7 @@ describe("a failed start leaves nothing behind", () => {
     await start({ id: "B", stateMachine: tally.create() });
   });
 
-  test("a port for clients in use", async () => {
+  test("startNode fails if its client port is in use, and releases the peer port and the directory", async () => {
     const first = await start({ stateMachine: tally.create() });
     const { ports, release } = await reservePorts(1);
     try {
@@ -367,13 +367,13 @@ describe("a failed start leaves nothing behind", () => {
     }
   });
 
-  test("a directory in use", async () => {
+  test("startNode fails if its directory is in use, without disturbing the running node", async () => {
     const { port } = await start({ stateMachine: tally.create() });
     await expect(start({ stateMachine: tally.create() })).rejects.toMatchObject({ code: "directory-in-use" });
     expect((await fetch(`http://127.0.0.1:${port}/status`)).status).toBe(200);
   });
 
-  test("wrong options, before a directory is made", async () => {
+  test("startNode rejects invalid options before it creates a directory", async () => {
     await expect(start({ port: -1, stateMachine: tally.create() })).rejects.toMatchObject({
       code: "wrong-usage",
     });
@@ -381,7 +381,7 @@ describe("a failed start leaves nothing behind", () => {
   });
 });
 
-test("a node in a process gathers commands when it is busy", async () => {
+test("startNode configures the node to batch commands when it is busy", async () => {
   const open = vi.spyOn(RaftNode, "open");
   await start({ stateMachine: new StoredCounter() });
   expect(open).toHaveBeenLastCalledWith(expect.objectContaining({ busyCommands: 8 }));

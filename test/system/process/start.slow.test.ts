@@ -66,7 +66,7 @@ function isRefused(port: number): Promise<boolean> {
 const hasCurl = spawnSync("curl", ["--version"]).status === 0;
 
 describe.concurrent("start", () => {
-  test("says where the nodes are, what to try and how to start afresh", async ({ sandbox }) => {
+  test("start prints the nodes' URLs, commands to try, and how to delete the data", async ({ sandbox }) => {
     const { running, port, directory, cluster } = await start(sandbox);
     const said = running.stdout.split("\n\n")[0]!.split("\n");
     const url = (at: number) => `http://127.0.0.1:${port + at}`;
@@ -101,7 +101,7 @@ describe.concurrent("start", () => {
     ["kill -9 of npx", "npx", ["raft-lite", "start"], "process", "SIGKILL"],
     ["kill -9 of itself", PINNED_NODE, ["bin/raft-lite.js", "start"], "process", "SIGKILL"],
   ] as const)(
-    "stops wholly and keeps everything: %s",
+    "start stops all nodes and keeps their data: %s",
     async ([, command, before, whom, signal], { sandbox }) => {
       const started = await start(sandbox, command, [...before]);
       await started.cluster.nodes[0]!.insist("SET x=5");
@@ -123,7 +123,7 @@ describe.concurrent("start", () => {
     },
   );
 
-  test("exits 0 on CTRL+C, and 0 on SIGTERM", async ({ sandbox }) => {
+  test("start exits with 0 on CTRL+C and on SIGTERM", async ({ sandbox }) => {
     const { words } = await place(sandbox);
     for (const signal of ["SIGINT", "SIGTERM"] as const) {
       const running = sandbox.raftLite("start", ["start", ...words]);
@@ -133,7 +133,7 @@ describe.concurrent("start", () => {
     }
   });
 
-  test("tells of a node that was kill -9'd, and how to start it again", async ({ sandbox }) => {
+  test("start reports a node that was killed with kill -9, and how to restart it", async ({ sandbox }) => {
     const { running, port, cluster } = await start(sandbox);
     await cluster.nodes[0]!.insist("SET x=5");
     const pids = spawnSync("pgrep", ["-f", `node --id B --port ${port + 1} `], { encoding: "utf8" }).stdout;
@@ -152,7 +152,7 @@ describe.concurrent("start", () => {
     await again.ended(STOPPED_WITHIN_MS);
   });
 
-  test("ends with exit code 1 when no node is left", async ({ sandbox }) => {
+  test("start exits with 1 when no node is left", async ({ sandbox }) => {
     const { words, directory } = await place(sandbox);
     const running = sandbox.raftLite("start", ["start", ...words, "--nodes", "1"]);
     await running.line(/Started on port/);
@@ -160,7 +160,9 @@ describe.concurrent("start", () => {
     expect(await running.ended()).toEqual({ code: 1, signal: null });
   });
 
-  test("refuses a directory that holds a cluster of another size, in one line", async ({ sandbox }) => {
+  test("start rejects, in one line, a directory that holds a cluster of another size", async ({
+    sandbox,
+  }) => {
     const { words, directory } = await place(sandbox);
     const three = sandbox.raftLite("start", ["start", ...words]);
     await three.line(/Became Leader/);
@@ -176,7 +178,7 @@ describe.concurrent("start", () => {
   });
 
   const hasScript = spawnSync("script", ["--version"]).status === 0;
-  test.runIf(hasScript)("shows a live table on a terminal", async ({ sandbox }) => {
+  test.runIf(hasScript)("start shows a live status table on a terminal", async ({ sandbox }) => {
     const { port, words } = await place(sandbox);
     const words_ = ["start", ...words].map((word) => `'${word}'`).join(" ");
     const terminal = sandbox.run("script", "script", ["-qec", `npx raft-lite ${words_}`, "/dev/null"], {
@@ -195,7 +197,9 @@ describe.concurrent("start", () => {
 });
 
 describe("status and command", () => {
-  test("with all, without one, without a quorum", async ({ sandbox }) => {
+  test("status and command report correctly with all nodes up, with one down, and without a quorum", async ({
+    sandbox,
+  }) => {
     const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const leader = await cluster.leader();

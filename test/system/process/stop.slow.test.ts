@@ -73,7 +73,7 @@ test.concurrent.for([
   ["leader", "SIGINT"],
   ["follower", "SIGTERM"],
 ] as const)(
-  "a clean stop of the %s (%s) answers or refuses everything",
+  "during a clean stop of the %s (%s), every request is either completed or rejected",
   async ([role, signal], { sandbox }) => {
     const cluster = await sandbox.cluster("ABC");
     cluster.start();
@@ -109,7 +109,7 @@ test.concurrent("all nodes stop at once, and a node whose peers are gone stops t
   expect(await leader.process.ended(STOPPED_WITHIN_MS)).toEqual({ code: 0, signal: null });
 });
 
-test.concurrent("a second CTRL+C ends it at once, and nothing acknowledged is lost by that", async ({
+test.concurrent("a second CTRL+C stops a node immediately, and loses no acknowledged write", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");

@@ -2,7 +2,9 @@ import { join } from "node:path";
 import { exerciseTally } from "../../package/support/tally-cluster.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 
-test("the example counts and queues everything once, through kill -9", async ({ sandbox }) => {
+test("the tally example counts and queues every request exactly once, despite kill -9", async ({
+  sandbox,
+}) => {
   const words = [
     "--import",
     join(CHECKOUT, "scripts/use-sources.ts"),

@@ -75,7 +75,7 @@ test("both ports serve clients without a certificate, and refuse plain HTTP", as
   );
 });
 
-test("a watcher gets its change, also with a request behind it, and its hang-up ends the wait", async ({
+test("over TLS, a blocking read returns its change even with a pipelined request, and ends on disconnect", async ({
   sandbox,
 }) => {
   const node = await start(sandbox, "A", { tls: (await writeSet(sandbox.directory, own)).files });
@@ -111,7 +111,9 @@ test("a watcher gets its change, also with a request behind it, and its hang-up 
   leaving.destroy();
 });
 
-test("the nodes' routes refuse untrusted callers, also in a resumed session", async ({ sandbox }) => {
+test("the peer routes reject callers without a trusted certificate, even in a resumed TLS session", async ({
+  sandbox,
+}) => {
   const { files, pem } = await writeSet(sandbox.directory, own);
   const { url } = await start(sandbox, "A", { tls: files });
   for (const shown of [
@@ -136,7 +138,9 @@ test("the nodes' routes refuse untrusted callers, also in a resumed session", as
   expect(await ask(`${url}/raft`, { agent, method: "POST" })).toMatchObject({ status: 403, isResumed: true });
 });
 
-test("peers get streams, and a withdrawn CA loses its connections and sessions", async ({ sandbox }) => {
+test("peers get streams over TLS, and removing a CA ends its connections and TLS sessions", async ({
+  sandbox,
+}) => {
   const { files, pem } = await writeSet(sandbox.directory, own);
   const node = await start(sandbox, "A", { tls: files });
   const tls = new NodeTls(files, () => {});
@@ -156,7 +160,9 @@ test("peers get streams, and a withdrawn CA loses its connections and sessions",
   expect((await transport.post(node.url, "{}", 30_000)).status).toBe(400);
 });
 
-test("no call goes in the clear without being allowed, or after a bad certificate", async ({ sandbox }) => {
+test("no RPC falls back to plaintext unless that is allowed, and never after a bad certificate", async ({
+  sandbox,
+}) => {
   const { files } = await writeSet(sandbox.directory, own);
   const plain = await start(sandbox, "A", {});
   const other = await writeSet(sandbox.folder("other"), foreign);
@@ -179,7 +185,7 @@ test("no call goes in the clear without being allowed, or after a bad certificat
   }
 });
 
-test("a misspelt or incomplete setting starts no node", async ({ sandbox }) => {
+test("a misspelt or incomplete TLS setting prevents the node from starting", async ({ sandbox }) => {
   const { caFile, ...rest } = (await writeSet(sandbox.directory, own)).files;
   const misspelt = { ...rest, ca: caFile };
   await expect(start(sandbox, "A", { tls: misspelt })).rejects.toMatchObject({ code: "wrong-usage" });
@@ -209,7 +215,7 @@ test("a node that waits for disk space says so over TLS", async ({ sandbox }) =>
   }
 });
 
-test("a cluster changes to TLS node by node, and takes writes while each is away", async ({ sandbox }) => {
+test("a cluster switches to TLS one node at a time, and accepts writes throughout", async ({ sandbox }) => {
   const { files } = await writeSet(sandbox.directory, own);
   const ports = await sandbox.ports(4);
   // A has no list, so it knows the others by their http:// addresses in the log.

@@ -15,7 +15,7 @@ async function outcome(running: Running): Promise<string> {
   return `${(await running.ended()).code}: ${running.stdout}${running.stderr}`;
 }
 
-test("three nodes with TLS serve all commands, and never let in a foreign certificate", async ({
+test("three nodes with TLS serve every CLI command, and reject a certificate from another CA", async ({
   sandbox,
 }) => {
   const cli = (line: string, env = {}) =>

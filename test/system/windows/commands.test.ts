@@ -57,7 +57,9 @@ describe.skipIf(!hasWine)("on Windows", () => {
     return { run, port, url: urlOf(port) };
   }
 
-  test("the README: start, a write, a partition, a kill, CTRL+C, afresh", async ({ sandbox }) => {
+  test("the README's steps work on Windows: start, write, partition, kill, CTRL+C and reset", async ({
+    sandbox,
+  }) => {
     const ports = await sandbox.ports(3);
     const [first] = ports as [number];
     const url = urlOf(first);
@@ -100,7 +102,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     expect(readdirSync(join(sandbox.directory, "my state"))).toEqual([]);
   });
 
-  test("backup, restore, the lines that it prints, members, and a leader's hand-over", async ({
+  test("backup, restore and its printed commands, members and leadership transfer work on Windows", async ({
     sandbox,
   }) => {
     const old = await singleNode(sandbox);
@@ -138,7 +140,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     await joiner.prints(/Leader N hands over/);
   });
 
-  test("lock runs a batch file with its arguments, and ends a command's tree when the lock is lost", async ({
+  test("lock runs a batch file with its arguments, and kills the process tree when the lock is lost", async ({
     sandbox,
   }) => {
     const { url } = await singleNode(sandbox);
@@ -159,7 +161,9 @@ describe.skipIf(!hasWine)("on Windows", () => {
     await freed(port);
   });
 
-  test("certs, its printed flags, and a renewal beside a running node", async ({ sandbox }) => {
+  test("on Windows, certs prints working flags and renews a running node's certificate", async ({
+    sandbox,
+  }) => {
     const made = await wine.raftLite(sandbox, "certs", "my certs", "--hosts", "127.0.0.1").succeeds();
     const [port] = await sandbox.ports(1);
     const flags = /^Nodes: +(.*)$/m.exec(made)![1];
@@ -200,7 +204,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     expect(table).toContain(`"${name}",passed`);
   });
 
-  test("startNode in a program of one's own", async ({ sandbox }) => {
+  test("startNode works in an application on Windows", async ({ sandbox }) => {
     const entry = `file:///${onDriveZ(join(CHECKOUT, "exports/node-host.ts"))}`;
     const program = `
       const { startNode } = await import(${JSON.stringify(entry)});
@@ -209,7 +213,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     await wine.node(sandbox, ["program.mjs"]).succeeds();
   });
 
-  test("what Windows cannot do is refused in one line", async ({ sandbox }) => {
+  test("commands and paths that Windows does not support fail with a one-line error", async ({ sandbox }) => {
     const refusals = [
       [["service", "--id", "A"], /^raft-lite: .*systemd.*Linux/],
       [

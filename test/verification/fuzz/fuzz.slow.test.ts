@@ -13,7 +13,7 @@ const stepsPerRun = 200;
 const STATUSES = [200, 400, 401, 403, 404, 405, 409, 413, 503];
 const MAX_ROUNDS = 3;
 
-test("no request breaks a node, and none that is refused changes anything", {
+test("no fuzzed request breaks a node, and no rejected request changes any state", {
   timeout: 3_600_000,
 }, async () => {
   const seen = new Map(STATUSES.map((status) => [status, 0]));

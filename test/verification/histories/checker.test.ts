@@ -57,13 +57,13 @@ test("a linearizable history with enough operations, overlap and leader changes 
   expect(code).toBe(0);
 });
 
-test("a history with a lost write is refused, and the output names the read", async () => {
+test("the checker rejects a history with a lost write, and names the offending read", async () => {
   const { code, stdout } = await check("lost", recorded(busy([1200, 1201, read("a/1"), found(301)])));
   expect(code).toBe(1);
   expect(stdout).toMatch(/NOT LINEARIZABLE\nREAD a\/1 of client 600 at A was answered with \[\] at 301/);
 });
 
-test("a stale read is refused, whichever index it bears", async () => {
+test("the checker rejects a stale read, whichever index the read reports", async () => {
   for (const [name, stale] of [
     ["old", found(300, "a/1=v298@300")],
     ["new", found(301, "a/1=v298@300")],
@@ -75,7 +75,7 @@ test("a stale read is refused, whichever index it bears", async () => {
   }
 });
 
-test("a history without a change of leader, a short one, and one in which nothing overlaps do not count", async () => {
+test("a history does not count as evidence if it is short, has no leader change or has no concurrency", async () => {
   const lonely = busy().map((call, at) => ({ ...call, invokedAt: 2 * at, endedAt: 2 * at + 1 }));
   for (const [name, thin] of [
     ["leader", recorded(busy(), 0)],
@@ -97,7 +97,7 @@ test.each([
   ["number", "5", 'is no recorded history ("format": "raft-lite history 1")'],
   ["other", { ...recorded([]), format: "raft-lite history 2" }, "is no recorded history"],
   ["call", { ...recorded([]), calls: [{ node: "A" }] }, "call 0 is none"],
-])("what is no history is refused with one line: %s", async (name, content, says) => {
+])("--judge rejects an invalid history file in one line: %s", async (name, content, says) => {
   const { code, stdout, stderr } =
     content === undefined
       ? await histories("--judge", join(directory, "none.json"))
@@ -107,7 +107,7 @@ test.each([
   expect(stderr).toContain(says);
 });
 
-test("wrong usage is one line, then the usage, and exit 2", async () => {
+test("a usage error in histories prints one line and the usage, and exits with 2", async () => {
   const { code, stdout, stderr } = await histories("--count", "0");
   expect([code, stdout]).toEqual([2, ""]);
   expect(stderr).toMatch(

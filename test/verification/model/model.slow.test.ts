@@ -30,14 +30,20 @@ const REACHED: Readonly<Record<string, readonly string[]>> = {
   "reads among five": ["elected commits", "follower reads"],
 };
 
-test.each(Object.entries(scopes))("no promise is broken in %s", (name, bounds) => {
-  const { violation, complete, voters, reached, states, transitions, depth, seconds } = explore(Raft, bounds);
-  const count = (value: number) => Math.round(value).toLocaleString("en");
-  console.log(
-    `${name}: ${count(states)} states, ${count(transitions)} steps, ${depth} deep; ${count(states / seconds)} states a second`,
-  );
-  expect(violation).toBeNull();
-  expect(complete).toBe(true);
-  expect(voters).toEqual(VOTERS[name] ?? ["ABC"]);
-  expect(reached).toEqual(expect.arrayContaining([...(REACHED[name] ?? [])]));
-});
+test.each(Object.entries(scopes))(
+  'the model checker finds no invariant violation in the scope "%s"',
+  (name, bounds) => {
+    const { violation, complete, voters, reached, states, transitions, depth, seconds } = explore(
+      Raft,
+      bounds,
+    );
+    const count = (value: number) => Math.round(value).toLocaleString("en");
+    console.log(
+      `${name}: ${count(states)} states, ${count(transitions)} steps, ${depth} deep; ${count(states / seconds)} states a second`,
+    );
+    expect(violation).toBeNull();
+    expect(complete).toBe(true);
+    expect(voters).toEqual(VOTERS[name] ?? ["ABC"]);
+    expect(reached).toEqual(expect.arrayContaining([...(REACHED[name] ?? [])]));
+  },
+);

@@ -4,7 +4,7 @@ import { explore } from "./explore.ts";
 import { scopes } from "./scopes.ts";
 
 test.each(["elections with pre-votes", "reads at a replaced leader"] as const)(
-  "no promise is broken in %s (model.slow.test.ts: in all scopes)",
+  'the model checker finds no invariant violation in the scope "%s" (model.slow.test.ts runs all scopes)',
   (name) => {
     const { violation, complete } = explore(Raft, scopes[name]);
     expect({ violation, complete }).toEqual({ violation: null, complete: true });

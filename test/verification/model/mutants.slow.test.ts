@@ -30,7 +30,7 @@ test.concurrent.each([
   ["core-resumed-rounds-from-zero", "reads at a resumed leader", "reads are linearizable"],
   ["core-request-confirms-without-quorum", "reads at a learner", "reads are linearizable"],
   ["core-request-confirms-without-quorum", "reads among five", "reads are linearizable"],
-])("%s is caught in %s: %s", async (name, scope, rule) => {
+])('the model checker catches the mutant %s in the scope "%s" by the rule %s', async (name, scope, rule) => {
   using faulty = mutant(name);
   const { violation } = await explored(join(faulty.directory, "shared/raft/raft.ts"), scope);
   expect(violation?.rule).toBe(rule);

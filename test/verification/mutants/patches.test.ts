@@ -6,7 +6,7 @@ import { hasGit } from "../../support/machine.ts";
 
 const patches = readdirSync(import.meta.dirname).filter((name) => name.endsWith(".patch"));
 
-test.skipIf(!hasGit()).each(patches)("%s fits the sources", (name) => {
+test.skipIf(!hasGit()).each(patches)("the mutant patch %s applies to the sources", (name) => {
   const args = ["apply", "--check", "--whitespace=nowarn", join(import.meta.dirname, name)];
   const { status, stderr } = spawnSync("git", args, {
     cwd: join(import.meta.dirname, "../../.."),

@@ -7,7 +7,7 @@ import { LOCATIONS } from "../../../worker/platform/locations.ts";
 const SECRET = "s".repeat(32);
 
 describe("a configuration", () => {
-  it("is three objects beating twice a second where nothing is set", () => {
+  it("the default configuration is three Durable Objects with a 500 ms heartbeat", () => {
     expect(readConfig({})).toEqual({
       nodes: ["A", "B", "C"].map((id) => ({ id, url: null, location: null })),
       replacements: new Map(),
@@ -26,20 +26,20 @@ describe("a configuration", () => {
     });
   });
 
-  it("takes an IP address under wrangler dev, where the Worker has one too", () => {
+  it("RAFT_NODES accepts an IP address if RAFT_URL has one too, as under wrangler dev", () => {
     const RAFT_NODES = "A=do,C=http://127.0.0.1:8002";
     const settings = { RAFT_NODES, RAFT_SECRET: SECRET, RAFT_URL: "http://127.0.0.1:8787" };
     expect(readConfig(settings).nodes[1]).toMatchObject({ id: "C", url: "http://127.0.0.1:8002" });
   });
 
-  it("names new nodes that take the place of others", () => {
+  it("RAFT_REPLACE maps new nodes to the nodes that they replace", () => {
     const RAFT_NODES = "A=do,B=do,D=do";
     expect(readConfig({ RAFT_NODES, RAFT_REPLACE: "D=C" }).replacements).toEqual(new Map([["D", "C"]]));
     for (const RAFT_REPLACE of ["E=C", "D=D", "D"])
       expect(() => readConfig({ RAFT_NODES, RAFT_REPLACE })).toThrow(/RAFT_REPLACE/);
   });
 
-  it("places objects, and knows nodes elsewhere", () => {
+  it("readConfig parses location hints and the URLs of external nodes", () => {
     const { nodes, url } = readConfig({
       RAFT_NODES: " A=do, B=do,C=HTTPS://node.example/raft/ ",
       RAFT_LOCATIONS: "A=weur,B=apac-ne",
@@ -54,13 +54,13 @@ describe("a configuration", () => {
     expect(url).toBe("https://edge.example");
   });
 
-  it("reads the time until quiet and the election priority", () => {
+  it("readConfig parses RAFT_QUIESCE_AFTER and RAFT_ELECTION_PRIORITY", () => {
     const given = readConfig({ RAFT_QUIESCE_AFTER: "off", RAFT_ELECTION_PRIORITY: "low" });
     expect(given).toMatchObject({ quiesceAfterMs: 0, electionPriority: "low" });
     expect(readConfig({ RAFT_QUIESCE_AFTER: "60000" }).quiesceAfterMs).toBe(60_000);
   });
 
-  it("knows sites whose pages may ask, and names", () => {
+  it("readConfig parses RAFT_ALLOW_ORIGIN and RAFT_HOST_NAME", () => {
     const given = { RAFT_ALLOW_ORIGIN: "https://a.example, https://b.example", RAFT_HOST_NAME: "raft.lan" };
     expect(readConfig(given)).toMatchObject({
       allowOrigins: ["https://a.example", "https://b.example"],
@@ -69,7 +69,7 @@ describe("a configuration", () => {
     expect(() => readConfig({ RAFT_ALLOW_ORIGIN: "" })).toThrow(/^RAFT_ALLOW_ORIGIN is empty/);
   });
 
-  it("knows every location of the platform", () => {
+  it("RAFT_LOCATIONS accepts every Cloudflare location hint", () => {
     for (const where of LOCATIONS) {
       expect(readConfig({ RAFT_LOCATIONS: `B=${where}` }).nodes[1]?.location).toBe(where);
     }
@@ -85,7 +85,7 @@ describe("a configuration", () => {
       { RAFT_LAB_TIMING: "1", RAFT_HEARTBEAT: "100" },
       { electionTimeoutMinMs: 300, waitsToFound: true },
     ],
-  ])("lets %o fit the rest", (settings, timings) => {
+  ])("readConfig derives the remaining timings from %o", (settings, timings) => {
     expect(readConfig(settings).timings).toMatchObject(timings);
   });
 
@@ -200,7 +200,7 @@ describe("a configuration", () => {
     ["an empty secret", { RAFT_SECRET: "" }, /RAFT_SECRET is empty/],
     ["an empty token", { RAFT_TOKEN: "" }, /RAFT_TOKEN is empty/],
     ["control characters", { RAFT_LOG: "\u001b[2J" }, /^RAFT_LOG: "\\u001b\[2J" is none of/],
-  ])("names %s and how to fix it", (_, settings, message) => {
+  ])("readConfig rejects a bad setting and explains the fix: %s", (_, settings, message) => {
     const error = thrownBy(() => readConfig(settings));
     expect(error).toBeInstanceOf(RaftLiteError);
     expect(error).toMatchObject({ code: "bad-configuration", status: 500, details: { outcome: "none" } });
@@ -208,7 +208,7 @@ describe("a configuration", () => {
     expect((error as Error).message).not.toContain("\n");
   });
 
-  it("never shows a secret, not even a wrong one", () => {
+  it("a configuration error never includes a secret, even an invalid one", () => {
     for (const settings of [{ RAFT_SECRET: "hush hush" }, { RAFT_TOKEN: "hush hush" }]) {
       expect(String(thrownBy(() => readConfig(settings)))).not.toContain("hush");
     }

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { loadEnvironment } from "../../../worker/config/load-environment.ts";
 
-test("a Worker accepts doubtful punctuation in its credentials, and warns once for each", () => {
+test("a Worker accepts credentials with suspicious punctuation, and warns once for each", () => {
   const warned = vi.spyOn(console, "warn").mockImplementation(() => undefined);
   onTestFinished(() => warned.mockRestore());
   const token = `admin ${"7e".repeat(16)}; all`;

@@ -4,7 +4,7 @@ import { RELOAD_REASON } from "../../../shared/groups/reload.ts";
 import { claimStorage } from "../../../worker/durable-object/claim-storage.ts";
 import { testEnv } from "../support/cluster.ts";
 
-it("a second claim of a storage aborts the object, also from a module that was evaluated again", async () => {
+it("claiming a storage twice aborts the Durable Object, even from a reloaded module", async () => {
   vi.resetModules();
   const again = await import("../../../worker/durable-object/claim-storage.ts");
   expect(again.claimStorage).not.toBe(claimStorage);

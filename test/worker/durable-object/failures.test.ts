@@ -15,7 +15,7 @@ import { faultsOf } from "../support/faulty-object.ts";
 const why = new RaftLiteError("failed", "it failed", { status: 503 });
 
 describe("a node that has failed", () => {
-  it("backs off twice as long each time, up to a limit", () => {
+  it("a failed node's backoff doubles with each failure, up to a limit", () => {
     const failures = new Failures();
     let now = 1_000_000;
     for (let backoff = FIRST_BACKOFF_MS; backoff < MAX_BACKOFF_MS; backoff *= 2) {
@@ -28,7 +28,7 @@ describe("a node that has failed", () => {
     expect(failures.refusal("B", now)).toBeNull();
   });
 
-  it("resets the backoff after a long time without failure, or an explicit start", () => {
+  it("the backoff resets after a long time without failure, or on an explicit start", () => {
     const failures = new Failures();
     failures.record("A", why, 0);
     expect(failures.record("A", why, FORGET_FAILURES_MS - 1)).toBe(2 * FIRST_BACKOFF_MS);
@@ -38,31 +38,34 @@ describe("a node that has failed", () => {
     expect(failures.record("A", why, 2 * FORGET_FAILURES_MS)).toBe(FIRST_BACKOFF_MS);
   });
 
-  it("does not back off for an hour because the clock was set back by one", () => {
+  it("setting the clock back by an hour does not extend a backoff", () => {
     const failures = new Failures();
     failures.record("A", why, 3_600_000);
     expect(failures.refusal("A", 0)).toBeNull();
   });
 
-  it.each(["opening", "running"] as const)("and died without a word while %s is forgiven once", (state) => {
-    const failures = new Failures();
-    let now = 1_000_000;
-    expect(failures.recordRestart("A", why, now)).toBeNull();
-    failures[state]("A", now);
-    expect(failures.recordRestart("A", why, now)).toBeNull();
-    expect(failures.refusal("A", now)).toBeNull();
-    for (const backoff of [2 * FIRST_BACKOFF_MS, 4 * FIRST_BACKOFF_MS]) {
-      failures[state]("A", now);
-      expect(failures.recordRestart("A", why, ++now)).toBe(backoff);
-      // Made again once more during its backoff: that is no other failure.
+  it.each(["opening", "running"] as const)(
+    "the first unexplained crash while %s causes no backoff",
+    (state) => {
+      const failures = new Failures();
+      let now = 1_000_000;
       expect(failures.recordRestart("A", why, now)).toBeNull();
-      expect(failures.refusal("A", now + backoff - 1)).toBe(why);
-      now += backoff;
+      failures[state]("A", now);
+      expect(failures.recordRestart("A", why, now)).toBeNull();
       expect(failures.refusal("A", now)).toBeNull();
-    }
-  });
+      for (const backoff of [2 * FIRST_BACKOFF_MS, 4 * FIRST_BACKOFF_MS]) {
+        failures[state]("A", now);
+        expect(failures.recordRestart("A", why, ++now)).toBe(backoff);
+        // Made again once more during its backoff: that is no other failure.
+        expect(failures.recordRestart("A", why, now)).toBeNull();
+        expect(failures.refusal("A", now + backoff - 1)).toBe(why);
+        now += backoff;
+        expect(failures.refusal("A", now)).toBeNull();
+      }
+    },
+  );
 
-  it("and died silently backs off no longer than the given limit", () => {
+  it("the backoff after unexplained crashes stays within the given limit", () => {
     const failures = new Failures();
     const backoffs = Array.from({ length: 5 }, (_, now) => {
       failures.running("A", now);
@@ -73,7 +76,7 @@ describe("a node that has failed", () => {
     expect(failures.refusal("A", 4 + SHORT_BACKOFF_MS)).toBeNull();
   });
 
-  it("may lose its memory when it has run for a while", () => {
+  it("a restart after a period of stable running does not count as a failure", () => {
     const failures = new Failures();
     for (let now = 0, time = 0; time < 5; time++) {
       failures.running("A", now);
@@ -116,8 +119,8 @@ async function hammer(name: string, ms: number): Promise<number> {
   return calls;
 }
 
-describe("an object", () => {
-  it("that could not be opened is opened again by its alarm", async () => {
+describe("a Durable Object", () => {
+  it("a Durable Object that failed to open retries when its alarm fires", async () => {
     const faults = faultsOf("alone");
     faults.failing = /CREATE TABLE/;
     expect((await put("alone")).code).toBe("failed");
@@ -130,7 +133,7 @@ describe("an object", () => {
     expect((await ask("alone", "/status")).status).toBe(200);
   });
 
-  it.concurrent("that could not be opened is opened again after a while, by the next call", async () => {
+  it.concurrent("a Durable Object that failed to open retries on the first request after its backoff", async () => {
     const faults = faultsOf("unreadable");
     faults.failing = /SELECT.*FROM hard_state|CREATE TABLE/s;
     expect(await put("unreadable")).toEqual({ status: 503, code: "failed", outcome: "none" });
@@ -143,7 +146,7 @@ describe("an object", () => {
     await answers("unreadable");
   });
 
-  it.concurrent("that cannot write dies, and is not opened and killed again and again", async () => {
+  it.concurrent("a Durable Object that cannot write aborts, and backs off instead of crash-looping", async () => {
     const faults = faultsOf("full");
     await answers("full");
     expect(faults.openings).toBe(1);
@@ -159,7 +162,7 @@ describe("an object", () => {
     await answers("full");
   });
 
-  it.concurrent("that is killed silently while it opens is not opened again and again", async () => {
+  it.concurrent("a Durable Object that is silently killed while opening backs off instead of crash-looping", async () => {
     const faults = faultsOf("killed");
     faults.isKilledBySync = true;
     const calls = await hammer("killed", 2.5 * FIRST_BACKOFF_MS);
@@ -172,7 +175,7 @@ describe("an object", () => {
     await answers("killed");
   });
 
-  it.concurrent("that is killed silently and has a small storage backs off only for a short time", async () => {
+  it.concurrent("a silently killed Durable Object with little data backs off only briefly", async () => {
     const faults = faultsOf("small");
     const logged = vi.spyOn(console, "error");
     const backoffs = () =>
@@ -187,7 +190,7 @@ describe("an object", () => {
     logged.mockRestore();
   });
 
-  it.concurrent("that takes long to open says so, and may be stopped meanwhile", async () => {
+  it.concurrent("a Durable Object that is slow to open responds with 503 opening, and can be stopped meanwhile", async () => {
     const faults = faultsOf("slow");
     const syncing = Promise.withResolvers<void>();
     faults.syncing = syncing.promise;
@@ -207,7 +210,7 @@ describe("an object", () => {
     await answers("slow");
   });
 
-  it("that backs off is started at once by chaos/start", async () => {
+  it("chaos/start ends a Durable Object's backoff immediately", async () => {
     const faults = faultsOf("urgent");
     faults.failing = /CREATE TABLE/;
     expect((await put("urgent")).code).toBe("failed");
@@ -218,7 +221,7 @@ describe("an object", () => {
     expect((await ask("urgent", "/status")).status).toBe(200);
   });
 
-  it("that was awake is so again, also where its alarm has rung while it took long to open", async () => {
+  it("a Durable Object that was awake restarts awake, even if its alarm fired during a slow open", async () => {
     const stub = () => testEnv.FAULTY.getByName("rung");
     // What binds it to its cluster is stored with the second.
     await answers("rung");

@@ -29,8 +29,8 @@ function alarmOver(stored: number | null = null, mayBeProgram = false) {
   };
 }
 
-describe("an object's alarm", () => {
-  it("costs no row without a reason, and none for a reason that it serves already", () => {
+describe("a Durable Object's alarm", () => {
+  it("the alarm is not written when it is unneeded, or when the pending alarm suffices", () => {
     const { alarm, writes } = alarmOver();
     alarm.follow("none", now);
     alarm.follow("timers", now);
@@ -41,7 +41,7 @@ describe("an object's alarm", () => {
     expect(writes).toEqual([BACKSTOP_MS, null]);
   });
 
-  it("calls a member that is behind after a minute, then at doubled pauses up to a day", () => {
+  it("the alarm retries a lagging member after a minute, then at doubling intervals up to a day", () => {
     const { alarm, writes } = alarmOver();
     const written = now;
     for (let attempt = 0; attempt < 13; attempt++) {
@@ -56,13 +56,13 @@ describe("an object's alarm", () => {
     ]);
   });
 
-  it("comes forward after a new entry", () => {
+  it("a new entry moves the alarm for a lagging member earlier", () => {
     const { alarm, writes } = alarmOver(now + 1000 * MINUTE);
     alarm.follow("member-behind", now);
     expect(writes).toEqual([MINUTE]);
   });
 
-  it("rings at once after a deep call, wakes nothing for that, and then serves its reason again", () => {
+  it("a deep RPC fires the alarm immediately without waking the node, and the previous alarm is then restored", () => {
     const { alarm, writes } = alarmOver(now + MINUTE);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD);
     expect([alarm.requestDepth.next, writes]).toEqual([DEPTH_RESET_THRESHOLD + 1, []]);
@@ -76,7 +76,7 @@ describe("an object's alarm", () => {
     ["it rings", (alarm) => alarm.ring()],
     ["a request comes", (alarm) => alarm.requestDepth.recordRequest()],
     ["a shallow call comes", (alarm) => alarm.requestDepth.record(DEPTH_RESET_THRESHOLD - 1)],
-  ])("holds back a call that would be too deep until %s", async (_, restart) => {
+  ])("an RPC that would exceed the depth limit is held until %s", async (_, restart) => {
     const { alarm } = alarmOver();
     const call = () => alarm.requestDepth.withinDepthLimit(async () => alarm.requestDepth.next);
     alarm.requestDepth.record(13);
@@ -93,7 +93,7 @@ describe("an object's alarm", () => {
     expect(await held).toBeLessThanOrEqual(stated);
   });
 
-  it("rings at once for the depth also after the clock was set back", () => {
+  it("the alarm that resets the RPC depth fires immediately even after the clock is set back", () => {
     const { alarm, writes } = alarmOver();
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     now -= 60 * MINUTE;
@@ -101,7 +101,7 @@ describe("an object's alarm", () => {
     expect(writes).toEqual([0, 0]);
   });
 
-  it("wakes the node if its reason has come due while it was set for the depth", () => {
+  it("an alarm set to reset the RPC depth also wakes the node if the node's own alarm is due", () => {
     const { alarm } = alarmOver(now + 10);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     now += 10;
@@ -109,8 +109,8 @@ describe("an object's alarm", () => {
   });
 });
 
-describe("the program's time in an object's alarm", () => {
-  it("is stored if it is the earlier one, and neither time clears the other", () => {
+describe("the application's alarm time in a Durable Object", () => {
+  it("the earlier of the application's and the node's alarm times is stored, and neither clears the other", () => {
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(now + 5 * MINUTE);
     alarm.follow("awake", now);
@@ -121,7 +121,7 @@ describe("the program's time in an object's alarm", () => {
     expect(writes).toEqual([5 * MINUTE, BACKSTOP_MS, 5 * MINUTE, BACKSTOP_MS, 1000, BACKSTOP_MS]);
   });
 
-  it("explains a found alarm, which is then no reason of the node and costs no row", () => {
+  it("a stored alarm that matches the application's time is attributed to the application, and not rewritten", () => {
     const { alarm, writes } = alarmOver(now + MINUTE, true);
     alarm.follow("none", now);
     expect(alarm.setProgramTime(now + MINUTE)).toBe(false);
@@ -130,13 +130,16 @@ describe("the program's time in an object's alarm", () => {
     expect(writes).toEqual([null]);
   });
 
-  it.each([null, 2 * MINUTE])("leaves a found alarm to the node if the program asks for %s", (aheadMs) => {
-    const { alarm, writes } = alarmOver(now + MINUTE, true);
-    expect(alarm.setProgramTime(aheadMs && now + aheadMs)).toBe(true);
-    expect([alarm.isPending, writes]).toEqual([true, []]);
-  });
+  it.each([null, 2 * MINUTE])(
+    "a stored alarm is attributed to the node if the application's time differs (%s)",
+    (aheadMs) => {
+      const { alarm, writes } = alarmOver(now + MINUTE, true);
+      expect(alarm.setProgramTime(aheadMs && now + aheadMs)).toBe(true);
+      expect([alarm.isPending, writes]).toEqual([true, []]);
+    },
+  );
 
-  it("rings again while it stays due, at pauses that rise to an hour and survive an eviction", () => {
+  it("an application alarm that stays due fires again, with a backoff of up to an hour that survives eviction", () => {
     const due = now;
     const pauses: number[] = [];
     for (let ring = 0; ring < 12; ring++) {
@@ -154,7 +157,7 @@ describe("the program's time in an object's alarm", () => {
     expect(pauses).toEqual([10, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600, 3600]);
   });
 
-  it("does not keep a pause that began while the clock was ahead, also after an eviction", () => {
+  it("an alarm backoff that began while the clock was ahead is discarded, even after an eviction", () => {
     const due = now;
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(due);
@@ -170,14 +173,14 @@ describe("the program's time in an object's alarm", () => {
     expect(next.writes).toEqual([10_000]);
   });
 
-  it("counts the age of a time long past from the entry that has set it", () => {
+  it("the backoff for an alarm time far in the past counts from the entry that set it", () => {
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(0);
     alarm.ring(now - 500);
     expect(writes).toEqual([1 - now, 10_000]);
   });
 
-  it("is not taken for a reset of the depth when both are due", () => {
+  it("a due application alarm is not mistaken for a reset of the RPC depth", () => {
     const { alarm } = alarmOver();
     alarm.setProgramTime(now);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);

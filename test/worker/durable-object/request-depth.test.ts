@@ -27,7 +27,7 @@ async function leaderAtLimit(lateMs: number) {
   return { leader, follower: id, hasRung: () => alarmsSet > 1 };
 }
 
-it("a leader at the limit of depth makes no refused call while its alarm is late", async () => {
+it("a leader at the RPC depth limit does not exceed it while its alarm is late", async () => {
   const { hasRung } = await leaderAtLimit(1000);
   await until("the alarm has rung", async () => hasRung() || undefined);
   expect(refusedCalls).toEqual([]);
@@ -35,7 +35,7 @@ it("a leader at the limit of depth makes no refused call while its alarm is late
   expect((await command("SET x=1")).status).toBe(200);
 });
 
-it("the Worker's question for the leader restarts the count", async () => {
+it("the Worker's raftLeader() request resets the RPC depth", async () => {
   const { leader, follower } = await leaderAtLimit(60_000);
   await (stubOf(leader) as unknown as LeaderSource).raftLeader();
   // Only the follower is asked, because a request to the leader would restart the count too.

@@ -61,14 +61,14 @@ const FOLLOWS_B = { leader: "B" } as const;
 const ALL_FOLLOW_B = { A: FOLLOWS_B, B: FOLLOWS_B, C: FOLLOWS_B };
 const LENGTH_2 = { "content-length": "2" };
 
-describe("the Worker in front", () => {
-  it("serves the simulator", async () => {
+describe("the front Worker", () => {
+  it("the front Worker serves the simulator page", async () => {
     const { get } = frontOver({ A: "dead", B: "dead", C: "dead" });
     for (const path of ["/sim", "/sim/", "/B/sim"])
       expect(await (await get(path)).text(), path).toContain("<title>Raft Lite simulator");
   });
 
-  it("leaves a node named sim its path", async () => {
+  it("a node named sim takes precedence over the simulator's path", async () => {
     const { get } = frontOver({ sim: FOLLOWS_B, B: FOLLOWS_B }, { RAFT_NODES: "sim=do,B=do" });
     expect(await (await get("/sim")).text()).toBe("from sim");
   });
@@ -81,7 +81,7 @@ describe("the Worker in front", () => {
     ["/A/", "A GET /"],
     ["/A?log=3", "A GET /?log=3"],
     ["/A//status", "A GET //status"],
-  ])("takes the name off %s", async (path, expected) => {
+  ])("the front Worker strips the node id from %s", async (path, expected) => {
     const { asked, get } = frontOver(ALL_FOLLOW_B);
     expect(await (await get(path)).text()).toBe(`from ${expected[0]}`);
     expect(asked).toEqual([expected]);
@@ -97,14 +97,14 @@ describe("the Worker in front", () => {
     ["/raft/", "A GET /"],
     ["/raft/raft", "A GET /raft"],
     ["/raft/tally/all", "A GET /tally/all"],
-  ])("takes the path that it is served under off %s", async (path, expected) => {
+  ])("the front Worker strips its path prefix from %s", async (path, expected) => {
     const { asked, get } = frontOver(ALL_FOLLOW_B, {}, { path: "/raft", routes: ["tally"] });
     expect((await get(path)).status).toBe(200);
     expect(asked).toEqual([expected]);
   });
 
   it.each(["/", "/status", "/A/status", "/rafting/A/status", "/tally", "/A/raft/status"])(
-    "refuses %s, which is not under its path",
+    "the front Worker returns 404 for %s, which is outside its path prefix",
     async (path) => {
       const { asked, get } = frontOver(ALL_FOLLOW_B, {}, { path: "/raft", routes: ["tally"] });
       const reply = await get(path);
@@ -118,7 +118,7 @@ describe("the Worker in front", () => {
     },
   );
 
-  it("does not pass on the nodes' internal headers", async () => {
+  it("the front Worker removes the nodes' internal headers from responses", async () => {
     const { get } = frontOver({ ...ALL_FOLLOW_B, C: "stopped" });
     for (const path of ["/A/status", "/C/status"]) {
       const { headers } = await get(path);
@@ -127,7 +127,7 @@ describe("the Worker in front", () => {
   });
 
   it.each(["/X/status", "/a/status", "/%41/status", "/nope", "/AA"])(
-    "refuses %s with the names",
+    "the front Worker returns 404 with the valid node ids for %s",
     async (path) => {
       const { asked, get } = frontOver(ALL_FOLLOW_B);
       const reply = await get(path);
@@ -138,7 +138,7 @@ describe("the Worker in front", () => {
     },
   );
 
-  it("causes a fault only at a named node", async () => {
+  it("a chaos request must name a node", async () => {
     const { asked, post } = frontOver(ALL_FOLLOW_B, { RAFT_CHAOS: "1" });
     const reply = await post("/chaos/stop");
     expect(reply.status).toBe(404);
@@ -146,13 +146,13 @@ describe("the Worker in front", () => {
     expect(asked).toEqual([]);
   });
 
-  it("mentions no chaos routes if they are off", async () => {
+  it("with chaos disabled, the front Worker forwards /chaos like any other path", async () => {
     const { asked, post } = frontOver(ALL_FOLLOW_B);
     await post("/chaos/stop");
     expect(asked).toEqual(["A POST /chaos/stop {}"]);
   });
 
-  it("asks the leader, once it has heard of one", async () => {
+  it("the front Worker sends requests to the leader once it knows the leader", async () => {
     const { asked, get, post } = frontOver(ALL_FOLLOW_B);
     await get("/A/health");
     await get("/status");
@@ -161,14 +161,14 @@ describe("the Worker in front", () => {
     expect(asked.slice(1).map((line) => line[0])).toEqual(["B", "B", "B"]);
   });
 
-  it("asks one after the other while it knows no leader", async () => {
+  it("the front Worker uses round robin while it knows no leader", async () => {
     const none = { leader: null };
     const { asked, get } = frontOver({ A: none, B: none, C: none });
     for (let n = 0; n < 6; n++) await get("/status");
     expect(asked.map((line) => line[0])).toEqual(["A", "B", "C", "A", "B", "C"]);
   });
 
-  it("asks another one when the leader is stopped, also for a write: it certainly did nothing", async () => {
+  it("the front Worker retries even a write at another node if the leader is stopped", async () => {
     const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B };
     const { asked, get, post } = frontOver(behaviours);
     await get("/A/health");
@@ -183,7 +183,7 @@ describe("the Worker in front", () => {
     expect(asked[3]?.[0]).toBe("C");
   });
 
-  it("asks a node that did not run only where no other one serves, until it runs again", async () => {
+  it("the front Worker tries a stopped node last until that node runs again", async () => {
     const behaviours: Record<string, Behaviour> = { A: "stopped", B: { leader: null }, C: { leader: null } };
     const { asked, get } = frontOver(behaviours);
     for (let n = 0; n < 6; n++) expect((await get("/status")).status).toBe(200);
@@ -199,13 +199,13 @@ describe("the Worker in front", () => {
     expect(await (await get("/status")).text()).toBe("from C");
   });
 
-  it("says that all are stopped when they are", async () => {
+  it("the front Worker returns 503 after finding every node stopped", async () => {
     const { asked, post } = frontOver({ A: "stopped", B: "stopped", C: "stopped" });
     expect((await post("/command", "hi", LENGTH_2)).status).toBe(503);
     expect(asked.map((line) => line[0]).sort()).toEqual(["A", "B", "C"]);
   });
 
-  it("asks another one when a node dies under a read, never under a write", async () => {
+  it("when a node crashes mid-request, the front Worker retries a read elsewhere, but never a write", async () => {
     const { asked, get, post } = frontOver({ A: "dead", B: "dead", C: { leader: "C" } });
     expect(await (await get("/v1/kv/x")).text()).toBe("from C");
     const before = asked.length;
@@ -219,14 +219,14 @@ describe("the Worker in front", () => {
     expect(asked.slice(before)).toEqual(["A POST /command {}"]);
   });
 
-  it("gives a Go client 500 when no node answers, with the outcome", async () => {
+  it("a Go client gets status 500 and the outcome when no node responds", async () => {
     const { post } = frontOver({ A: "dead", B: "dead", C: "dead" });
     const reply = await post("/command", "hi", { ...LENGTH_2, "user-agent": "Go-http-client/2.0" });
     expect(reply.status).toBe(500);
     expect(await reply.json()).toMatchObject({ code: "node-unreachable", outcome: "unknown" });
   });
 
-  it("drops what comes with a read", async () => {
+  it("the front Worker drops the body of a GET request", async () => {
     const { asked, ask } = frontOver({ A: "stopped", B: FOLLOWS_B, C: FOLLOWS_B });
     const sent = new Request("http://h/v1/kv/x", { method: "POST", body: "{}", headers: LENGTH_2 });
     // As it comes from a socket; fetch makes no such request.
@@ -237,7 +237,7 @@ describe("the Worker in front", () => {
     expect(asked).toEqual(["A GET /v1/kv/x", "B GET /v1/kv/x"]);
   });
 
-  it("passes on a body of unknown length once", async () => {
+  it("the front Worker does not retry a request with a body of unknown length", async () => {
     const { asked, post } = frontOver({ A: "stopped", B: FOLLOWS_B, C: FOLLOWS_B });
     const body = new ReadableStream({
       start(controller) {
@@ -249,7 +249,7 @@ describe("the Worker in front", () => {
     expect(asked).toEqual(["A POST /command hi"]);
   });
 
-  it("asks nodes elsewhere last", async () => {
+  it("the front Worker tries external nodes last", async () => {
     const settings = { RAFT_NODES: "C=http://c.example:1,A=do,B=do", RAFT_SECRET: "s3cret" };
     const none = { leader: null };
     const { asked, get } = frontOver({ A: none, B: none, C: none }, settings);
@@ -272,10 +272,10 @@ async function series(write: () => Promise<string>, count: number, apartMs = 0):
   return served;
 }
 
-describe.each(["call", "fetch"] as const)("the choice of a node by %s", (way) => {
+describe.each(["call", "fetch"] as const)("node selection for %s", (way) => {
   const MINUTES = 300_000;
 
-  it("is the leader, also after the leader has changed", async () => {
+  it("node selection prefers the leader, and follows a leader change", async () => {
     const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B };
     const { write } = frontOver(behaviours);
     expect(await series(write[way], 4)).toBe("ABBB");
@@ -283,13 +283,16 @@ describe.each(["call", "fetch"] as const)("the choice of a node by %s", (way) =>
     expect(await series(write[way], 4, LEADER_RECHECK_MS)).toBe("BCCC");
   });
 
-  it.each(["dead", "cut off"] as const)("avoids a node that was %s, however long ago", async (fault) => {
-    const { write } = frontOver({ A: { leader: null }, B: { leader: null }, C: fault });
-    expect(await series(write[way], 30, MINUTES)).toMatch(/^AB![AB]+$/);
-  });
+  it.each(["dead", "cut off"] as const)(
+    "node selection avoids a node that was %s, however long ago",
+    async (fault) => {
+      const { write } = frontOver({ A: { leader: null }, B: { leader: null }, C: fault });
+      expect(await series(write[way], 30, MINUTES)).toMatch(/^AB![AB]+$/);
+    },
+  );
 
   it.each(["dead", "cut off"] as const)(
-    "avoids a leader that is %s until it answers a probe",
+    "node selection avoids a leader that is %s until it answers a probe",
     async (fault) => {
       const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: fault };
       const { write } = frontOver(behaviours);
@@ -299,13 +302,13 @@ describe.each(["call", "fetch"] as const)("the choice of a node by %s", (way) =>
     },
   );
 
-  it("probes a failed leader only now and then", async () => {
+  it("a failed leader is probed only once per recheck interval", async () => {
     const { write, askedForLeader } = frontOver({ ...ALL_FOLLOW_B, B: "dead" });
     await series(write[way], 20, LEADER_RECHECK_MS / 10);
     expect(askedForLeader.filter((id) => id === "B")).toHaveLength(2);
   });
 
-  it("is the oldest failure where all nodes have failed", async () => {
+  it("if all nodes have failed, the node that failed longest ago is tried first", async () => {
     const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: "dead" };
     const { write } = frontOver(behaviours);
     expect(await series(write[way], 2)).toBe("A!");
@@ -315,15 +318,15 @@ describe.each(["call", "fetch"] as const)("the choice of a node by %s", (way) =>
     expect(await series(write[way], 2)).toBe("BB");
   });
 
-  it("uses what requests and method calls have learned from each other", async () => {
+  it("HTTP requests and method calls share what they learn about the nodes", async () => {
     const { write } = frontOver({ A: "dead", B: { leader: "C" }, C: { leader: "C" } });
     expect(await series(write[way === "call" ? "fetch" : "call"], 2)).toBe("!B");
     expect(await series(write[way], 3)).toBe("CCC");
   });
 });
 
-describe("the leader", () => {
-  it("is asked for beside a method only while it is unknown, or was named long ago", async () => {
+describe("leader discovery", () => {
+  it("a method call also queries the leader only if the leader is unknown or the information is stale", async () => {
     const { write, askedForLeader } = frontOver(ALL_FOLLOW_B);
     await series(write.call, 10);
     expect(askedForLeader).toEqual(["A"]);
@@ -331,7 +334,7 @@ describe("the leader", () => {
     expect(askedForLeader).toEqual(["A", "B"]);
   });
 
-  it("stays first for methods when it wakes up without knowing that it leads", async () => {
+  it("method calls still prefer a leader that wakes up without knowing that it leads", async () => {
     const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, C: "dead" };
     const { write } = frontOver(behaviours);
     await write.call();
@@ -339,7 +342,7 @@ describe("the leader", () => {
     expect(await series(write.call, 4, 300_000)).toBe("BBBB");
   });
 
-  it("stays first when a client goes away", async () => {
+  it("a client's abort does not count as a failure of the leader", async () => {
     const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B };
     const { write, ask } = frontOver(behaviours);
     await write.fetch();
@@ -349,7 +352,7 @@ describe("the leader", () => {
     expect(await series(write.fetch, 2)).toBe("BB");
   });
 
-  it("is probed by /health where it is elsewhere", async () => {
+  it("an external leader is probed through /health", async () => {
     const settings = { RAFT_NODES: "A=do,B=http://b.example:1,C=do", RAFT_SECRET: "s3cret" };
     const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: "dead" };
     const { write, asked } = frontOver(behaviours, settings);
@@ -359,14 +362,14 @@ describe("the leader", () => {
     expect(asked).toContain("B GET /health");
   });
 
-  it("is not waited for", async () => {
+  it("a method call does not wait for the leader query", async () => {
     const never = () => new Promise<never>(() => undefined);
     const front = new Front(readConfig({}), never, undefined, never);
     expect(await front.callMethod(({ id }) => Promise.resolve(id), false)).toBe("A");
   });
 });
 
-it("shows and logs the platform's reason, and asks each overloaded object once", async () => {
+it("the front Worker returns and logs Cloudflare's overload error, and tries each Durable Object once", async () => {
   const reason = "Durable Object is overloaded. Too many requests queued.";
   const logged = vi.spyOn(console, "error");
   const call = vi.fn(() => Promise.reject(Object.assign(new Error(reason), { overloaded: true })));
@@ -379,7 +382,7 @@ it("shows and logs the platform's reason, and asks each overloaded object once",
   expect(logged.mock.calls.join()).toContain(reason);
 });
 
-describe("a method of the program's own", () => {
+describe("calling an application's method", () => {
   const front = () => new Front(readConfig({}), () => Promise.reject(new Error("no request is made")));
   const ours = (code: string, status: number, details = {}) => ({ code, status, details, remote: true });
 
@@ -397,7 +400,7 @@ describe("a method of the program's own", () => {
   it.each([
     ["a node that is stopped", ours("stopped", 503, { outcome: "none" })],
     ["a node that finds no leader", ours("no-leader", 503, { outcome: "none" })],
-  ])("is called at the others after %s", async (_what, error) => {
+  ])("a method call is retried at the other nodes after %s", async (_what, error) => {
     expect(await askedFor(error)).toBe("ABC");
   });
 
@@ -405,7 +408,7 @@ describe("a method of the program's own", () => {
     ["an outcome that is unknown", ours("timeout", 503, { outcome: "unknown" })],
     ["an object that died", Object.assign(new Error("reset"), { durableObjectReset: true })],
     ["an object that is overloaded", Object.assign(new Error("overloaded"), { overloaded: true })],
-  ])("is called again after %s only where it may be executed twice", async (_what, error) => {
+  ])("after %s, a method call is retried only if it is marked as repeatable", async (_what, error) => {
     expect(await askedFor(error)).toBe("A");
     expect(await askedFor(error, true)).toBe("ABC");
   });
@@ -414,7 +417,7 @@ describe("a method of the program's own", () => {
     ["a refusal", ours("bad-argument", 400)],
     ["a fault of the state machine", ours("command-failed", 500, { outcome: "unknown", applied: true })],
     ["a fault of the method", Object.assign(new TypeError("x is undefined"), { remote: true })],
-  ])("is never called again after %s", async (_what, error) => {
+  ])("a method call is never retried after %s", async (_what, error) => {
     expect(await askedFor(error, true)).toBe("A");
   });
 
@@ -423,14 +426,17 @@ describe("a method of the program's own", () => {
     ["was reset under the method", { remote: true, durableObjectReset: true }, "BCBB"],
     ["has thrown the method's own error", { remote: true }, "BCAB"],
     ["has refused the arguments", ours("bad-argument", 400), "BCAB"],
-  ])("is called last only at an object that is at fault: one that %s", async (_what, error, expected) => {
-    const one = front();
-    await expect(one.callMethod(() => Promise.reject(error), false)).rejects.toBe(error);
-    const served = await series(() => one.callMethod(({ id }) => Promise.resolve(id), false), 4);
-    expect(served).toBe(expected);
-  });
+  ])(
+    "only a Durable Object's own fault moves it to the end of the order; here it %s",
+    async (_what, error, expected) => {
+      const one = front();
+      await expect(one.callMethod(() => Promise.reject(error), false)).rejects.toBe(error);
+      const served = await series(() => one.callMethod(({ id }) => Promise.resolve(id), false), 4);
+      expect(served).toBe(expected);
+    },
+  );
 
-  it("is called last at a node that did not run the last time", async () => {
+  it("a node that was stopped at the previous method call is tried last", async () => {
     const one = front();
     const asked: string[] = [];
     const call = async ({ id }: { readonly id: string }) => {

@@ -37,7 +37,7 @@ function hasNoAlarm(stage: Stage<typeof timer>): Promise<true> {
 }
 
 describe.concurrent("the alarm of a group", () => {
-  it("rings once in an evicted group, not early, and leaves no alarm", async () => {
+  it("an evicted group's alarm fires once, not early, and is then cleared", async () => {
     const { stage, runs, room } = staged();
     await room.add();
     const at = Date.now() + 4000;
@@ -48,7 +48,7 @@ describe.concurrent("the alarm of a group", () => {
     expect(await room.at()).toBe(null);
   });
 
-  it("is stored at B and C 10 s later, outlasts reads and evictions, wakes no member, and ends with a deletion", async () => {
+  it("a group's alarm is set 10 s later at B and C, survives reads and evictions quietly, and ends on deletion", async () => {
     const { stage, room } = staged();
     const at = Date.now() + HOUR;
     await room.set(at);
@@ -64,7 +64,7 @@ describe.concurrent("the alarm of a group", () => {
     await hasNoAlarm(stage);
   });
 
-  it("runs again after a throw and after a slow run that leaves the time, with a backoff that all members keep", async () => {
+  it("an alarm handler that throws or leaves the time unchanged runs again, with a backoff shared by all members", async () => {
     const { stage, runs, room } = staged(async (group, run) => {
       if (run === 1) throw new Error("the mail server is down");
       // The group has fallen asleep by then.
@@ -83,7 +83,7 @@ describe.concurrent("the alarm of a group", () => {
     expect(runs[2]!.time - runs[1]!.time).toBeGreaterThanOrEqual(3000);
   });
 
-  it("keeps its backoff over an eviction before the conversion, when no entry can hold it", async () => {
+  it("an unconverted group keeps its alarm backoff across an eviction, although no entry can store it", async () => {
     const converted = defineObject({
       legacy: counter,
       initial: () => ({ count: 0 }),
@@ -109,7 +109,7 @@ describe.concurrent("the alarm of a group", () => {
     expect([runs.length, Math.floor(pauseMs / 1000)]).toEqual([4, 8]);
   });
 
-  it("sends many commands in a row without a deeper call", async () => {
+  it("an alarm handler can send many commands without increasing the RPC depth", async () => {
     const { stage, room } = staged(async (group) => {
       for (let n = 1; n <= 40; n++) expect([await group.add(), await group.count()]).toEqual([n, n]);
       await group.set(null);
@@ -121,7 +121,7 @@ describe.concurrent("the alarm of a group", () => {
     expect(refusedCalls).toEqual([]);
   });
 
-  it("calls a group whose alarm calls back, in one run each and without a call that is too deep", async () => {
+  it("two groups whose alarm handlers call each other each run once, within the RPC depth limit", async () => {
     const started: string[] = [];
     let ended = 0;
     const stage: Stage<typeof timer> = new Stage({
@@ -139,7 +139,7 @@ describe.concurrent("the alarm of a group", () => {
     expect([refusedCalls, started.length, await stage.groups.getByName("room").count()]).toEqual([[], 2, 30]);
   });
 
-  it("forwards the commands of a member that is deposed while it runs", async () => {
+  it("an alarm handler's commands are forwarded if its member loses leadership mid-run", async () => {
     let isDeposed = false;
     let count = 0;
     const { stage, runs, room } = staged(async (group, run) => {
@@ -157,7 +157,7 @@ describe.concurrent("the alarm of a group", () => {
     expect(await room.count()).toBe(1);
   });
 
-  it("rings without A, and A drops its own alarm when it is back", async () => {
+  it("a group's alarm fires while A is down, and A clears its own alarm when it returns", async () => {
     const { stage, runs, room } = staged();
     await room.add();
     await room.set(Date.now() + 2500);
@@ -169,7 +169,7 @@ describe.concurrent("the alarm of a group", () => {
     expect(runs).toHaveLength(1);
   });
 
-  it("rings when A has acknowledged and failed, and B was evicted with the entry unapplied", async () => {
+  it("an alarm fires even if A failed after acknowledging it and B was evicted before applying it", async () => {
     const { stage, runs, room } = staged();
     await room.add();
     await stage.chaos("stop", "C");
@@ -200,23 +200,26 @@ describe.concurrent("the alarm of a group", () => {
     await eventually("it has rung", () => runs.length > 0);
   });
 
-  it.each(["stopped", "misconfigured"])("is not lost while all members are %s", async (fault) => {
-    const { stage, runs, room } = staged();
-    await room.set(Date.now() + HOUR);
-    const at = Date.now() + 4000;
-    await room.set(at);
-    if (fault === "stopped") await stage.chaos("stop", ...ids);
-    else stage.deployed = { RAFT_HEARTBEAT: "soon" };
-    for (const id of ids) await stage.kill(id);
-    await eventually("A has rung in vain", async () => (await stage.alarmOf("A"))! > at);
-    expect(runs).toEqual([]);
-    // Without RAFT_CHAOS a stored stop does not count.
-    stage.deployed = { RAFT_CHAOS: "0" };
-    for (const id of ids) await stage.kill(id);
-    await eventually("it has rung", () => runs.length > 0);
-  });
+  it.each(["stopped", "misconfigured"])(
+    "a group's alarm is not lost while all members are %s",
+    async (fault) => {
+      const { stage, runs, room } = staged();
+      await room.set(Date.now() + HOUR);
+      const at = Date.now() + 4000;
+      await room.set(at);
+      if (fault === "stopped") await stage.chaos("stop", ...ids);
+      else stage.deployed = { RAFT_HEARTBEAT: "soon" };
+      for (const id of ids) await stage.kill(id);
+      await eventually("A has rung in vain", async () => (await stage.alarmOf("A"))! > at);
+      expect(runs).toEqual([]);
+      // Without RAFT_CHAOS a stored stop does not count.
+      stage.deployed = { RAFT_CHAOS: "0" };
+      for (const id of ids) await stage.kill(id);
+      await eventually("it has rung", () => runs.length > 0);
+    },
+  );
 
-  it("is kept by a member that was opened by its id", async () => {
+  it("a member that was opened by its id, without a name, keeps its alarm", async () => {
     const { stage, room } = staged();
     const at = Date.now() + HOUR;
     await room.set(at);
@@ -226,7 +229,7 @@ describe.concurrent("the alarm of a group", () => {
     expect(await stage.alarmOf("A")).toBe(at);
   });
 
-  it("takes a time that the platform would refuse", async () => {
+  it("an alarm time outside Cloudflare's range is clamped", async () => {
     const { stage, runs, room } = staged();
     await room.set(Number.MAX_SAFE_INTEGER);
     await stage.silence();
@@ -240,7 +243,7 @@ describe.concurrent("the alarm of a group", () => {
 describe("an alarm in a user's test", () => {
   afterEach(() => vi.useRealTimers());
 
-  it("is rung and awaited by runDurableObjectAlarm once the clock says so", async () => {
+  it("runDurableObjectAlarm runs and awaits a group's alarm once it is due", async () => {
     const { stage, runs, room } = staged(async (group) => {
       await pause(300);
       await group.set(null);
@@ -253,7 +256,7 @@ describe("an alarm in a user's test", () => {
     expect([runs.length, await room.at()]).toEqual([1, null]);
   });
 
-  it("is run by runAlarm whatever its time, if there is one", async () => {
+  it("runAlarm runs a pending alarm even if it is not due", async () => {
     const { stage, runs, room } = staged((group, run) =>
       run === 1 ? Promise.reject(new Error("a bug")) : group.set(null),
     );
@@ -264,7 +267,7 @@ describe("an alarm in a user's test", () => {
     expect(runs).toHaveLength(2);
   });
 
-  it("is refused for wrong options", async () => {
+  it("invalid alarm options throw, and so does runAlarm without the alarm option", async () => {
     expect(() => new Stage({ alarm: () => undefined })).toThrow("alarm needs a machine");
     expect(() => new Stage({ machine: timer, alarm: 5 as never })).toThrow("alarm must be a function");
     await expect(new Stage({ machine: counter }).groups.runAlarm("room")).rejects.toThrow(

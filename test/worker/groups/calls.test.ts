@@ -27,23 +27,26 @@ const TROUBLES: [string, (stage: AnyStage) => Promise<unknown>][] = [
 ];
 
 describe.concurrent("a call that A has committed takes effect once", () => {
-  it.each(TROUBLES)("and gets its first result when %s", async (_, trouble) => {
-    const stage = new Stage({ machine: counter });
-    const room = stage.groups.getByName("room");
-    afterCommitAtA(stage, () => trouble(stage));
-    expect(await room.add(10)).toBe(10);
-    expect(stage.takeAsked()).toMatch(/^A+B/);
-    expect(await room.count()).toBe(10);
-  });
+  it.each(TROUBLES)(
+    "a retried call takes effect once and returns its first result when %s",
+    async (_, trouble) => {
+      const stage = new Stage({ machine: counter });
+      const room = stage.groups.getByName("room");
+      afterCommitAtA(stage, () => trouble(stage));
+      expect(await room.add(10)).toBe(10);
+      expect(stage.takeAsked()).toMatch(/^A+B/);
+      expect(await room.count()).toBe(10);
+    },
+  );
 
-  it.each(TROUBLES)("by HTTP too when %s", async (_, trouble) => {
+  it.each(TROUBLES)("a retried HTTP write takes effect once when %s", async (_, trouble) => {
     const stage = new Stage();
     afterCommitAtA(stage, () => trouble(stage));
     await stage.put("key?cas=0", "1");
     expect(stage.takeAsked()).toMatch(/^A+B/);
   });
 
-  it("and a session has the same id at each member", async () => {
+  it("a retried session creation returns the same session id from another member", async () => {
     const stage = new Stage();
     let first: unknown;
     afterCommitAtA(stage, async (answer) => {
@@ -55,7 +58,7 @@ describe.concurrent("a call that A has committed takes effect once", () => {
     expect((await stage.ask("/g/room/v1/session/list")).json()).toMatchObject([second]);
   });
 
-  it("and is told so when its result is gone", async () => {
+  it("a retried call whose result was not kept reports that it has already been applied", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     afterCommitAtA(stage, lost);
@@ -77,7 +80,7 @@ describe.concurrent("a call that A has committed takes effect once", () => {
     expect(await room.count()).toBe(1);
   });
 
-  it("and a repeated deletion leaves later writes alone", async () => {
+  it("a retried group deletion does not erase later writes", async () => {
     const stage = new Stage();
     await stage.put("old", "1", "/g/room/A");
     afterCommitAtA(stage, () => stage.put("new", "2").then(lost));
@@ -85,7 +88,7 @@ describe.concurrent("a call that A has committed takes effect once", () => {
     expect([await stage.get("old"), await stage.get("new")]).toEqual([null, "2"]);
   });
 
-  it("also when all members were evicted before the repeat", async () => {
+  it("a call takes effect once even if all members are evicted before its retry", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     let repeat!: () => Promise<unknown>;
@@ -99,7 +102,7 @@ describe.concurrent("a call that A has committed takes effect once", () => {
     expect(await room.count()).toBe(1);
   });
 
-  it("and a copy that comes after its time does nothing", async () => {
+  it("a duplicate of a call that arrives after the call has expired has no effect", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     let late: unknown;
@@ -125,7 +128,7 @@ describe.concurrent("with one member down and the default timings", () => {
   };
   const cases = ["stop", "cut", "throw"].flatMap((fault) => ids.map((id) => [fault, id] as const));
 
-  it.each(cases)("no call fails in a new group (%s %s)", async (fault, id) => {
+  it.each(cases)("no call to a new group fails with one member down (%s %s)", async (fault, id) => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     await takeDown(stage, fault, id);
@@ -134,7 +137,7 @@ describe.concurrent("with one member down and the default timings", () => {
     ]);
   });
 
-  it.each(cases)("no call fails in a group that slept (%s %s)", async (fault, id) => {
+  it.each(cases)("no call to an evicted group fails with one member down (%s %s)", async (fault, id) => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     await room.add(1);
@@ -146,7 +149,7 @@ describe.concurrent("with one member down and the default timings", () => {
     expect(await room.count()).toBe(0);
   });
 
-  it("the next call asks it last, by HTTP and by a handle alike", async () => {
+  it("a member that was down is tried last by the next call, over HTTP or a handle", async () => {
     const stage = new Stage({ machine: counter });
     await stage.chaos("stop", "A");
     stage.takeAsked();
@@ -155,7 +158,7 @@ describe.concurrent("with one member down and the default timings", () => {
     expect(stage.takeAsked()).toBe("ABB");
   });
 
-  it("leadership returns to A", async () => {
+  it("leadership returns to member A after A restarts", async () => {
     const stage = new Stage();
     await stage.chaos("stop", "A");
     await stage.put("key", "1");
@@ -167,17 +170,20 @@ describe.concurrent("with one member down and the default timings", () => {
     });
   });
 
-  it.each(["stop", "crash"])("a blocking read waits at A alone, and goes on at B (%s)", async (fault) => {
-    const stage = new Stage();
-    await stage.put("key", "1", "/g/room/A");
-    const index = (await stage.ask("/g/room/A/v1/kv/key")).headers.get("x-consul-index");
-    stage.takeAsked();
-    const waiting = stage.get(`key?index=${index}&wait=50s`);
-    await pause(2500);
-    expect(stage.takeAsked()).toBe("A");
-    await stage.chaos(fault, "A");
-    await eventually("B is asked", () => stage.takeAsked().includes("B"));
-    await stage.put("key", "2");
-    expect(await waiting).toBe("2");
-  });
+  it.each(["stop", "crash"])(
+    "a blocking read waits only at A, and fails over to B when A goes down (%s)",
+    async (fault) => {
+      const stage = new Stage();
+      await stage.put("key", "1", "/g/room/A");
+      const index = (await stage.ask("/g/room/A/v1/kv/key")).headers.get("x-consul-index");
+      stage.takeAsked();
+      const waiting = stage.get(`key?index=${index}&wait=50s`);
+      await pause(2500);
+      expect(stage.takeAsked()).toBe("A");
+      await stage.chaos(fault, "A");
+      await eventually("B is asked", () => stage.takeAsked().includes("B"));
+      await stage.put("key", "2");
+      expect(await waiting).toBe("2");
+    },
+  );
 });

@@ -33,7 +33,7 @@ async function hears(
 }
 
 describe.concurrent("v1/changes", () => {
-  it("says 0 at a blank member and leaves it blank, and then tells of each write at each member", async () => {
+  it("v1/changes sends index 0 for an empty group without creating it, then reports each write at each member", async () => {
     const stage = new Stage();
     const sockets = await Promise.all(["", "/B", "/C"].map((at) => listen(stage, `/g/room${at}/v1/changes`)));
     for (const { messages } of sockets) expect(messages).toEqual(['{"index":0}']);
@@ -46,7 +46,7 @@ describe.concurrent("v1/changes", () => {
       expect(message).toMatch(/^{"index":\d+}$/);
   });
 
-  it("begins with the applied index, and goes on after an eviction and a deletion", async () => {
+  it("v1/changes starts with the applied index, and continues after an eviction and a deletion", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     await room.add(1);
@@ -65,7 +65,7 @@ describe.concurrent("v1/changes", () => {
     await eventually("the member has closed its end", () => socket.closeCode !== 0);
   });
 
-  it("is silent at a member that is cut off, and tells of the snapshot that it gets afterwards", async () => {
+  it("v1/changes sends nothing at a partitioned member, and reports the snapshot that the member gets later", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     const socket = await listen(stage, "/g/room/C/v1/changes");
@@ -81,7 +81,7 @@ describe.concurrent("v1/changes", () => {
     expect(await stage.get("key?stale", "/g/room/C")).toBe("2");
   });
 
-  it("is closed by a stop, and then opens at the next member", async () => {
+  it("a v1/changes socket closes when its member stops, and reconnects at the next member", async () => {
     const stage = new Stage();
     const first = await listen(stage, "/g/room/v1/changes");
     await stage.chaos("stop", "A");
@@ -92,7 +92,7 @@ describe.concurrent("v1/changes", () => {
     await hears(stage, second, "B");
   });
 
-  it("is closed by a member that cannot open its node, and then opens at the next member", async () => {
+  it("a v1/changes socket closes if its member cannot open its node, and reconnects at the next member", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.evict();
@@ -109,7 +109,7 @@ describe.concurrent("v1/changes", () => {
     await hears(stage, second, "B");
   });
 
-  it("opens to any token, also by ?token=, but to no foreign page and no plain request", async () => {
+  it("v1/changes accepts any valid token, also as ?token=, but no foreign origin and no plain HTTP request", async () => {
     const token = "shop-".repeat(6);
     const settings = {
       RAFT_TOKEN: `shop ${token} read:shop/`,

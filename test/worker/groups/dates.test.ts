@@ -8,7 +8,7 @@ import { counter, problemOf, Stage } from "../support/stage.ts";
 const HOUR_MS = 3_600_000;
 
 describe.concurrent("a call that the Worker has dated an hour too early", () => {
-  it("is replaced by a new one, which takes one entry", async () => {
+  it("a call that the Worker dated an hour too early is retried with a new call id, and uses one entry", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     await room.add(1);
@@ -24,7 +24,7 @@ describe.concurrent("a call that the Worker has dated an hour too early", () => 
     expect((await stage.status("A")).commitIndex).toBe(before + 1);
   });
 
-  it("is replaced by HTTP too", async () => {
+  it("an HTTP write that the Worker dated an hour too early is retried with a new call id", async () => {
     const stage = new Stage();
     await stage.put("other", "1");
     stage.intercept = ({ method, args }, send) => {
@@ -37,12 +37,12 @@ describe.concurrent("a call that the Worker has dated an hour too early", () => 
   });
 });
 
-describe.concurrent("a client's own call", () => {
+describe.concurrent("a call id supplied by the client", () => {
   const put = (stage: Stage, base: string, timeout: string) =>
     stage.ask(`${base}/v1/kv/key?cas=0&timeout=${timeout}`, { method: "PUT", body: "1" });
 
   it.each(["/g/room", "/g/room/B"])(
-    "takes effect once at %s, and reaches members in a header",
+    "a write with a client's call id takes effect once at %s, and members get the id in a header",
     async (base) => {
       const stage = new Stage();
       const call = createCallId(Date.now() + 60_000);
@@ -56,24 +56,27 @@ describe.concurrent("a client's own call", () => {
     },
   );
 
-  it.each(["none", "unknown"])("is not dated anew, and expires with the outcome %s", async (outcome) => {
-    const stage = new Stage();
-    await stage.put("other", "1", "/g/room/B");
-    stage.intercept = ({ from, to }, send) =>
-      outcome === "unknown" && from === "Worker" && to === "A" ? Promise.reject(new Error("lost")) : send();
-    const reply = await put(stage, "/g/room", timeoutWithCall(20_000, createCallId(Date.now() - HOUR_MS)));
-    expect(problemOf(reply)).toBe("503 call-expired");
-    expect(reply.json()).toMatchObject({ outcome });
-    expect(Number(reply.headers.get("raft-time"))).toBeGreaterThan(Date.now() - HOUR_MS / 2);
-    expect(await stage.get("key")).toBeNull();
-  });
+  it.each(["none", "unknown"])(
+    "a client's expired call id is not renewed, and fails with the outcome %s",
+    async (outcome) => {
+      const stage = new Stage();
+      await stage.put("other", "1", "/g/room/B");
+      stage.intercept = ({ from, to }, send) =>
+        outcome === "unknown" && from === "Worker" && to === "A" ? Promise.reject(new Error("lost")) : send();
+      const reply = await put(stage, "/g/room", timeoutWithCall(20_000, createCallId(Date.now() - HOUR_MS)));
+      expect(problemOf(reply)).toBe("503 call-expired");
+      expect(reply.json()).toMatchObject({ outcome });
+      expect(Number(reply.headers.get("raft-time"))).toBeGreaterThan(Date.now() - HOUR_MS / 2);
+      expect(await stage.get("key")).toBeNull();
+    },
+  );
 });
 
 describe.concurrent("a deletion with a client's call", () => {
   const remove = (stage: Stage, call: CallId) =>
     stage.ask(`/g/room?timeout=${timeoutWithCall(20_000, call)}`, { method: "DELETE" });
 
-  it("leaves later writes alone when it is sent again", async () => {
+  it("a group deletion that is resent with the same call id does not erase later writes", async () => {
     const stage = new Stage();
     const call = createCallId(Date.now() + 60_000);
     await remove(stage, call);
@@ -83,7 +86,7 @@ describe.concurrent("a deletion with a client's call", () => {
     expect(await stage.get("key")).toBe("1");
   });
 
-  it("expires with the log's time", async () => {
+  it("a group deletion with an expired call id fails, and the response has the log's time", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     const reply = await remove(stage, createCallId(Date.now() - HOUR_MS));
@@ -105,14 +108,17 @@ it.concurrent.each([
   ["forbidden", 403],
   ["overloaded", 429],
   ["overloaded", 503],
-])("a program's own %s with %d has the log's time, so one member is asked", async (code, status) => {
-  const stage = new Stage({ machine: strict });
-  const body = JSON.stringify({ cmd: `refuse ${JSON.stringify({ code, status })}` });
-  // The first call founds the group, which may take so long that another member is asked.
-  await stage.ask("/g/room/A/command", { method: "POST", body });
-  stage.takeAsked();
-  const reply = await stage.ask("/g/room/command", { method: "POST", body });
-  expect([problemOf(reply), stage.takeAsked()]).toEqual([`${status} ${code}`, "A"]);
-  await expect(stage.groups.getByName("room").refuse({ code, status })).rejects.toMatchObject({ code });
-  expect(stage.takeAsked()).toBe("A");
-});
+])(
+  "an application error %s with status %d carries the log's time, and is not retried at another member",
+  async (code, status) => {
+    const stage = new Stage({ machine: strict });
+    const body = JSON.stringify({ cmd: `refuse ${JSON.stringify({ code, status })}` });
+    // The first call founds the group, which may take so long that another member is asked.
+    await stage.ask("/g/room/A/command", { method: "POST", body });
+    stage.takeAsked();
+    const reply = await stage.ask("/g/room/command", { method: "POST", body });
+    expect([problemOf(reply), stage.takeAsked()]).toEqual([`${status} ${code}`, "A"]);
+    await expect(stage.groups.getByName("room").refuse({ code, status })).rejects.toMatchObject({ code });
+    expect(stage.takeAsked()).toBe("A");
+  },
+);

@@ -7,29 +7,32 @@ import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
 const FAULTS = ["stop", "cut"];
 
 describe.concurrent("an empty group", () => {
-  it.each(["0", "1"])("answers reads, and stores nothing (RAFT_CHAOS=%s)", async (RAFT_CHAOS) => {
-    const stage = new Stage({ settings: { RAFT_CHAOS } });
-    for (const base of ["/g/room", "/g/room/C"]) {
-      for (const route of [
-        "key",
-        "key?stale",
-        "key?raw",
-        "?recurse",
-        "a/?keys",
-        "key?index=0",
-        "?recurse&index=0",
-      ]) {
-        const { status, headers } = await stage.ask(`${base}/v1/kv/${route}`);
-        expect([route, status, headers.get("x-consul-index")]).toEqual([route, 404, "1"]);
+  it.each(["0", "1"])(
+    "an empty group serves reads and stores nothing (RAFT_CHAOS=%s)",
+    async (RAFT_CHAOS) => {
+      const stage = new Stage({ settings: { RAFT_CHAOS } });
+      for (const base of ["/g/room", "/g/room/C"]) {
+        for (const route of [
+          "key",
+          "key?stale",
+          "key?raw",
+          "?recurse",
+          "a/?keys",
+          "key?index=0",
+          "?recurse&index=0",
+        ]) {
+          const { status, headers } = await stage.ask(`${base}/v1/kv/${route}`);
+          expect([route, status, headers.get("x-consul-index")]).toEqual([route, 404, "1"]);
+        }
+        for (const route of ["status", "health", "metrics", "v1/members", "v1/backup", "v1/session/list"])
+          expect(problemOf(await stage.ask(`${base}/${route}`))).toBe("404 no-group");
+        expect(problemOf(await stage.ask(`${base}/v1/kv/key?index=x`))).toBe("400 bad-parameter");
       }
-      for (const route of ["status", "health", "metrics", "v1/members", "v1/backup", "v1/session/list"])
-        expect(problemOf(await stage.ask(`${base}/${route}`))).toBe("404 no-group");
-      expect(problemOf(await stage.ask(`${base}/v1/kv/key?index=x`))).toBe("400 bad-parameter");
-    }
-    for (const id of ids) expect(await stage.stored(id)).toEqual([]);
-  });
+      for (const id of ids) expect(await stage.stored(id)).toEqual([]);
+    },
+  );
 
-  it.each(FAULTS)("is known to be empty by two members, but not by one (%s)", async (fault) => {
+  it.each(FAULTS)("confirming that a group is empty takes two members, not one (%s)", async (fault) => {
     const stage = new Stage();
     await stage.chaos(fault, "A");
     expect(await stage.get("key")).toBeNull();
@@ -39,7 +42,7 @@ describe.concurrent("an empty group", () => {
     expect(await stage.founded()).toEqual([]);
   });
 
-  it("is founded by its deletion, whose late attempt leaves later writes alone", async () => {
+  it("deleting an empty group creates it, so a delayed duplicate of the deletion erases no later write", async () => {
     const stage = new Stage();
     let late: (() => Promise<unknown>) | undefined;
     stage.intercept = ({ method }, send) => {
@@ -53,7 +56,7 @@ describe.concurrent("an empty group", () => {
     expect(await stage.get("key")).toBe("1");
   });
 
-  it("stays blank through all chaos routes", async () => {
+  it("the chaos routes do not create an empty group", async () => {
     const stage = new Stage();
     for (const action of ["stop", "start", "cut", "reconnect", "crash"]) await stage.chaos(action, ...ids);
     expect(await stage.get("key")).toBeNull();
@@ -62,7 +65,7 @@ describe.concurrent("an empty group", () => {
     for (const id of ids) expect(await stage.stored(id)).not.toContain("alarm");
   });
 
-  it("is founded by a blocking read, which the first write ends", async () => {
+  it("a blocking read creates an empty group, and returns at the first write", async () => {
     const stage = new Stage();
     const waiting = stage.get("key?index=1&wait=50s");
     await eventually("all have tables", async () => (await stage.founded()).length === 3);
@@ -71,7 +74,7 @@ describe.concurrent("an empty group", () => {
     expect(await waiting).toBe("1");
   });
 
-  it("is founded once by writes at all members at the same time", async () => {
+  it("concurrent first writes at all members create the group once", async () => {
     const stage = new Stage();
     const put = (id: string) =>
       stage.ask(`/g/room/${id}/v1/kv/key?cas=0&timeout=20s`, { method: "PUT", body: id });
@@ -80,7 +83,7 @@ describe.concurrent("an empty group", () => {
     expect(await stage.get("key")).toBe(ids[won.indexOf("true")]);
   });
 
-  it("has the same first entry at all members, whatever the settings and the release", async () => {
+  it("a group's first entry is identical at all members, regardless of settings and release", async () => {
     const idOf = (object: string) => `${object[0]!.toLowerCase().repeat(32)}${"0123456789abcdef".repeat(2)}`;
     const other = { RAFT_URL: "https://other.example", RAFT_NODES: "X=do", RAFT_HEARTBEAT: "100" };
     const entries = new Set<string>();
@@ -116,11 +119,14 @@ describe.concurrent("a blank member of a written group", () => {
     return stage;
   }
 
-  it.each(["key", "key?stale"])("gets the data before it answers %s", async (key) => {
-    expect(await (await writtenWithoutC()).get(key, "/g/room/C")).toBe("1");
-  });
+  it.each(["key", "key?stale"])(
+    "a member without data catches up before it serves a read of %s",
+    async (key) => {
+      expect(await (await writtenWithoutC()).get(key, "/g/room/C")).toBe("1");
+    },
+  );
 
-  it("does not answer alone", async () => {
+  it("a member without data does not answer alone when it cannot reach the other members", async () => {
     const stage = await writtenWithoutC();
     await stage.chaos("cut", "C");
     expect((await stage.ask("/g/room/C/v1/kv/key")).status).toBe(503);
@@ -130,14 +136,14 @@ describe.concurrent("a blank member of a written group", () => {
     expect((await stage.ask("/g/room?timeout=100", { method: "DELETE" })).status).toBe(503);
   });
 
-  it("does not take the silence of the others for an answer", async () => {
+  it("a member without data does not assume that the group is empty when its peers do not respond", async () => {
     const stage = await writtenWithoutC();
     stage.intercept = ({ method }, send) =>
       method === "raftIsBlank" ? new Promise(() => undefined) : send();
     expect(problemOf(await stage.ask("/g/room/C/v1/kv/key"))).toBe("503 no-leader");
   });
 
-  it("does not read initial(), and does not skip a deletion", async () => {
+  it("a member without data neither serves initial() nor skips a deletion for a group that has data", async () => {
     for (const deletes of [false, true]) {
       const stage = new Stage({ machine: counter });
       await stage.chaos("stop", "C");
@@ -152,7 +158,7 @@ describe.concurrent("a blank member of a written group", () => {
   });
 });
 
-describe.concurrent("places", () => {
+describe.concurrent("location hints", () => {
   async function hintsOf(stage: Stage): Promise<string[]> {
     await stage.get("key", "/g/room/B");
     await stage.put("key", "1");
@@ -165,13 +171,13 @@ describe.concurrent("places", () => {
     return [...new Set(hints)].sort();
   }
 
-  it("are enam, wnam and weur, unless RAFT_LOCATIONS says otherwise", async () => {
+  it("members are placed in enam, wnam and weur unless RAFT_LOCATIONS overrides that", async () => {
     expect(await hintsOf(new Stage())).toEqual(["A enam", "B wnam", "C weur"]);
     const settings = { RAFT_LOCATIONS: "A=apac,C=oc" };
     expect(await hintsOf(new Stage({ settings }))).toEqual(["A apac", "B wnam", "C oc"]);
   });
 
-  it("come from place, also between members, and another jurisdiction shows an empty group", async () => {
+  it("the place option also applies to RPCs between members, and another jurisdiction has a separate group", async () => {
     let jurisdiction = "eu";
     const place = (name: string): GroupPlace => ({
       locations: [name === "room" ? "weur" : "me", "eeur", "afr"],
@@ -191,7 +197,7 @@ describe.concurrent("places", () => {
     () => ({ locations: ["weur", "eeur", "moon"] }),
     () => ({ locations: ["weur", "eeur", "me"], jurisdiction: 1 }),
     () => JSON.parse("{"),
-  ])("that are wrong, or throw, are a bad configuration (%#)", async (place) => {
+  ])("a place option that is invalid or throws gives bad-configuration (%#)", async (place) => {
     const stage = new Stage({ place: place as never, machine: counter });
     expect(problemOf(await stage.ask("/g/room/status"))).toBe("500 bad-configuration");
     await expect(stage.groups.getByName("room").add(1)).rejects.toBeInstanceOf(RaftLiteError);

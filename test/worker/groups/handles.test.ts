@@ -30,13 +30,13 @@ describe("createRaftGroups", () => {
     { place: "weur" },
     { authorize: true },
     { token: "secret" },
-  ])("throws for a wrong option (%#)", (options) => {
+  ])("createRaftGroups throws for an invalid option (%#)", (options) => {
     expect(() => createRaftGroups(DurableObject, { env: {}, ...options })).toThrow(
       expect.objectContaining({ code: "wrong-usage" }),
     );
   });
 
-  it("reads env at the first use, and reports a missing binding then", async () => {
+  it("createRaftGroups reads env lazily, and reports a missing binding at first use", async () => {
     const ownKeys = vi.fn(() => []);
     const get = vi.fn();
     const groups = createRaftGroups(DurableObject, {
@@ -49,13 +49,13 @@ describe("createRaftGroups", () => {
     expect((await groups.fetch(new Request("http://edge.example/g/room/status"))).status).toBe(500);
   });
 
-  it("gives no getByName without a machine", () => {
+  it("createRaftGroups has no getByName without a machine", () => {
     expect(createRaftGroups(DurableObject, { env: {} })).not.toHaveProperty("getByName");
   });
 });
 
 describe("a handle", () => {
-  it("returns a result with the fields of a refusal, as HTTP does, also for a repeated call", async () => {
+  it("a result that looks like an error is returned as a result by a handle and over HTTP, even on a retry", async () => {
     const parcel = { refused: "by the recipient", message: "wrong size", status: 404 };
     const machine = defineStateMachine({ initial: () => ({}), commands: { track: () => parcel } });
     const stage = new Stage({ machine });
@@ -73,7 +73,7 @@ describe("a handle", () => {
     await track();
   });
 
-  it("has the commands and reads and nothing else, and is made without a call", async () => {
+  it("a handle has only the commands and reads, and creating it contacts no member", async () => {
     const stage = new Stage({ machine: counter });
     const room = await Promise.resolve(stage.groups.getByName("room"));
     expect(Reflect.ownKeys(room)).toEqual([...Object.keys(counter.commands), ...Object.keys(counter.reads)]);
@@ -82,7 +82,7 @@ describe("a handle", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("reads initial() of an unknown name, which stores nothing, and of a deleted group", async () => {
+  it("a handle reads initial() from a deleted group, and from an unknown group without storing anything", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     expect(await room.count()).toBe(0);
@@ -97,7 +97,7 @@ describe("a handle", () => {
     expect(await room.count()).toBe(1);
   });
 
-  it("rejects with RaftLiteErrors, and does not repeat the call", async () => {
+  it("a handle rejects with the application's error as a RaftLiteError, and does not retry", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     const failures: [() => Promise<unknown>, object][] = [
@@ -121,7 +121,7 @@ describe("a handle", () => {
   });
 
   it.each([[[]], [["C"]]] as const)(
-    "takes a command of version 2 in a new group, with %j stopped",
+    "a new group accepts a version 2 command with the members %j stopped",
     async (away) => {
       const stage = new Stage({ machine: counter });
       await stage.chaos("stop", ...away);
@@ -129,7 +129,7 @@ describe("a handle", () => {
     },
   );
 
-  it("starts afresh after each reset(), also one in the middle of the members' work", async () => {
+  it("a group is empty after each reset(), even if its members were busy", async () => {
     const room = new Stage({ machine: counter }).groups.getByName("room");
     for (let round = 0; round < 8; round++) {
       expect([round, await room.count(), await room.add(1)]).toEqual([round, 0, 1]);
@@ -139,7 +139,7 @@ describe("a handle", () => {
 });
 
 describe("a group", () => {
-  it("goes quiet soon, unless RAFT_QUIESCE_AFTER is off", async () => {
+  it("an idle group goes quiet soon, unless RAFT_QUIESCE_AFTER is off", async () => {
     const [sleepy, awake] = [new Stage(), new Stage({ settings: { RAFT_QUIESCE_AFTER: "off" } })];
     await Promise.all([sleepy.put("key", "1"), awake.put("key", "1")]);
     const start = Date.now();
@@ -165,7 +165,7 @@ describe("a group", () => {
     return { founding, later: lines };
   }
 
-  it("logs its elections with its name, and nothing of its work, even with RAFT_CHAOS", async () => {
+  it("a group logs its elections with its name, but no commands, even with RAFT_CHAOS", async () => {
     const { founding, later } = await linesOf({});
     expect(founding.join("\n")).toMatch(/A\/room.*leader/i);
     expect(founding.filter((line) => !/[ABC]\/room\].*(candidate|vote|leader|follows)/i.test(line))).toEqual(
@@ -174,11 +174,11 @@ describe("a group", () => {
     expect(later).toEqual([]);
   });
 
-  it("logs its commands with RAFT_LOG=verbose", async () => {
+  it("a group logs its commands with RAFT_LOG=verbose", async () => {
     expect((await linesOf({ RAFT_LOG: "verbose" })).later.join("\n")).toMatch(/A\/room.*private/);
   });
 
-  it("logs a member's failure with its name", async () => {
+  it("a member's failure is logged with the group's name", async () => {
     const logged = vi.spyOn(console, "error");
     const stage = new Stage();
     await stage.put("key", "1");

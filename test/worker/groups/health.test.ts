@@ -8,7 +8,7 @@ async function healthOf(stage: Stage): Promise<readonly [status: number, warning
   return [reply.status, reply.json<{ warning?: string }>().warning];
 }
 
-it("a group's health names a member that has stopped since the last call between members", async () => {
+it("a group's health names a member that has stopped since the last RPC between members", async () => {
   const stage = new Stage();
   await stage.put("key", "1");
   await stage.silence();
@@ -32,7 +32,7 @@ it("a group's health names a member that was wiped, and advises no replacement",
   expect(own.text + warning).not.toMatch(/replace|--join/);
 });
 
-it("a damaged member advises no replacement", () => {
+it("the error for a group member's corrupt storage does not advise replacing the member", () => {
   expect(withGroupAdvice(damaged("meta", "key=id", "the row is missing"))).toMatchObject({
     code: "storage-damaged",
     message: expect.stringMatching(/the row is missing\. Nothing was changed\. The group serves/),

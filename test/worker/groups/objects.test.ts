@@ -36,7 +36,7 @@ async function inOneAttempt<Result>(stage: Stage<typeof gate>, ask: () => Promis
 }
 
 describe("an object in a group", () => {
-  it("is read from `initial` while it is blank", async () => {
+  it("reading an object in an empty group returns its `initial` state", async () => {
     const stage = new Stage({ machine: gate });
     expect([await stage.groups.getByName("room").openedBy(), await stage.founded()]).toEqual([
       ["initial"],
@@ -49,7 +49,7 @@ describe("an object in a group", () => {
     ["forbidden", 403],
     ["no-leader", 503],
     ["call-expired", 503],
-  ])("gives the refusal %s with its details, after one attempt", async (code, status) => {
+  ])("an object's error %s reaches the caller with its details, without a retry", async (code, status) => {
     const stage = new Stage({ machine: gate });
     const room = stage.groups.getByName("room");
     await expect(inOneAttempt(stage, () => room.refuse({ code, status }))).rejects.toMatchObject({
@@ -64,7 +64,7 @@ describe("an object in a group", () => {
     await inOneAttempt(stage, () => room.open("ann"));
   });
 
-  it("logs a handler's bug with its stack", async () => {
+  it("an exception in an object's handler is logged with its stack", async () => {
     const logged = vi.spyOn(console, "log");
     const stage = new Stage({ machine: gate });
     await expect(inOneAttempt(stage, stage.groups.getByName("room").fail)).rejects.toMatchObject({
@@ -79,7 +79,7 @@ describe("an object in a group", () => {
     ["program-too-old", 503],
     ["legacy-missing", 503],
   ])(
-    "ends a request after one round of %s, and goes on while a member answers otherwise",
+    "a call fails once every member has returned %s, and is retried while any member returns another error",
     async (code, status) => {
       const stage = new Stage({ machine: gate });
       const room = stage.groups.getByName("room");
@@ -97,7 +97,7 @@ describe("an object in a group", () => {
     },
   );
 
-  it("raises the level, which groups of a store and of defineStateMachine do not", async () => {
+  it("a defineObject group raises its cluster level, unlike key-value and defineStateMachine groups", async () => {
     const [object, machine, store] = [
       new Stage({ machine: gate }),
       new Stage({ machine: counter }),

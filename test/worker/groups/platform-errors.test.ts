@@ -18,29 +18,32 @@ describe.concurrent("a group that the platform refuses", () => {
   it.each([
     ["overloaded", overloaded("Too many requests queued.")],
     ["limit", new Error("Exceeded the account's spending cap for Durable Objects.")],
-  ])("gets one call for each member, and shows the reason: %s", async (platform, error) => {
-    const stage = new Stage();
-    refuse(stage, "ABC", error);
-    for (const [init, outcome] of [
-      [PUT, "unknown"],
-      [{}, "none"],
-    ] as const) {
-      const detail = expect.stringContaining(error.message);
-      const reply = await stage.ask("/g/room/v1/kv/key", init);
-      expect(reply.json()).toMatchObject({
-        code: "node-unreachable",
-        status: 503,
-        outcome,
-        platform,
-        detail,
-      });
-      expect(stage.takeAsked()).toBe("ABC");
-    }
-    expect((await stage.ask("/g/room/B/status")).text).toContain(error.message);
-    expect(logged.mock.calls.filter(([line]) => line.includes(error.message))).toHaveLength(1);
-  });
+  ])(
+    "when Cloudflare rejects a group's requests, each member is tried once and the reason is returned: %s",
+    async (platform, error) => {
+      const stage = new Stage();
+      refuse(stage, "ABC", error);
+      for (const [init, outcome] of [
+        [PUT, "unknown"],
+        [{}, "none"],
+      ] as const) {
+        const detail = expect.stringContaining(error.message);
+        const reply = await stage.ask("/g/room/v1/kv/key", init);
+        expect(reply.json()).toMatchObject({
+          code: "node-unreachable",
+          status: 503,
+          outcome,
+          platform,
+          detail,
+        });
+        expect(stage.takeAsked()).toBe("ABC");
+      }
+      expect((await stage.ask("/g/room/B/status")).text).toContain(error.message);
+      expect(logged.mock.calls.filter(([line]) => line.includes(error.message))).toHaveLength(1);
+    },
+  );
 
-  it("does the same for a handle", async () => {
+  it("a handle tries each overloaded member once, and rejects with Cloudflare's reason", async () => {
     const stage = new Stage({ machine: counter });
     refuse(stage, "ABC", overloaded("Too much data queued."));
     await expect(stage.groups.getByName("room").add(1)).rejects.toMatchObject({
@@ -50,7 +53,7 @@ describe.concurrent("a group that the platform refuses", () => {
     expect(stage.takeAsked()).toBe("ABC");
   });
 
-  it("is served by B and C while its leader is overloaded and awake, and they back off from it", async () => {
+  it("B and C serve a group whose leader is overloaded but running, and back off from that leader", async () => {
     const stage = new Stage({
       settings: { RAFT_QUIESCE_AFTER: "60000", RAFT_ELECTION_TIMEOUT: "1000-1500", RAFT_HEARTBEAT: "100" },
     });
@@ -70,7 +73,7 @@ describe.concurrent("a group that the platform refuses", () => {
     await stage.chaos("stop", "A", "B", "C");
   });
 
-  it("has a blank member back off from the others", async () => {
+  it("a member without data backs off from overloaded peers", async () => {
     const stage = new Stage();
     refuse(stage, "BC", overloaded("Too many requests for the same object within a 10 second window."));
     const reply = await stage.ask("/g/room/v1/kv/key?timeout=1400ms");
@@ -78,7 +81,7 @@ describe.concurrent("a group that the platform refuses", () => {
     expect(stage.calls.filter(({ from, to }) => from === "A" && to === "B").length).toBeLessThan(4);
   });
 
-  it("names a limit that its storage meets, and is not asked again", async () => {
+  it("a Cloudflare storage limit is named in the error, and the member is not retried", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.evict();

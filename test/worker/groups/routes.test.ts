@@ -19,7 +19,7 @@ function clientOf(stage: Stage) {
   return createClient({ nodes: [`${ORIGIN}/g/room`], fetch: (request) => stage.groups.fetch(request) });
 }
 
-describe("a name", () => {
+describe("a group name", () => {
   it.each([
     ["x".repeat(128), "x".repeat(128)],
     ["%C3%A9".repeat(64), "é".repeat(64)],
@@ -32,7 +32,7 @@ describe("a name", () => {
     ["%20", " "],
     ["...", "..."],
     ["raft", "raft"],
-  ])("is decoded once: %s", async (segment, name) => {
+  ])("a group name is percent-decoded exactly once: %s", async (segment, name) => {
     const authorized: string[] = [];
     const stage = new Stage({ authorize: (_, given) => authorized.push(given) > 0 });
     expect(await stage.get("key", `/g/${segment}`)).toBeNull();
@@ -40,7 +40,7 @@ describe("a name", () => {
     expect(stage.calls.map(({ object }) => object)).toEqual(ids.map((id) => `${id}/${name}`));
   });
 
-  it("is refused if it is empty, too long, malformed or has a control character", async () => {
+  it("a group name is rejected if it is empty, too long, malformed or has a control character", async () => {
     const stage = new Stage();
     const tooLong = ["x".repeat(129), `${"%C3%A9".repeat(64)}x`];
     const malformed = ["%", "%4", "%zz", "%FF", "%C0%AF", "%ED%A0%80"];
@@ -51,7 +51,7 @@ describe("a name", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("is compared by its decoded bytes", async () => {
+  it("group names are compared by their decoded bytes", async () => {
     const stage = new Stage();
     await stage.put("key", "1", "/g/%41%C3%A9");
     expect(await stage.get("key", "/g/A%c3%a9/B")).toBe("1");
@@ -60,8 +60,8 @@ describe("a name", () => {
   });
 });
 
-describe("before it calls an object, the Worker", () => {
-  it("checks pages, the token, the name, closed routes and authorize, in this order", async () => {
+describe("the Worker's checks before it calls a Durable Object", () => {
+  it("the Worker checks origin, token, group name, closed routes and authorize, in that order", async () => {
     const stage = new Stage({ settings: GUARDED, authorize: async () => false });
     const post = async (path: string, headers: Record<string, string>) =>
       problemOf(await stage.ask(path, { method: "POST", headers, body: "{}" }));
@@ -78,7 +78,7 @@ describe("before it calls an object, the Worker", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("closes the routes between nodes and the removal of members, with any secret", async () => {
+  it("a group's peer routes and member removal are closed, even with the secret", async () => {
     const stage = new Stage({ settings: GUARDED });
     const headers = bearer(SECRET);
     for (const route of [
@@ -103,7 +103,7 @@ describe("before it calls an object, the Worker", () => {
       expect((await stage.ask(`/g/room/${route}`, { method: "POST", headers })).status).toBe(404);
   });
 
-  it("refuses unknown members, chaos without RAFT_CHAOS, and a wrong timeout", async () => {
+  it("the Worker rejects an unknown member, chaos without RAFT_CHAOS, and an invalid timeout", async () => {
     const stage = new Stage({ settings: { RAFT_CHAOS: "0" } });
     expect(problemOf(await stage.ask("/g/room/D/status"))).toBe("404 unknown-node");
     expect(problemOf(await stage.ask("/g/room/A/chaos/stop", { method: "POST" }))).toBe("404 unknown-route");
@@ -113,7 +113,7 @@ describe("before it calls an object, the Worker", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("answers an authorize that throws with 500, or with its RaftLiteError", async () => {
+  it("an exception in authorize gives status 500, unless it is a RaftLiteError", async () => {
     const authorize = (_: Request, name: string) => {
       throw name === "bug" ? new Error("password") : new RaftLiteError("unpaid", "pay", { status: 402 });
     };
@@ -126,7 +126,7 @@ describe("before it calls an object, the Worker", () => {
 });
 
 describe("the routes of a group", () => {
-  it("hold a token to its rights, also while the group is empty, and the deletion needs all", async () => {
+  it("a token's permissions apply even to an empty group, and deleting a group needs `all`", async () => {
     const stage = new Stage({ settings: GUARDED });
     const statusOf = async (token: string, method: string, route: string) =>
       (await stage.ask(`/g/room${route}`, { method, headers: bearer(token) })).status;
@@ -141,7 +141,7 @@ describe("the routes of a group", () => {
     expect(await statusOf(SHOP, "GET", "/v1/kv/shop/a")).toBe(404);
   });
 
-  it("ignore a client's own id of a call", async () => {
+  it("a group ignores the internal call id header if a client sends it", async () => {
     const stage = new Stage();
     const headers = { [CALL_HEADER]: `${crypto.randomUUID()} ${Date.now() + 20_000}` };
     for (const [at, base] of ["/g/room", "/g/room", "/g/room/B", "/g/room/B"].entries()) {
@@ -150,7 +150,7 @@ describe("the routes of a group", () => {
     }
   });
 
-  it("show addresses below the group's URL, and no internal header", async () => {
+  it("a group shows its members' addresses below its own URL, and exposes no internal header", async () => {
     const stage = new Stage({ path: "/api/rooms", settings: { RAFT_URL: "https://single.example" } });
     const base = "/api/rooms/a%2Fb%24%26";
     await stage.put("key", "1", base);
@@ -173,7 +173,7 @@ describe("the routes of a group", () => {
     expect(problemOf(await stage.ask("/g/room/status"))).toBe("404 unknown-route");
   });
 
-  it("take HEAD, and bodies that are empty or chunked, but none that is too large", async () => {
+  it("a group accepts HEAD and empty or chunked bodies, and rejects oversized bodies", async () => {
     const stage = new Stage();
     const put = (body: BodyInit | null) => stage.ask("/g/room/v1/kv/key", { method: "PUT", body });
     const chunked = (...parts: string[]) =>
@@ -196,13 +196,13 @@ describe("the routes of a group", () => {
     expect(await stage.ask("/g/room/v1/kv/key", { method: "HEAD" })).toMatchObject({ status: 200, text: "" });
   });
 
-  it("give Consul's errors as text", async () => {
+  it("a group returns Consul's errors as plain text", async () => {
     const reply = await new Stage().ask("/g/room/v1/txn", { method: "PUT", body: "{" });
     expect(problemOf(reply)).toBe("400 bad-json");
     expect(reply.text).toMatch(/^Request decode failed: /);
   });
 
-  it("fail over for Go clients too, and give them 500 in place of 503 after ?timeout", async () => {
+  it("a group fails over for Go clients too, and gives them 500 instead of 503 on a timeout", async () => {
     const stage = new Stage();
     const init = { method: "PUT", headers: { "user-agent": "Go-http-client/1.1" } };
     await stage.chaos("stop", "A");
@@ -219,7 +219,7 @@ describe("the routes of a group", () => {
     expect(problemOf(await stage.ask("/g/room/A/status"))).toBe("503 stopped");
   });
 
-  it("give the same index as a member alone, which depends on the form of ?timeout", async () => {
+  it("a group returns the same index as a directly addressed member, for each form of ?timeout", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.put("later", "2");
@@ -234,7 +234,7 @@ describe("the routes of a group", () => {
     expect(await indexes("/g/room")).toEqual(alone);
   });
 
-  it("serve createClient", async () => {
+  it("createClient works with a group's URL", async () => {
     const client = clientOf(new Stage());
     expect(await client.get("key")).toBeNull();
     const watch = client.watch("key");
@@ -251,8 +251,8 @@ describe("the routes of a group", () => {
   });
 });
 
-describe("a deletion", () => {
-  it("is refused while a lock is held, and fencing tokens go on rising after it", async () => {
+describe("deleting a group", () => {
+  it("a group cannot be deleted while a lock is held, and fencing tokens keep rising after a deletion", async () => {
     const stage = new Stage();
     const client = clientOf(stage);
     const first = await client.lock("job");
@@ -267,7 +267,7 @@ describe("a deletion", () => {
     await second.release();
   });
 
-  it("is refused during a lock-delay", async () => {
+  it("a group cannot be deleted during a lock-delay", async () => {
     const stage = new Stage();
     const put = (route: string) => stage.ask(`/g/room/v1/${route}`, { method: "PUT" });
     const { ID } = (await put("session/create")).json();
@@ -277,7 +277,7 @@ describe("a deletion", () => {
     await stage.chaos("stop", ...ids);
   });
 
-  it("needs a majority", async () => {
+  it("deleting a group needs a majority", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.chaos("stop", "B", "C");
@@ -286,7 +286,7 @@ describe("a deletion", () => {
     await stage.chaos("stop", "A");
   });
 
-  it("erases the data from backups and from all members, also one that was away", async () => {
+  it("deleting a group erases its data from new backups and from all members, including one that was down", async () => {
     const stage = new Stage();
     const holders = async () => {
       const holds = ({ storage: { sql } }: DurableObjectState) =>
@@ -320,18 +320,18 @@ describe("the repository's Worker", () => {
   const answerOf = async (bindings: object, path: string) =>
     await (await worker.fetch(new Request(ORIGIN + path), bindings)).json();
 
-  it("serves groups beside the single cluster", async () => {
+  it("the default Worker serves groups alongside the single cluster", async () => {
     expect((await ask("/g/room/v1/kv/key", { method: "PUT", body: "1" })).status).toBe(200);
     expect((await ask("/g/room/C/v1/kv/key?raw")).text).toBe("1");
     expect((await ask("/v1/kv/key?timeout=20s")).status).toBe(404);
     expect(problemOf(await ask("/groups/status"))).toBe("404 unknown-node");
   });
 
-  it("has no groups without their binding", async () => {
+  it("the default Worker serves no groups without the RAFT_GROUPS binding", async () => {
     expect(await answerOf({ RAFT }, "/g/room/status")).toMatchObject({ code: "unknown-node", nodes: ids });
   });
 
-  it("leaves /g to a node of that name", async () => {
+  it("a node named g takes precedence over the groups' path /g", async () => {
     const node = {
       getByName: (id: string) => ({ fetch: async ({ url }: Request) => Response.json([id, url]) }),
     };

@@ -56,7 +56,7 @@ function staged() {
 }
 
 describe.concurrent("watch", () => {
-  it("founds no group, sends only results that differ, and goes on after evictions and a deletion", async () => {
+  it("a watch creates no group, sends only changed results, and continues after evictions and a deletion", async () => {
     const { stage, groups, room } = staged();
     const socket = await listen(groups.watch("room", "note", "a"));
     await socket.expect('{"value":null}');
@@ -72,7 +72,7 @@ describe.concurrent("watch", () => {
     await socket.expect('{"value":null}');
   });
 
-  it("serves reads that undo each other's changes, and more of them than one turn takes", async () => {
+  it("watches whose reads mutate the state stay isolated, even when they need several event loop turns", async () => {
     const { groups, room } = staged();
     await room.put(["long", "x".repeat(1_000_000)]);
     const sockets = await Promise.all(
@@ -82,7 +82,7 @@ describe.concurrent("watch", () => {
     for (const socket of sockets) await socket.expect('{"value":[[2,1,3],1]}', '{"value":[[2,1,3],2]}');
   });
 
-  it("answers ping without a wake", async () => {
+  it("a watch socket answers ping without waking its Durable Object", async () => {
     const { stage, groups } = staged();
     const socket = await listen(groups.watch("room", "note", "b"));
     await stage.evict();
@@ -91,7 +91,7 @@ describe.concurrent("watch", () => {
     await socket.expect('{"value":null}', "pong");
   });
 
-  it("runs each distinct read once for a change, and no read sees what another has changed", async () => {
+  it("each distinct watched read runs once per change, and never sees another read's mutations", async () => {
     const { stage, groups, room } = staged();
     await room.put(["c", 1]);
     const same = await Promise.all([1, 2, 3].map(() => listen(groups.watch("room", "note", "c"))));
@@ -110,7 +110,7 @@ describe.concurrent("watch", () => {
       await all[at]!.expect(`{"value":[[${order}],1]}`, `{"value":[[${order}],2]}`);
   });
 
-  it("sends the code of a read's error, logs a bug, and goes on", async () => {
+  it("a watch sends a failed read's error code, logs unexpected errors, and continues", async () => {
     const { groups, room } = staged();
     const logged = vi.spyOn(console, "error");
     await room.put(["e", "secret"]);
@@ -123,7 +123,7 @@ describe.concurrent("watch", () => {
     await socket.expect('{"value":1}');
   });
 
-  it("is closed by a member that stops, and then opens at another with the newest value", async () => {
+  it("a watch closes when its member stops, and reconnects at another member with the latest value", async () => {
     const { stage, groups, room } = staged();
     const first = await listen(groups.watch("room", "note", "f"));
     await room.put(["f", 1]);
@@ -135,7 +135,7 @@ describe.concurrent("watch", () => {
     await second.expect('{"value":2}');
   });
 
-  it("sends nothing from before its last message", async () => {
+  it("a watch never sends a state older than its last message", async () => {
     const { stage, groups, room } = staged();
     await room.put(["g", 1]);
     const socket = await listen(groups.watch("room", "note", "g"));
@@ -151,7 +151,7 @@ describe.concurrent("watch", () => {
     await socket.expect('{"value":1}', '{"value":3}');
   });
 
-  it("serves a defineStateMachine machine, beside v1/changes", async () => {
+  it("a watch works with defineStateMachine, alongside v1/changes", async () => {
     const { groups } = new Stage({ machine: counter });
     const watch = await listen(groups.watch("room", "count"));
     const changes = await listen(
@@ -163,7 +163,7 @@ describe.concurrent("watch", () => {
     for (const message of changes.messages) expect(message).toMatch(/^{"index":\d+}$/);
   });
 
-  it("keeps an argument with types and any characters, up to the size of an attachment", async () => {
+  it("a watch's argument keeps its types and characters across eviction, up to the attachment size limit", async () => {
     const { stage, groups, room } = staged();
     const long = "x".repeat(1800);
     const socket = await listen(groups.watch("room", "echo", new Set([5n, "é😀\n", long])));
@@ -172,7 +172,7 @@ describe.concurrent("watch", () => {
     await socket.expect(...[0, 1].map((size) => `{"value":[["5","é😀\\n","${long}"],${size}]}`));
   });
 
-  it("refuses mistakes with problem details, and calls no member for them", async () => {
+  it("an invalid watch gets problem details, and no member is contacted", async () => {
     const { stage, groups } = staged();
     const replies = await Promise.all([
       groups.watch("", "queue"),
@@ -192,7 +192,7 @@ describe.concurrent("watch", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("is no route of the Worker", async () => {
+  it("the internal watch route is closed to external requests", async () => {
     const { stage } = staged();
     const headers = { upgrade: "websocket", [WATCH_HEADER]: '["queue",0]' };
     for (const path of ["/raft/watch", "/A/raft/watch", "/A//raft/watch", "/A/v1/../raft/watch"])

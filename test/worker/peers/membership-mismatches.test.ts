@@ -19,12 +19,12 @@ function messages(RAFT_NODES: string, raft = MEMBERS): string[] {
 }
 
 describe("RAFT_NODES and the log", () => {
-  it("agree where they name the same nodes, wherever these are", () => {
+  it("no mismatch is reported if RAFT_NODES and the log name the same nodes, even at different URLs", () => {
     expect(messages(`A=do,B=do,C=${C_URL}`)).toEqual([]);
     expect(messages("A=do,B=do,C=https://elsewhere.example")).toEqual([]);
   });
 
-  it("disagree about each node that only one of them names", () => {
+  it("a mismatch is reported for each node that is only in RAFT_NODES or only in the log", () => {
     expect(messages("A=do,B=do,D=https://d.example,E=do")).toEqual([
       "RAFT_NODES does not name node C, which is a member, at https://c.example: it stays one, name it again with C=https://c.example",
       "RAFT_NODES names node D, which is no member: it takes no part until it is started with --join; the members are A, B, C",
@@ -32,7 +32,7 @@ describe("RAFT_NODES and the log", () => {
     ]);
   });
 
-  it("disagree about an object that is left out, this one too", () => {
+  it("a mismatch is reported for each Durable Object missing from RAFT_NODES, including the node itself", () => {
     expect(messages(`C=${C_URL},D=do`)).toEqual([
       expect.stringMatching(/not name node A, .* name it again with A=do$/),
       expect.stringMatching(/not name node B, .* name it again with B=do$/),
@@ -40,7 +40,7 @@ describe("RAFT_NODES and the log", () => {
     ]);
   });
 
-  it("have nothing to disagree about before there is a cluster, or while a place in it is open", () => {
+  it("no mismatch is reported before the cluster is formed, or while a member has yet to join", () => {
     expect(messages("A=do,B=do,D=do", { ...MEMBERS, clusterId: null as never })).toEqual([]);
     const peers = [peer("B", "http://object/B"), peer(null as never, C_URL)];
     expect(messages(`A=do,B=do,C=${C_URL}`, { ...MEMBERS, peers })).toEqual([]);

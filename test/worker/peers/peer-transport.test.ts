@@ -25,8 +25,8 @@ function transportTo(exchange: PeerStub["exchange"]) {
   return { made, transport: new DurableObjectTransport({ addresses, stubOf, secret: undefined }) };
 }
 
-describe("calls between objects", () => {
-  it("bring back status and body", async () => {
+describe("RPCs between Durable Objects", () => {
+  it("an RPC between Durable Objects returns status and body, and reuses its stub", async () => {
     const { transport, made } = transportTo(async (body) => ({ status: 200, body }));
     expect(transport.carriesBytes(B)).toBe(true);
     expect(await transport.post(B, "text", LONG_MS)).toEqual({ status: 200, body: "text" });
@@ -34,7 +34,7 @@ describe("calls between objects", () => {
     expect(made).toEqual(["B"]);
   });
 
-  it("send no more than the bytes of a view", async () => {
+  it("an RPC sends only a typed array's bytes, not its whole buffer", async () => {
     let seen: ExchangeBody | undefined;
     const { transport } = transportTo(async (body) => {
       seen = body;
@@ -45,7 +45,7 @@ describe("calls between objects", () => {
     expect((seen as Uint8Array).buffer.byteLength).toBe(3);
   });
 
-  it("return no more than the bytes of the reply", async () => {
+  it("an RPC's reply carries only its own bytes, not a larger buffer", async () => {
     await leaderOf();
     const { clusterId, storeId } = (await statusOf("B")).raft;
     const introduction = {
@@ -64,7 +64,7 @@ describe("calls between objects", () => {
     expect((body as Uint8Array).buffer.byteLength).toBe((body as Uint8Array).length);
   });
 
-  it("wait at the limit of depth, and are dropped if they time out there", async () => {
+  it("an RPC waits at the depth limit, and is never sent if it times out there", async () => {
     const requestDepth = new DepthTracker(() => {});
     const exchange = vi.fn(async (body: ExchangeBody) => ({ status: 200, body }));
     const transport = new DurableObjectTransport({
@@ -81,12 +81,12 @@ describe("calls between objects", () => {
     expect(exchange).toHaveBeenCalledOnce();
   });
 
-  it("are refused by a node that does not run: nothing was received", async () => {
+  it('an RPC to a node that is not running fails as "refused"', async () => {
     const { transport } = transportTo(async () => null);
     await expect(transport.post(B, "", LONG_MS)).rejects.toMatchObject({ failure: "refused" });
   });
 
-  it("break with the object, and go by a new stub then", async () => {
+  it('an RPC fails as "broken" if the Durable Object throws, and the next RPC uses a new stub', async () => {
     const { transport, made } = transportTo(async () => {
       throw new Error("internal error");
     });
@@ -95,7 +95,7 @@ describe("calls between objects", () => {
     expect(made).toEqual(["B", "B"]);
   });
 
-  it("end at their deadline", async () => {
+  it("an RPC to a Durable Object times out at its deadline", async () => {
     const { transport, made } = transportTo(() => new Promise(() => undefined));
     await expect(transport.post(B, "", 5)).rejects.toMatchObject({ failure: "timeout" });
     await expect(transport.post(B, "", 5)).rejects.toMatchObject({ failure: "timeout" });
@@ -103,14 +103,14 @@ describe("calls between objects", () => {
   });
 });
 
-describe("calls to nodes elsewhere", () => {
+describe("RPCs to external nodes", () => {
   const C = "http://c.example:8002";
   const mixed = new Addresses(readConfig({ RAFT_NODES: `A=do,C=${C}`, RAFT_SECRET: "s" }));
   const stubOf = () => {
     throw new Error("no object is called");
   };
 
-  it("take six connections at a time; one that was given up while it waited is never made", async () => {
+  it("at most six RPCs to external nodes run at once, and an RPC that times out in the queue is never sent", async () => {
     const calls: { readonly body: string; readonly reply: () => void }[] = [];
     const fetching = vi.spyOn(globalThis, "fetch").mockImplementation((_url, init) => {
       const { promise, resolve } = Promise.withResolvers<Response>();
@@ -140,12 +140,12 @@ describe("calls to nodes elsewhere", () => {
 describe("addresses", () => {
   const shownAt = (settings: object) => new Addresses(readConfig(settings)).shown(B, "http://h:1");
 
-  it("are shown under the URL that the client used", () => {
+  it("a Durable Object's address is shown under the URL that the client used", () => {
     expect(shownAt({})).toBe("http://h:1/B");
     expect(addresses.shown("https://else.example/x", "http://h:1")).toBe("https://else.example/x");
   });
 
-  it("are what RAFT_URL makes them, and objects are still called as such", () => {
+  it("with RAFT_URL, Durable Objects get public addresses but are still called through their stubs", () => {
     const own = new Addresses(readConfig({ RAFT_URL: "https://edge.example" }));
     expect(own.of("B")).toBe("https://edge.example/B");
     expect(own.nodeIdAt("https://edge.example/B")).toBe("B");
@@ -153,14 +153,14 @@ describe("addresses", () => {
     expect(own.shown(own.of("B"), "http://h:1")).toBe("https://edge.example/B");
   });
 
-  it("of nodes elsewhere are their URLs", () => {
+  it("an external node's address is its URL", () => {
     const mixed = new Addresses(readConfig({ RAFT_NODES: "A=do,C=http://c.example:8002", RAFT_SECRET: "s" }));
     expect(mixed.of("C")).toBe("http://c.example:8002");
     expect(mixed.nodeIdAt(mixed.of("C"))).toBeNull();
     expect(mixed.peersOf("A")).toEqual([{ id: "C", address: "http://c.example:8002" }]);
   });
 
-  it("of objects lead to them, whether or not RAFT_NODES names them: they may be members", () => {
+  it("a Durable Object's address resolves even if RAFT_NODES omits it, because it may still be a member", () => {
     const settings = { RAFT_NODES: "A=do,C=https://edge.example/C", RAFT_SECRET: "s" };
     const own = new Addresses(readConfig({ ...settings, RAFT_URL: "https://edge.example" }));
     expect(own.nodeIdAt("http://object/D")).toBe("D");

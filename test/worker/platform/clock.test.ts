@@ -17,7 +17,7 @@ function host() {
   return durableObjectHost({} as Transport, () => {}, space, { next: 1, record() {} });
 }
 
-it("without a deadline the clock follows the wall clock forward, and goes on after a step back", () => {
+it("without a deadline, the clock follows the wall clock forward and never goes back", () => {
   const { clock } = host();
   const start = clock.now();
   const times = [10, -600, 5, -100, HOUR].map((byMs) => {
@@ -28,26 +28,29 @@ it("without a deadline the clock follows the wall clock forward, and goes on aft
   expect(clock.wallTime()).toBe(Date.now());
 });
 
-it.each([60, 400, 30_000, HOUR, -60, -30_000, -HOUR])("steps of %i ms do not move a deadline", (byMs) => {
-  const { clock, timer } = host();
-  const start = clock.now();
-  const wake = vi.fn();
-  let last = start;
-  for (let passedMs = 0; passedMs < 10_000; passedMs += 10) {
-    // A node sets its timer in every turn.
-    timer.set(start + 10_200, wake);
-    if (passedMs % 330 === 0) step(byMs);
-    expect(clock.now()).toBeGreaterThanOrEqual(last);
-    last = clock.now();
-    expect(Math.abs(last - start - passedMs)).toBeLessThanOrEqual(clock.maxErrorMs! / 2);
-    vi.advanceTimersByTime(10);
-  }
-  expect(wake).not.toHaveBeenCalled();
-  vi.advanceTimersByTime(200);
-  expect(wake).toHaveBeenCalledOnce();
-});
+it.each([60, 400, 30_000, HOUR, -60, -30_000, -HOUR])(
+  "wall clock jumps of %i ms do not move a deadline",
+  (byMs) => {
+    const { clock, timer } = host();
+    const start = clock.now();
+    const wake = vi.fn();
+    let last = start;
+    for (let passedMs = 0; passedMs < 10_000; passedMs += 10) {
+      // A node sets its timer in every turn.
+      timer.set(start + 10_200, wake);
+      if (passedMs % 330 === 0) step(byMs);
+      expect(clock.now()).toBeGreaterThanOrEqual(last);
+      last = clock.now();
+      expect(Math.abs(last - start - passedMs)).toBeLessThanOrEqual(clock.maxErrorMs! / 2);
+      vi.advanceTimersByTime(10);
+    }
+    expect(wake).not.toHaveBeenCalled();
+    vi.advanceTimersByTime(200);
+    expect(wake).toHaveBeenCalledOnce();
+  },
+);
 
-it("a step between a deadline and the next turn does not count", () => {
+it("a wall clock jump between a deadline and the next turn does not advance the clock", () => {
   const { clock, timer } = host();
   const start = clock.now();
   timer.set(start + 200, () => {});
@@ -67,7 +70,7 @@ it("timeouts that are a little late do not slow the clock", () => {
   expect(clock.now()).toBe(Date.now());
 });
 
-it("no timeout stays behind without a deadline", () => {
+it("clearing the deadline leaves no pending timeout", () => {
   const { clock, timer } = host();
   for (const end of [() => timer.clear(), () => timer.set(Number.POSITIVE_INFINITY, () => {})]) {
     timer.set(clock.now() + 1000, () => {});
@@ -79,7 +82,7 @@ it("no timeout stays behind without a deadline", () => {
   }
 });
 
-it("after a step back the Worker still asks for the leader, and probes one that has failed", () => {
+it("after the clock is set back, the Worker still queries the leader and probes a failed leader", () => {
   const choice = new NodeChoice();
   choice.recordFailure("A");
   choice.recordLeader("B", "A", HOUR);
@@ -91,7 +94,7 @@ it("after a step back the Worker still asks for the leader, and probes one that 
   expect([choice.takeProbe(LEADER_RECHECK_MS), choice.needsLeader(LEADER_RECHECK_MS)]).toEqual(["A", true]);
 });
 
-it("defers a task to a microtask without the platform's queueMicrotask, and a nested one to a timeout", async () => {
+it("defer() runs a task in a microtask without queueMicrotask, and a nested task in a timeout", async () => {
   const { defer } = host();
   const queue = vi.spyOn(globalThis, "queueMicrotask");
   const ran: string[] = [];

@@ -22,11 +22,14 @@ describe("members without a hint", () => {
     ["A=weur", "weur,wnam,enam"],
     ["A=wnam", "wnam,enam,weur"],
     ["B=enam,C=wnam", "weur,enam,wnam"],
-  ])("get unused regions in a group with %s", async (RAFT_LOCATIONS, hints) => {
-    expect(await placed({ settings: { RAFT_LOCATIONS } })).toEqual({ hints, warnings: [] });
-  });
+  ])(
+    "group members without a location hint get unused regions (RAFT_LOCATIONS=%s)",
+    async (RAFT_LOCATIONS, hints) => {
+      expect(await placed({ settings: { RAFT_LOCATIONS } })).toEqual({ hints, warnings: [] });
+    },
+  );
 
-  it("get unused regions in the single cluster, unless no member has a hint", () => {
+  it("cluster members without a location hint get unused regions, unless no member has a hint", () => {
     const RAFT_NODES = "A=do,B=do,C=do,D=do";
     for (const hint of LOCATIONS) {
       const { nodes } = readConfig({ RAFT_NODES, RAFT_LOCATIONS: `B=${hint}` });
@@ -37,11 +40,11 @@ describe("members without a hint", () => {
   });
 });
 
-describe("one warning", () => {
+describe("warnings about locations", () => {
   it.each([
     ["A=weur,B=weur", /RAFT_LOCATIONS: A and B are both in weur/],
     ["C=afr", /RAFT_LOCATIONS: the platform makes no object in afr/],
-  ])("is logged for RAFT_LOCATIONS=%s", async (RAFT_LOCATIONS, warning) => {
+  ])("RAFT_LOCATIONS=%s logs one warning", async (RAFT_LOCATIONS, warning) => {
     expect((await placed({ settings: { RAFT_LOCATIONS } })).warnings).toEqual([
       expect.stringMatching(warning),
     ]);
@@ -52,7 +55,7 @@ describe("one warning", () => {
     [{ locations: ["apac", "oc", "apac-ne"] }, /A in apac and C in apac-ne may share a region/],
     [{ locations: ["weur", "eeur", "weur"], jurisdiction: "eu" }, /A and C are both in weur/],
     [{ locations: ["weur", "eeur", "enam"], jurisdiction: "eu" }, /enam of C is outside the jurisdiction eu/],
-  ])("is logged for the place %j, which is used as it is", async (place, warning) => {
+  ])("the place %j logs one warning and is used unchanged", async (place, warning) => {
     expect(await placed({ place: () => place })).toEqual({
       hints: place.locations.join(),
       warnings: [expect.stringMatching(warning)],

@@ -31,7 +31,7 @@ export function refusal(
   });
 }
 
-/** What AWS says to one who may not. */
+/** Returns AWS's error for a caller that lacks permission. */
 export function denial(service: ServiceName, operation: string): Error {
   const what = `${service}:${operation}`;
   const message = `User: arn:aws:iam::123456789012:user/operator is not authorized to perform: ${what} on resource: * because no identity-based policy allows the ${what} action`;

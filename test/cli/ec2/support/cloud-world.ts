@@ -62,7 +62,7 @@ interface Happening {
   readonly happen: () => void;
 }
 
-/** What all services share: time, chance, identity, and EC2's ways with ids, tags, filters and pages. */
+/** State that all fake services share: clock, randomness, account, and EC2's handling of ids, tags, filters and pages. */
 export class CloudWorld {
   readonly clock = new VirtualClock();
   readonly random: Random;
@@ -121,7 +121,7 @@ export class CloudWorld {
     return { id: this.id(prefix), seenFrom, tags, staleTags: new Map(), tagsFrom: seenFrom + this.#delay() };
   }
 
-  /** One whose tags are a part of it, as IAM's are: they are seen when it is. */
+  /** Creates a resource whose tags become visible together with it, as in IAM. */
   entity(prefix: string, tags: Map<string, string>): Resource {
     const resource = this.resource(prefix, tags);
     return { ...resource, tagsFrom: resource.seenFrom };
@@ -201,7 +201,7 @@ export class CloudWorld {
     return found;
   }
 
-  /** Takes it away; lists show it for a while yet. */
+  /** Deletes a resource. Listings still show it for a while. */
   remove<Found extends Resource>(from: Map<string, Found>, found: Found): void {
     from.delete(found.id);
     this.#gone.push({ from, found, until: this.now + this.pace.goneSeenMs });

@@ -47,7 +47,7 @@ export interface Instance extends Resource, Launch {
   console: string;
 }
 
-/** What becomes of a launch, if not what it should. */
+/** How a launch fails. */
 export interface Fate {
   readonly afterMs: number;
   readonly code: string;

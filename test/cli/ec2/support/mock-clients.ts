@@ -41,7 +41,7 @@ export function mockClients(cloud: FakeCloud): { restore(): void } {
   };
 }
 
-/** What the SDK does by itself where the network or AWS's patience fails it: the same once more, four times in all. */
+/** Retries as the SDK does after a network error or throttling: up to four attempts in all. */
 async function sendAsSdk(
   cloud: FakeCloud,
   service: ServiceName,

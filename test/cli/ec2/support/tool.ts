@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 
 export interface ToolRun {
   readonly status: number | null;
-  /** Both of what it printed. */
+  /** The tool's stdout and stderr. */
   readonly output: string;
 }
 

@@ -4,7 +4,7 @@ interface Sleeper {
   readonly kill: (reason: Error) => void;
 }
 
-/** Nothing that these tests wait for takes longer; who sleeps past it would sleep forever. */
+/** The limit of virtual time. A task that sleeps past it is assumed to wait forever. */
 const LATEST_MS = 48 * 3_600_000;
 
 /**

@@ -69,7 +69,7 @@ describe("{submission}", () => {
       `: "it's" \\"; printf %s {submission}/a`,
       'printf %s "$(printf %s {submission})/a"',
       'printf %s "$(printf %s "{submission}")/a"',
-    ])("reaches the program unchanged in %s", (template) => {
+    ])("a submission path with special characters reaches the program unchanged in %s", (template) => {
     const line = readTemplate(withSubmission(template, path))({ id: "A", port: 1, directory: "", peers: [] });
     expect(execFileSync("sh", ["-c", line], { encoding: "utf8" })).toBe(`${path}/a`);
   });
@@ -80,7 +80,7 @@ describe("{submission}", () => {
     ['"{submission}\\a"', "C:\\b", '"C:\\b\\a"'],
     ['"{submission}\\a"', "C:\\b%OS%", '"C:\\b"%"OS"%"\\a"'],
     ["{submission}", "C:\\{id}", '"C:\\{"id"}"'],
-  ] as const)("is quoted for cmd.exe in %s: %s", ([template, folder, line]) => {
+  ] as const)("the submission path is quoted for cmd.exe in %s: %s", ([template, folder, line]) => {
     expect(withSubmission(template, folder, "win32")).toBe(line);
   });
 
@@ -91,13 +91,16 @@ describe("{submission}", () => {
     ["sh {submission}/run.sh --from=..", ".."],
     ["python3 {submission}/node.py 2>> errors.log", "errors.log"],
     ['"$PWD/run.sh" {submission}', "$PWD"],
-  ] as const)("%s needs the current directory for %s", ([template, word]) => {
-    expect(localWord(template)).toBe(word);
-  });
+  ] as const)(
+    "in the template %s, the word that depends on the current directory is %s",
+    ([template, word]) => {
+      expect(localWord(template)).toBe(word);
+    },
+  );
 });
 
 describe("the submissions", () => {
-  test("are the visible folders and links, in natural order", () => {
+  test("the submissions are the non-hidden folders and links, in natural sort order", () => {
     put(
       "in/s10/a",
       "in/s2/a",
@@ -120,7 +123,7 @@ describe("the submissions", () => {
     ]);
   });
 
-  test("take no name of the class's own files", () => {
+  test("a submission's report folder is renamed if it would collide with a class-level file", () => {
     put("in/Index.html/a", "in/class.csv/a", "in/class.csv_/a");
     const { submissions } = findSubmissions(join(root, "in"), join(root, "out"));
     expect(submissions.map(({ reportFolder }) => reportFolder)).toEqual([
@@ -135,12 +138,15 @@ describe("the submissions", () => {
     ["zips/a.zip", "out", "cannot be read as a directory"],
     ["zips", "out", "only files such as a.zip: unpack"],
     ["in", "in/.", "over the students' files"],
-  ] as const)("are refused in %s with the reports in %s", ([directory, out, message]) => {
-    put("in/anna/report.md", "zips/a.zip");
-    expect(() => findSubmissions(join(root, directory), join(root, out))).toThrow(
-      expect.objectContaining({ code: "wrong-usage", message: expect.stringContaining(message) }),
-    );
-  });
+  ] as const)(
+    "the submissions directory %s with the report directory %s is rejected",
+    ([directory, out, message]) => {
+      put("in/anna/report.md", "zips/a.zip");
+      expect(() => findSubmissions(join(root, directory), join(root, out))).toThrow(
+        expect.objectContaining({ code: "wrong-usage", message: expect.stringContaining(message) }),
+      );
+    },
+  );
 });
 
 describe("the table", () => {
@@ -149,7 +155,7 @@ describe("the table", () => {
       .split("\r\n")[1]!
       .split(",passed")[0];
 
-  test("begins with its headings, and quotes as RFC 4180", () => {
+  test("class.csv starts with a header row and is quoted according to RFC 4180", () => {
     expect(classCsv([{ ...row('Ng, "Zoë"', "answers", "serves"), report: null }])).toBe(
       'submission,verdict,faults,codes,report\r\n"Ng, ""Zoë""",failed,2,answers serves,\r\n',
     );
@@ -157,15 +163,16 @@ describe("the table", () => {
   });
 
   test.for("=1+1 +a -a @a 007 1e5 12-3 1.10 Mar-3 5% (5) TRUE 123456789012".split(" "))(
-    "marks %s as text",
+    "class.csv marks the name %s as text for spreadsheets",
     (name) => expect(firstCell(name)).toBe(`'${name}`),
   );
 
-  test.for("anna May O'Neil 20231234 s1 e5 t1 team-3 1a 李".split(" "))("leaves %s as it is", (name) =>
-    expect(firstCell(name)).toBe(name),
+  test.for("anna May O'Neil 20231234 s1 e5 t1 team-3 1a 李".split(" "))(
+    "class.csv leaves the name %s unchanged",
+    (name) => expect(firstCell(name)).toBe(name),
   );
 
-  test("has an overview with the most frequent fault first, and with names as text", () => {
+  test("the class overview lists the most frequent fault first, and escapes names", () => {
     const html = overviewHtml(resultOf(row('<b> "#1?%', "answers", "serves"), row("b", "serves"), row("c")));
     expect(html).toMatch(/1 of 3 passed, 2 failed.*serves.*2 of 3.*answers.*1 of 3/s);
     expect(html).toContain('<a href="%3Cb%3E%20%22%231%3F%25/report.html"><bdi>&lt;b&gt; "#1?%</bdi>');
@@ -173,7 +180,7 @@ describe("the table", () => {
 });
 
 describe("the files of a class", () => {
-  test("replace an earlier run's reports, and no others", () => {
+  test("a new class run deletes the previous run's reports and no other files", () => {
     new ClassFiles(root).begin(["left", "marked"], resultOf());
     put("left/report.html", "marked/report.md", "marked/grade.txt", "other/report.html", "new/result.json");
     new ClassFiles(root).begin(["new"], resultOf());
@@ -181,7 +188,7 @@ describe("the files of a class", () => {
     expect(paths.filter((path) => existsSync(join(root, path)))).toEqual([paths[2], paths[3]]);
   });
 
-  test("lose nothing if class.csv cannot be written", () => {
+  test("no results are lost if class.csv cannot be written", () => {
     put("class.csv/held", "anna/report.html");
     const files = new ClassFiles(root);
     expect(() => files.begin(["anna"], resultOf())).toThrow("close it if a spreadsheet has it open");
@@ -192,7 +199,7 @@ describe("the files of a class", () => {
   });
 });
 
-test("a lab that hangs is killed at its limit", async () => {
+test("a lab process that hangs is killed at its time limit", async () => {
   writeFileSync(join(root, "hangs.js"), "setTimeout(() => {}, 60_000)");
   const { argv, execArgv } = process;
   Object.assign(process, { argv: [argv[0], join(root, "hangs.js")], execArgv: [] });
@@ -206,18 +213,15 @@ test.for([
   { stretch: 2, pauseMs: 0, isStarved: false },
   { stretch: 8, pauseMs: 0, isStarved: true },
   { stretch: 1, pauseMs: 60_000, isStarved: true },
-])(
-  "work that takes $stretch times as long, after a pause of $pauseMs ms: starved is $isStarved",
-  (machine) => {
-    vi.useFakeTimers();
-    vi.spyOn(process, "cpuUsage").mockImplementation((before) => {
-      if (before) vi.setSystemTime(Date.now() + 15 * machine.stretch);
-      return { user: 15_000, system: 0 };
-    });
-    const [load, since] = [new MachineLoad(), Date.now()];
-    vi.setSystemTime(since + machine.pauseMs);
-    vi.advanceTimersByTime(5000);
-    load.close();
-    expect([load.wasStarved(since), load.wasStarved(Date.now() + 1)]).toEqual([machine.isStarved, false]);
-  },
-);
+])("with a slowdown of $stretch times after a pause of $pauseMs ms, isStarved is $isStarved", (machine) => {
+  vi.useFakeTimers();
+  vi.spyOn(process, "cpuUsage").mockImplementation((before) => {
+    if (before) vi.setSystemTime(Date.now() + 15 * machine.stretch);
+    return { user: 15_000, system: 0 };
+  });
+  const [load, since] = [new MachineLoad(), Date.now()];
+  vi.setSystemTime(since + machine.pauseMs);
+  vi.advanceTimersByTime(5000);
+  load.close();
+  expect([load.wasStarved(since), load.wasStarved(Date.now() + 1)]).toEqual([machine.isStarved, false]);
+});

@@ -12,7 +12,7 @@ test.each([
   ["node A does not answer GET /status within 24.0 s: HTTP 500", false],
   ["node A does not answer GET /status within 24.0 s: no answer", true],
   ["node A exited at 3.0 s (SIGKILL) without a word", true],
-])("load may explain that a program is not judged, because %s: %s", (summary, expected) => {
+])('for a program not judged because "%s", mayComeFromLoad returns %s', (summary, expected) => {
   expect(mayComeFromLoad(result({ verdict: "not judged", summary }))).toBe(expected);
 });
 
@@ -22,12 +22,12 @@ test.each([
   ["answers", "node B exited at 4.0 s (exit code 1): KeyError: 'op'", null, false],
   ["answers", "node B exited at 4.0 s (exit code 1): TimeoutError: timed out", null, true],
   ["one-leader", "two leaders in term 2", null, false],
-])("load may explain %s (%s; %s): %s", (code, evidence, cause, expected) => {
+])("for the failure %s (%s; %s), mayComeFromLoad returns %s", (code, evidence, cause, expected) => {
   const scenarios = [{ failure: { code, evidence, cause } }];
   expect(mayComeFromLoad(result({ verdict: "failed", scenarios }))).toBe(expected);
 });
 
-test("load may explain a lab that hangs, but not one that cannot write its report", () => {
+test("machine load may explain a lab run that hangs, but not a failure to write the report", () => {
   expect(mayComeFromLoad("The lab was stopped, because it had no result after 900 s.")).toBe(true);
   expect(mayComeFromLoad("The lab ended without a result (exit code 1): cannot write the report")).toBe(
     false,

@@ -55,7 +55,7 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     ["that imports its server", { "main.py": `import node\n${MAIN}`, "node.py": SERVER }],
     ["that only imports", { "launch.py": "import raft.node", "raft/node.py": NODE }],
     ["in a package", { "a/raft/__main__.py": `from . import core\n${MAIN}`, "a/raft/core.py": SERVER }],
-  ])("finds a program %s", ([, files], { sandbox }) => {
+  ])("the start script finds a program %s", ([, files], { sandbox }) => {
     expect(start(sandbox, files)).toEqual({ code: 0, lines: [`Starting ${Object.keys(files)[0]}`, USUAL] });
   });
 
@@ -67,26 +67,28 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
       `${USUAL} --host 127.0.0.1 --data-dir .`,
       reading(..."id port peers host data-dir".split(" ").map((name) => `"--${name}"`)),
     ],
-  ] as const)("passes the arguments as %s", ([words, source], { sandbox }) => {
+  ] as const)("the start script passes the arguments as %s", ([words, source], { sandbox }) => {
     expect(start(sandbox, { "a.py": source }).lines[1]).toBe(words);
   });
 
-  test("names the files that are as good as its choice", ({ sandbox }) => {
+  test("the start script names the other candidates when several files match equally well", ({ sandbox }) => {
     expect(start(sandbox, { "a2.py": NODE, "b.py": NODE }).lines[0]).toBe("Starting b.py, not a2.py");
   });
 
-  test("runs JavaScript in the node's directory, and passes its exit code on", ({ sandbox }) => {
+  test("the start script runs JavaScript in the node's directory and returns its exit code", ({
+    sandbox,
+  }) => {
     const { code, lines } = start(sandbox, { "a.js": "console.log(process.cwd()); process.exitCode = 7;" });
     expect([code, basename(lines[1]!)]).toEqual([7, "own"]);
   });
 
-  test("finds the flags of parseArgs, which have no dashes", ({ sandbox }) => {
+  test("the start script recognises parseArgs options, which are declared without dashes", ({ sandbox }) => {
     const source = `require("node:util").parseArgs({ strict: false, options: { name: { type: "string" } } });
       console.log(...process.argv.slice(2));`;
     expect(start(sandbox, { "a.cjs": source }).lines[1]).toBe("--name A --port 1 --peers B=x");
   });
 
-  test("says that a submission has no program", ({ sandbox }) => {
+  test("the start script reports a submission that contains no program", ({ sandbox }) => {
     expect(start(sandbox, { "lab.zip": "" })).toEqual({
       code: 1,
       lines: [expect.stringContaining("unpack")],

@@ -18,7 +18,7 @@ const TIMEOUT_SECONDS = "20";
 
 export interface Outcome {
   readonly code: number;
-  /** Both of what it printed. */
+  /** The command's stdout and stderr. */
   readonly output: string;
 }
 

@@ -3,14 +3,14 @@ import type { Random } from "../../../../sim/random.ts";
 import { SEED } from "../../../support/seed.ts";
 import { fuzzParser, PARSERS } from "./parsers.ts";
 
-test.each(PARSERS)("$name: changed inputs are read rightly, or refused", async (parser) => {
+test.each(PARSERS)("$name: mutated inputs are parsed correctly or rejected", async (parser) => {
   const count = 40 * parser.percent;
   const accepted = await fuzzParser(parser, { seed: SEED, first: 0, count });
   expect(accepted).toBeGreaterThan(0);
   expect(accepted).toBeLessThan(count);
 });
 
-test("a parser that believes a length is found, and the printed line finds it again", async () => {
+test("the fuzzer catches a parser that trusts a length field, and prints a command that reproduces it", async () => {
   const kept: ArrayBuffer[] = [];
   const check = (random: Random) => random.chance(0.02) && kept.push(new ArrayBuffer(2 ** 30)) > 0;
   const run = (first: number, count: number) =>

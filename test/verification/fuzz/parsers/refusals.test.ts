@@ -13,7 +13,7 @@ import { seal } from "./backups.ts";
 
 /** Inputs that a short run of the fuzzer may not meet. */
 
-test("the lane leaves a repeated header to node:http", () => {
+test("the fast lane leaves a request with a repeated header to node:http", () => {
   const bytes = Buffer.from("GET /v1/kv/a HTTP/1.1\r\nhost: h\r\naccept: a\r\nAccept: b\r\n\r\n");
   expect(readHead(bytes, new KnownHeaders()).type).toBe("other");
 });
@@ -33,11 +33,11 @@ test.each([
   ['field "index"', [head, content("end", {})]],
   ["keys cannot be read", [head, nullIn(SEGMENTS.table, "changes"), end]],
   ["keys cannot be read", [head, nullIn(KEYS.table, "key"), end]],
-])("a backup with right checksums is refused: %s", async (words, contents) => {
+])("a malformed backup with valid checksums is rejected: %s", async (words, contents) => {
   await expect(inspectBackup("file", () => [seal(contents)])).rejects.toThrow(words);
 });
 
-test("a command for sessions has a known behavior, and nothing behind it", () => {
+test("a session command with an unknown behavior or trailing bytes is rejected", () => {
   const texts = { id: crypto.randomUUID(), name: "", node: "", owner: "", ttl: "" };
   const bytes = encodeSessionCommand({
     type: "create",

@@ -1,6 +1,6 @@
 import { toBinaryText } from "../bytes.ts";
 
-/** Something that must not be so. */
+/** A violation that the fuzzer has found. */
 export class Finding extends Error {
   override readonly name = "Finding";
 }

@@ -73,7 +73,7 @@ export const value: fc.Arbitrary<string> = fc.oneof(
   fc.string({ unit: character, maxLength: 30 }),
 );
 
-/** What is not what was asked for. */
+/** Arbitrary values, for fields that expect something else. */
 export const anything: fc.Arbitrary<unknown> = fc.oneof(
   fc.constantFrom<unknown>(
     null,
