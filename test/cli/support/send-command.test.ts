@@ -4,7 +4,17 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { sendCommand } from "../../../cli/support/send-command.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import {
+  callExpiredError,
+  callIdReusedError,
+  callTooEarlyError,
+  noLeaderError,
+  olderMembersError,
+  storageFullError,
+} from "../../../shared/node/requests/refusals.ts";
 import { splitTimeout } from "../../../shared/protocol/call-id.ts";
+import { problemText } from "../../../shared/protocol/problem-text.ts";
 
 const RESULT = { ok: true, index: 0, term: 3, leader: "A", result: "OK" };
 const breaks: RequestListener = (request) => void request.socket.destroy();
@@ -27,7 +37,7 @@ async function serve(...listeners: RequestListener[]) {
   });
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const send = (cmd = "SET x=5") => sendCommand([url], cmd, { token: null, json: true });
-  return { server, ids, send, printed: () => JSON.parse(String(write.mock.calls[0]![0])) };
+  return { server, ids, send, write, printed: () => JSON.parse(String(write.mock.calls[0]![0])) };
 }
 
 test.each(["SET x=5", "GET ticket"])(
@@ -60,6 +70,29 @@ test("a refusal after a lost response is printed with an unknown outcome", async
   );
   await expect(send()).rejects.toThrow("may have been carried out");
   expect(printed()).toMatchObject({ code: "storage-full", outcome: "unknown" });
+});
+
+test.each([
+  noLeaderError("no leader was known in time; the command was not carried out", "none", null),
+  new RaftLiteError("timeout", "another release's wording: it was not carried out", {
+    status: 503,
+    details: { outcome: "none" },
+  }),
+  storageFullError(),
+  olderMembersError(),
+  callExpiredError(0, 1000),
+  callTooEarlyError(1000, 0),
+  callIdReusedError(),
+])("$code after a lost response is never printed as a command that was not carried out", async (refusal) => {
+  const denial = /not (carried out|executed)/;
+  expect(refusal.message).toMatch(denial);
+  // A pause beyond the command's timeout ends the retries at once.
+  const refuses: RequestListener = (_, response) =>
+    void response.writeHead(refusal.status, { "retry-after": "60" }).end(problemText(refusal));
+  const { send, write } = await serve(breaks, refuses);
+  const message = String(await send().catch((error: unknown) => error));
+  expect(message).toContain("may have been carried out");
+  expect(message + write.mock.calls.join()).not.toMatch(denial);
 });
 
 test("a closed port is reported without retries", async () => {
