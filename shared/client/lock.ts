@@ -1,5 +1,6 @@
+import { isTemporary } from "../protocol/retry.ts";
 import { bareName } from "../protocol/stray-guard.ts";
-import { badInput, ClientError, isTemporary, notDone } from "./errors.ts";
+import { badInput, ClientError, notDone } from "./errors.ts";
 import type { Lease, Lock } from "./held-lock.ts";
 import { holdLock, renewalPeriodMs, stopwatch } from "./held-lock.ts";
 import { checkKey, checkMs } from "./input.ts";

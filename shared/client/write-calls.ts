@@ -1,5 +1,6 @@
 import type { CallId } from "../protocol/call-id.ts";
 import { createCallId, MIN_KEPT_MS, TIME_HEADER } from "../protocol/call-id.ts";
+import { hasRetryRule } from "../protocol/retry.ts";
 import type { Exchanged } from "./exchange.ts";
 import type { KnownNode, Nodes } from "./nodes.ts";
 import type { RetryVerdict } from "./verdict.ts";
@@ -120,12 +121,12 @@ export class WriteCalls {
     hasTime: boolean,
   ): NextStep {
     // A program's own error may have any code. It has the log's time, and with 5xx the outcome `applied`.
-    if (code === "result-lost" && outcome === "applied" && !hasTime) {
+    if (hasRetryRule(code, "for-result-only") && outcome === "applied" && !hasTime) {
       this.#isCallUnknown = true;
       this.#mayRepeat = false;
       return "last-round";
     }
-    if ((code === "call-expired" || code === "call-too-early") && status >= 500 && outcome !== "applied") {
+    if (hasRetryRule(code, "with-new-call-id") && status >= 500 && outcome !== "applied") {
       const wasUnproven = this.#isCallUnproven;
       if (hasTime && code === "call-expired") this.#recordExpired();
       else this.#recordUnproven();
@@ -145,11 +146,11 @@ export class WriteCalls {
     if (outcome !== "none") return "retry";
     // A refusal that is worth a retry is not one that every node would give.
     if (again && replyStatus !== null) this.#recordUnproven();
+    if (!hasRetryRule(code, "without-call-id")) return "retry";
     // The timeout is a write's only parameter, and it carries the call. So this error means that the node does not know
     // calls.
     if (code === "bad-parameter") node.plainUntil = performance.now() + PLAIN_WRITES_MS;
-    else if (code === "older-members") this.#isLevelTooLow = true;
-    else return "retry";
+    else this.#isLevelTooLow = true;
     return this.#mayLeaveCall ? "resend" : "last-round";
   }
 

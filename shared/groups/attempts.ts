@@ -1,11 +1,17 @@
+import type { ErrorCode } from "../error-codes.ts";
 import { RaftLiteError } from "../errors.ts";
+import type { ReplyVerdict, RetryFacts } from "../protocol/retry.ts";
+import { isInDoubt, isLasting, verdictOf } from "../protocol/retry.ts";
 import type { CallId } from "../storage/entry.ts";
 import { MAX_ERROR_PAUSE_MS, MEMBER_IDS, ROUND_PAUSE_MS } from "./defaults.ts";
 import { classifyError, forbidsRetry, unreachableError } from "./platform-error.ts";
 import { isReload } from "./reload.ts";
 import type { Stopwatch } from "./stopwatch.ts";
-import type { MemberProblem, ReplyVerdict } from "./verdict.ts";
-import { isInDoubt, isLasting, verdictOf } from "./verdict.ts";
+
+interface MemberProblem extends RetryFacts {
+  readonly code: ErrorCode;
+  readonly outcome: unknown;
+}
 
 export interface MemberReply<Answer> {
   readonly answer: Answer;
