@@ -11,8 +11,8 @@ export function survey(node: SurveyingNode): Promise<SurveyResult[]> {
   const { joins: _joins, ...self } = node.introduction();
   return Promise.all(
     node.addresses.map((address) => {
-      const call = encodeExchange({ ...self, to: address, surveys: true, messages: [] });
-      return node.host.transport.post(address, call, node.timeoutMs).then(
+      const rpc = encodeExchange({ ...self, to: address, surveys: true, messages: [] });
+      return node.host.transport.post(address, rpc, node.timeoutMs).then(
         (reply) => findingOf(address, reply, self),
         (error: unknown) => noAnswer(address, `${address} ${failureOfError(error).problem}`),
       );
