@@ -20,7 +20,7 @@ import {
   written,
 } from "./support.ts";
 
-/** The client among nodes of which only some know calls. */
+/** Tests the client against clusters in which only some nodes support call ids. */
 
 useVirtualTimeInEachTest();
 
@@ -40,7 +40,7 @@ function recorded(script: Script, nodes = [A]) {
   return { client, named: () => network.calls.map((request) => callOf(request) !== undefined) };
 }
 
-test("a node of an earlier release is offered a call once, and again when it may have been upgraded", async () => {
+test("the client stops sending call ids to a node that rejects them, and tries again after 30 s", async () => {
   const { client, named } = recorded(onlyPlain(refusesCalls));
   for (let n = 0; n < 2; n++) await success(client.put("x", "5"));
   await vi.advanceTimersByTimeAsync(31_000);
@@ -48,13 +48,13 @@ test("a node of an earlier release is offered a call once, and again when it may
   expect(named()).toEqual([true, false, false, true, false]);
 });
 
-test("a cluster below the level of calls gets a plain write", async () => {
+test("the client writes without a call id if the cluster's level does not support call ids", async () => {
   const { client, named } = recorded(onlyPlain(problem(409, "older-members", { outcome: "none" })));
   await success(client.put("x", "5"));
   expect(named()).toEqual([true, false]);
 });
 
-test("a call that may have taken effect is not followed by a plain write, and fails at once", async () => {
+test("a write that may have taken effect fails at once instead of being retried without its call id", async () => {
   const { client, named } = recorded(inTurn(broken, onlyPlain(refusesCalls)), [A, B, C]);
   const startedAt = performance.now();
   expect(await failure(client.put("x", "5"))).toMatchObject({ outcome: "unknown", code: "unreachable" });
@@ -62,7 +62,7 @@ test("a call that may have taken effect is not followed by a plain write, and fa
   expect(performance.now() - startedAt).toBeLessThan(1000);
 });
 
-test("a result that one node has lost is asked of the others, and the write is never made again", async () => {
+test("after result-lost, the client fetches the result from another node and does not write again", async () => {
   const lost = problem(500, "result-lost", { outcome: "unknown", applied: true });
   expect(
     await success(
@@ -80,7 +80,7 @@ test("a result that one node has lost is asked of the others, and the write is n
   expect(named()).toEqual([true, true]);
 });
 
-test("a node that fails after the write has taken effect is asked for the same call again", async () => {
+test("the client retries with the same call id if a node fails after the write took effect", async () => {
   const calls = new Set<string | undefined>();
   const fails: Script = () => json({ code: "internal", outcome: "unknown" }, 500, { "raft-time": "1000" });
   const script = inTurn(fails, () => written(9));
@@ -89,7 +89,7 @@ test("a node that fails after the write has taken effect is asked for the same c
   expect(calls.size).toBe(1);
 });
 
-test("whichever release answers each request, a write takes effect once at most, and its outcome is true", async () => {
+test("among nodes of mixed releases, a write takes effect at most once and reports the correct outcome", async () => {
   const fate = fc.record({
     node: fc.constantFrom("current", "current", "earlier", "older-members", "expired"),
     arrives: fc.boolean(),
@@ -135,23 +135,29 @@ const fromLog =
 test.each([
   [409, { outcome: "none" }, "none"],
   [500, { outcome: "unknown", applied: true }, "applied"],
-])("the first result %d counts after a node has refused the call", async (status, more, outcome) => {
-  const result = fromLog(problem(status, "taken", more));
-  const { client } = recorded(inTurn(broken, refusesCalls, result), [A, B, C]);
-  expect(await failure(client.put("x", "5"))).toMatchObject({ code: "taken", status, outcome });
-});
+])(
+  "a retry returns the write's original error %d, even after another node rejected the call id",
+  async (status, more, outcome) => {
+    const result = fromLog(problem(status, "taken", more));
+    const { client } = recorded(inTurn(broken, refusesCalls, result), [A, B, C]);
+    expect(await failure(client.put("x", "5"))).toMatchObject({ code: "taken", status, outcome });
+  },
+);
 
 test.each([
   ["call-expired", 410, { outcome: "none" }, "none"],
   ["call-expired", 503, { outcome: "unknown", applied: true }, "applied"],
   ["result-lost", 404, { outcome: "none" }, "none"],
-])("a program's own %s with %d is a result like any other", async (code, status, more, outcome) => {
-  const { client, named } = recorded(fromLog(problem(status, code, more)));
-  expect(await failure(client.command("hang up"))).toMatchObject({ code, outcome });
-  expect(named()).toEqual([true]);
-});
+])(
+  "a state machine's own error %s with status %d is returned without a retry",
+  async (code, status, more, outcome) => {
+    const { client, named } = recorded(fromLog(problem(status, code, more)));
+    expect(await failure(client.command("hang up"))).toMatchObject({ code, outcome });
+    expect(named()).toEqual([true]);
+  },
+);
 
-test("a transaction whose result is lost ends after one round", async () => {
+test("a transaction whose result is lost fails after trying each node once", async () => {
   const headers = { "raft-code": "result-lost", "raft-outcome": "unknown" };
   const { client, named } = recorded(() => new Response("lost", { status: 500, headers }), [A, B]);
   const error = await failure(client.txn([{ verb: "set", key: "x", value: "1" }]));

@@ -19,7 +19,7 @@ test("a large value whose upload takes most of the call's time is sent once", as
   expect(network.seen.filter(isWrite)).toHaveLength(1);
 });
 
-test("a large value leaves a frozen node as soon as a small one does", async () => {
+test("a write of a large value fails over from a frozen node as quickly as a small write", async () => {
   const took = async (value: string) => {
     let frozen: string | undefined;
     const script: Script = (request) => {

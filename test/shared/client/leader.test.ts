@@ -20,14 +20,14 @@ import {
   written,
 } from "./support.ts";
 
-/** Whom the client asks, and how it finds out. */
+/** Tests how the client finds the leader and chooses a node. */
 
 useVirtualTimeInEachTest();
 
 const nodes = [A, B, C];
 const ids: Readonly<Record<string, string>> = { [A]: "A", [B]: "B", [C]: "C" };
 
-/** Nodes of which one leads; all else goes to `script`. */
+/** Returns a script for nodes that report `leader` as their leader. Other requests go to `script`. */
 function led(leader: { url: string }, script: Script = answer): Script {
   return (request) => {
     if (request.path !== "/status") return script(request);
@@ -42,18 +42,21 @@ function answer({ method, path }: Seen): Response {
   return method === "GET" ? found(9, row("x", "5", 9)) : written(9);
 }
 
-test.each(nodes)("%s leads: it is asked from the first call on, after one search", async (leader) => {
-  const { client, network } = scripted(led({ url: leader }), { nodes });
-  for (let i = 0; i < 3; i++) {
-    await success(client.put("x", "5"));
-    await success(client.get("x"));
-  }
-  expect(new Set(network.asked)).toEqual(new Set([leader]));
-  expect(network.seen.filter(({ path }) => path === "/status")).toHaveLength(3);
-  expect(network.seen[0]!.query.get("log")).toBe("0");
-});
+test.each(nodes)(
+  "the client finds the leader %s with one search and sends all calls to it",
+  async (leader) => {
+    const { client, network } = scripted(led({ url: leader }), { nodes });
+    for (let i = 0; i < 3; i++) {
+      await success(client.put("x", "5"));
+      await success(client.get("x"));
+    }
+    expect(new Set(network.asked)).toEqual(new Set([leader]));
+    expect(network.seen.filter(({ path }) => path === "/status")).toHaveLength(3);
+    expect(network.seen[0]!.query.get("log")).toBe("0");
+  },
+);
 
-test("a single node is not searched for", async () => {
+test("a client with only one node does not search for the leader", async () => {
   const { client, network } = scripted(led({ url: A }), { nodes: [A] });
   await success(client.put("x", "5"));
   expect(network.seen).toHaveLength(1);
@@ -72,7 +75,7 @@ test("the search ends when the leader has answered, and aborts the requests to t
   expect(network.seen.find(({ node }) => node === B)!.signal.aborted).toBe(true);
 });
 
-test("a search without a leader costs half a second at most, and the next one waits longer each time", async () => {
+test("a failed leader search takes at most half a second, and further searches back off", async () => {
   const searches: number[] = [];
   const { client } = scripted(
     (request) => {
@@ -95,14 +98,14 @@ test("a search without a leader costs half a second at most, and the next one wa
   }
 });
 
-test("many calls at once make one search", async () => {
+test("concurrent calls share one leader search", async () => {
   const { client, network } = scripted(led({ url: B }), { nodes });
   await success(Promise.all(Array.from({ length: 20 }, () => client.put("x", "5"))));
   expect(network.seen.filter(({ path }) => path === "/status")).toHaveLength(3);
   expect(network.calls).toHaveLength(20);
 });
 
-test("of two that believe they lead, the one of the newer term is asked", async () => {
+test("if two nodes claim to be leader, the client uses the node with the higher term", async () => {
   for (const order of [nodes, [...nodes].reverse()]) {
     const { client, network } = scripted(
       async (request) => {
@@ -118,7 +121,7 @@ test("of two that believe they lead, the one of the newer term is asked", async 
   }
 });
 
-test("a leader that refuses connections: others take the write, and then the new leader is found", async () => {
+test("if the leader refuses connections, the client writes through another node and finds the new leader", async () => {
   const leader = { url: A };
   let dead: string | null = null;
   const script = led(leader);
@@ -138,7 +141,7 @@ test("a leader that refuses connections: others take the write, and then the new
   expect(network.asked.slice(3)).toEqual([C, C]);
 });
 
-test("a reply that names another leader is believed", async () => {
+test("the client switches to the leader that a successful response names", async () => {
   const { client, network } = scripted(led({ url: B }), { nodes });
   await success(client.get("x"));
   // The script's commands name A.
@@ -147,7 +150,7 @@ test("a reply that names another leader is believed", async () => {
   expect(network.asked).toEqual([B, B, A]);
 });
 
-test("a refusal that names the leader is believed", async () => {
+test("the client switches to the leader that a not-leader error names", async () => {
   const script = led({ url: B }, (request) =>
     request.node === B ? problem(403, "not-leader", { leader: "C" })(request) : answer(request),
   );
@@ -174,7 +177,7 @@ test("after a reply names a leader that the client does not list, no node is pre
   expect(network.asked.slice(1).sort()).toEqual([...nodes].sort());
 });
 
-test("once a leader was found, the next search does not wait long", async () => {
+test("finding a leader resets the backoff of the leader search", async () => {
   const leader = { url: "" };
   const searches: number[] = [];
   const { client } = scripted(
@@ -202,7 +205,7 @@ test("once a leader was found, the next search does not wait long", async () => 
   expect(searches.length).toBeGreaterThan(before);
 });
 
-test("a node that is down at the search gets no write, where fetch does not report whether one was sent", async () => {
+test("a node that was down during the leader search gets no write, if fetch cannot prove a request unsent", async () => {
   for (let i = 0; i < 20; i++) {
     const { client, network } = scripted(
       (request) => (request.node === A ? broken(request) : led({ url: "" })(request)),
@@ -213,7 +216,7 @@ test("a node that is down at the search gets no write, where fetch does not repo
   }
 });
 
-test("a node that was slow to fail is avoided for twice that time", async () => {
+test("a node that was slow to fail is avoided for twice as long as the failure took", async () => {
   const { client, network } = scripted(
     (request) => (request.node === B ? silent(request) : answer(request)),
     { nodes },
@@ -225,7 +228,7 @@ test("a node that was slow to fail is avoided for twice that time", async () => 
     await success(client.get("x", { stale: true }));
     await vi.advanceTimersByTimeAsync(50);
   }
-  // Two seconds and a half were lost by it.
+  // The silent node cost the client 2.5 s.
   expect(performance.now() - lateAt).toBeGreaterThanOrEqual(5_000);
 });
 
@@ -257,7 +260,7 @@ test("the leader is searched again when no reply has named it for half a minute"
   expect(network.asked).toEqual([A, A, B]);
 });
 
-test("a leader that is none of the given nodes: all of them are asked by turns", async () => {
+test("if the leader is not in the client's node list, writes go to the listed nodes round-robin", async () => {
   const { client, network } = scripted(
     (request) =>
       request.path === "/status" ? status(ids[request.node]!, "Follower", 3, "D") : answer(request),
@@ -293,7 +296,7 @@ test("a node that keeps failing gets a longer backoff each time, until it answer
     },
     { nodes },
   );
-  /** How long it is left alone after its next failure. */
+  /** Measures how long the client avoids B after B's next failure. */
   const rest = async (): Promise<number> => {
     const asked = () => network.asked.filter((node) => node === B).length;
     const before = asked();
@@ -317,7 +320,7 @@ test("a node that keeps failing gets a longer backoff each time, until it answer
   expect(await rest()).toBeLessThan(1.5 * first);
 });
 
-test("all nodes are asked once before one is asked again", async () => {
+test("the client tries every node once before it retries any node", async () => {
   const { client, network } = scripted(
     (request) => (request.path === "/status" ? status(ids[request.node]!) : refused(request)),
     { nodes, timeoutMs: 400 },
@@ -329,7 +332,7 @@ test("all nodes are asked once before one is asked again", async () => {
   expect(network.asked.length).toBeGreaterThan(8);
 });
 
-test("stale reads go to all nodes by turns, and ask for no leader", async () => {
+test("stale reads go to all nodes round-robin, without a leader search", async () => {
   const { client, network } = scripted(led({ url: B }), { nodes });
   for (let i = 0; i < 6; i++) await success(client.get("x", { stale: true }));
   expect(network.seen).toHaveLength(6);
@@ -337,7 +340,7 @@ test("stale reads go to all nodes by turns, and ask for no leader", async () => 
   expect(network.calls[0]!.query.has("stale")).toBe(true);
 });
 
-test("status and health go to the node that is named, and stay with it", async () => {
+test("status and health go to the specified node and do not fail over", async () => {
   const script: Script = ({ node, path }) =>
     path === "/status" ? status(ids[node]!) : json({ ok: true, node: ids[node] });
   const { client, network } = scripted(script, { nodes });

@@ -1,6 +1,6 @@
 import { test } from "vitest";
 import { checkLockHistory } from "./lock-history.ts";
 
-test("holders never overlap and come in order, while nodes and clients crash and requests are lost or come late", async () => {
+test("lock holders never overlap and are served in order, despite crashes and lost or delayed requests", async () => {
   await checkLockHistory();
 });

@@ -56,7 +56,7 @@ test("a watch pings, and replaces its socket after 15 minutes or a missing pong"
 });
 
 test.each([429, 503])(
-  "after %i a watch pauses for up to a minute, until its signal fires",
+  "after status %i, a watch retries with pauses of up to a minute until it is aborted",
   async (status) => {
     vi.stubGlobal("fetch", async () => new Response("", { status }));
     const stop = new AbortController();

@@ -24,7 +24,7 @@ function cluster(nodes = [A, B, C], health: Script = () => json({ ok: true })) {
 }
 
 test.each([100, 1900, 13_000])(
-  "a watch whose node freezes after %i ms moves on within five seconds",
+  "a watch whose node freezes after %i ms fails over within five seconds",
   async (ms) => {
     const { store, frozen, client, network } = cluster();
     const errors: string[] = [];
@@ -39,7 +39,7 @@ test.each([100, 1900, 13_000])(
   },
 );
 
-test("so does one whose node freezes in the middle of a response", async () => {
+test("a watch fails over if its node freezes in the middle of a response", async () => {
   const { store, frozen, client, network } = cluster();
   const { script } = network;
   network.script = async (seen) => {
@@ -56,7 +56,7 @@ test("so does one whose node freezes in the middle of a response", async () => {
   await watch.stop();
 });
 
-test("all watches of a client share the probes of a node, and all move on", async () => {
+test("all watches of a client share the health probes of a node, and all fail over when it freezes", async () => {
   const { store, frozen, client, network } = cluster([A, B]);
   const watches = Array.from({ length: 20 }, () => follow(client.watch("x")));
   await pass(11_000);
@@ -74,7 +74,7 @@ test("all watches of a client share the probes of a node, and all move on", asyn
 test.each([
   ["is unhealthy", problem(503, "unhealthy")],
   ["takes no further connection", refused],
-])("a node that %s keeps the read that it holds", async (_what, health) => {
+])("a watch stays with a probed node that %s", async (_what, health) => {
   const { client, network } = cluster([A, B], health);
   const watch = follow(client.watch("x"));
   await pass(9000);
@@ -93,7 +93,7 @@ test("a node that keeps answering is not probed", async () => {
   await watch.stop();
 });
 
-test("neither is the only node, or one that asks for no probes", async () => {
+test("the client does not probe its only node, or a node that has opted out of probes", async () => {
   const [alone, billed] = [cluster([A]), cluster()];
   billed.network.script = async (seen) => {
     const reply = await billed.store.answer(seen);

@@ -22,7 +22,7 @@ import {
   written,
 } from "./support.ts";
 
-/** What is sent again and what is not, and which outcome the caller gets. */
+/** Tests which requests the client retries, and which outcome the caller gets. The scripted nodes do not support call ids. */
 
 useVirtualTimeInEachTest();
 
@@ -37,7 +37,7 @@ const moved: Script = () =>
 const put = (client: Client) => client.put("x", "5");
 const guardedPut = (client: Client) => client.put("x", "5", { cas: 7 });
 
-/** What a first request may meet, and what is certain then. */
+/** Failures of a first request after which the write has certainly not been executed. */
 const nothingDone: readonly [string, Script][] = [
   ["connection refused", refused],
   ["503 with outcome none", problem(503, "no-leader", { outcome: "none" })],
@@ -57,40 +57,49 @@ const unknown: readonly [string, Script][] = [
 ];
 
 describe("a write", () => {
-  test.each(nothingDone)("%s: is sent again", async (_name, first) => {
-    const { client, network } = scripted(inTurn(first, () => written(9)));
-    expect(await success(put(client))).toEqual({ ok: true, modifyIndex: 9 });
-    expect(network.calls).toHaveLength(2);
-    expect(network.calls[1]!.body).toBe(network.calls[0]!.body);
-  });
+  test.each(nothingDone)(
+    "a write is retried after a failure that had no effect: %s",
+    async (_name, first) => {
+      const { client, network } = scripted(inTurn(first, () => written(9)));
+      expect(await success(put(client))).toEqual({ ok: true, modifyIndex: 9 });
+      expect(network.calls).toHaveLength(2);
+      expect(network.calls[1]!.body).toBe(network.calls[0]!.body);
+    },
+  );
 
-  test.each(unknown)("%s: is not sent again", async (_name, first) => {
-    const { client, network } = scripted(
-      inTurn(first, () => written(9)),
-      { nodes: [A, B] },
-    );
-    network.script = onlyCalls(network.script);
-    const error = await failure(put(client));
-    expect(error).toBeInstanceOf(UnknownOutcomeError);
-    expect(error).toMatchObject({ outcome: "unknown", details: { outcome: "unknown" } });
-    expect((error as UnknownOutcomeError).message).toContain("may have been carried out, or may yet be");
-    expect((error as UnknownOutcomeError).attempts).toHaveLength(1);
-    expect(network.calls).toHaveLength(1);
-  });
+  test.each(unknown)(
+    "a write without a call id is not retried after an unknown outcome: %s",
+    async (_name, first) => {
+      const { client, network } = scripted(
+        inTurn(first, () => written(9)),
+        { nodes: [A, B] },
+      );
+      network.script = onlyCalls(network.script);
+      const error = await failure(put(client));
+      expect(error).toBeInstanceOf(UnknownOutcomeError);
+      expect(error).toMatchObject({ outcome: "unknown", details: { outcome: "unknown" } });
+      expect((error as UnknownOutcomeError).message).toContain("may have been carried out, or may yet be");
+      expect((error as UnknownOutcomeError).attempts).toHaveLength(1);
+      expect(network.calls).toHaveLength(1);
+    },
+  );
 
-  test.each(unknown)("%s: is sent again with retryUnknown", async (_name, first) => {
-    const { client, network } = scripted(inTurn(first, () => written(9)));
-    expect(await success(client.put("x", "5", { retryUnknown: true }))).toMatchObject({ ok: true });
-    expect(network.calls).toHaveLength(2);
-    const eager = scripted(
-      inTurn(first, () => written(9)),
-      { retryUnknown: true },
-    );
-    expect(await success(put(eager.client))).toMatchObject({ ok: true });
-  });
+  test.each(unknown)(
+    "with retryUnknown, a write is retried after an unknown outcome: %s",
+    async (_name, first) => {
+      const { client, network } = scripted(inTurn(first, () => written(9)));
+      expect(await success(client.put("x", "5", { retryUnknown: true }))).toMatchObject({ ok: true });
+      expect(network.calls).toHaveLength(2);
+      const eager = scripted(
+        inTurn(first, () => written(9)),
+        { retryUnknown: true },
+      );
+      expect(await success(put(eager.client))).toMatchObject({ ok: true });
+    },
+  );
 
   test.each(["add 5", "get 5"])(
-    "%s: is never sent again after an error of the state machine",
+    "the command %s is never retried after a state machine error",
     async (cmd) => {
       const broken = problem(500, "command-failed", { outcome: "unknown", applied: true });
       const { client, network } = scripted(broken, { nodes: [A, B], retryUnknown: true });
@@ -103,7 +112,7 @@ describe("a write", () => {
   );
 
   test.each([400, 401, 403, 404, 405, 413, 415, 422])(
-    "%d: is refused without a retry, and changed nothing",
+    "a write that gets status %d fails with the outcome none and is not retried",
     async (code) => {
       for (const answer of [problem(code, "bad-thing", { operation: 3 }), htmlAt(code)]) {
         const { client, network } = scripted(answer);
@@ -116,7 +125,7 @@ describe("a write", () => {
     },
   );
 
-  test("507, full disks: changed nothing, and is not sent to other nodes", async () => {
+  test("a write that gets 507 (disk full) fails with the outcome none and is not sent to other nodes", async () => {
     const { client, network } = scripted(problem(507, "storage-full", { outcome: "none" }), {
       nodes: [A, B],
     });
@@ -133,7 +142,7 @@ describe("a write", () => {
     ["a result of another kind", () => json({ ok: true, results: [{ ok: "yes" }] })],
     ["half of JSON", () => new Response('{"ok":true,"resul')],
   ] satisfies [string, Script][])(
-    "%s with 2xx or 3xx is no answer, and says nothing",
+    "a write has the outcome unknown if its 2xx or 3xx response is not from a node: %s",
     async (_name, answer) => {
       const { client, network } = scripted(answer);
       const error = await failure(put(client));
@@ -143,7 +152,7 @@ describe("a write", () => {
     },
   );
 
-  test("the body that breaks off for want of a connection leaves the outcome unknown", async () => {
+  test("a write has the outcome unknown if its response body fails with a connection error", async () => {
     // As from a gateway that fetches the reply piece by piece.
     const cause = Object.assign(new Error("connect ECONNREFUSED"), { syscall: "connect" });
     const body = new ReadableStream({
@@ -162,7 +171,7 @@ describe("a write", () => {
     }
   });
 
-  test("the body that breaks off after 200 leaves the outcome unknown", async () => {
+  test("a write has the outcome unknown if the body of its 200 response is cut off", async () => {
     const body = new ReadableStream({
       pull: (controller) => controller.error(new TypeError("terminated")),
     });
@@ -172,25 +181,28 @@ describe("a write", () => {
 });
 
 describe("a write that compares with an index", () => {
-  test.each(unknown)("%s: is sent again, since it cannot take effect twice", async (_name, first) => {
-    const { client, network } = scripted(inTurn(first, () => written(9)));
-    expect(await success(guardedPut(client))).toEqual({ ok: true, modifyIndex: 9 });
-    expect(network.calls).toHaveLength(2);
-  });
+  test.each(unknown)(
+    "a CAS write is retried after an unknown outcome, since it cannot take effect twice: %s",
+    async (_name, first) => {
+      const { client, network } = scripted(inTurn(first, () => written(9)));
+      expect(await success(guardedPut(client))).toEqual({ ok: true, modifyIndex: 9 });
+      expect(network.calls).toHaveLength(2);
+    },
+  );
 
-  test("refused the first time: its condition does not hold", async () => {
+  test("a CAS write that is rejected on its first attempt returns cas-failed", async () => {
     const { client } = scripted(() => written(8, false));
     expect(await success(guardedPut(client))).toEqual({ ok: false, modifyIndex: 8, code: "cas-failed" });
   });
 
-  test("refused after an unknown outcome: its own first copy may be the cause", async () => {
+  test("a CAS write that fails on retry has the outcome unknown, since its first attempt may have succeeded", async () => {
     const { client } = scripted(inTurn(broken, () => written(8, false)));
     const error = await failure(guardedPut(client));
     expect(error).toBeInstanceOf(UnknownOutcomeError);
     expect(error).toMatchObject({ code: "unsettled" });
   });
 
-  test("a CAS of values that is refused after an unknown outcome: its own first copy may be the cause", async () => {
+  test("a CAS command that fails on retry has the outcome unknown, since its first attempt may have succeeded", async () => {
     const refusal: Script = () => json({ ok: true, index: 3, term: 1, leader: "A", result: false });
     const call = (client: Client) => client.command("CAS x 4 5", { retryUnknown: true });
     const error = await failure(call(scripted(inTurn(broken, refusal)).client));
@@ -199,7 +211,7 @@ describe("a write that compares with an index", () => {
     expect(await success(call(scripted(refusal).client))).toMatchObject({ result: false });
   });
 
-  test("an atomic batch that is refused after an unknown outcome: its own first copy may be the cause", async () => {
+  test("an atomic batch that fails on retry has the outcome unknown, since its first attempt may have succeeded", async () => {
     const results = [{ ok: false, ModifyIndex: 8, code: "cas-failed" }];
     const refusal: Script = () => json({ ok: false, code: "cas-failed", results }, 409);
     const operations = [{ put: "x", value: "5", cas: 7 }];
@@ -211,7 +223,7 @@ describe("a write that compares with an index", () => {
     });
   });
 
-  test("refused after a request that certainly did nothing: its condition does not hold", async () => {
+  test("a CAS write that fails on retry returns ok: false if its first attempt certainly had no effect", async () => {
     const { client } = scripted(inTurn(refused, () => written(8, false)));
     expect(await success(guardedPut(client))).toMatchObject({ ok: false });
   });
@@ -254,11 +266,14 @@ describe("a write that compares with an index", () => {
     ],
     ["a batch of one such put", true, (client) => client.batch([{ put: "x", value: "5", cas: 7 }])],
   ];
-  test.each(cases)("%s: safe to send twice: %s", async (_name, isSafe, call) => {
-    const { client, network } = scripted(broken);
-    expect(await failure(call(client))).toBeInstanceOf(UnknownOutcomeError);
-    expect(network.calls.length > 1).toBe(isSafe);
-  });
+  test.each(cases)(
+    "%s is retried only if it is safe to send twice (safe: %s)",
+    async (_name, isSafe, call) => {
+      const { client, network } = scripted(broken);
+      expect(await failure(call(client))).toBeInstanceOf(UnknownOutcomeError);
+      expect(network.calls.length > 1).toBe(isSafe);
+    },
+  );
 });
 
 describe("a read", () => {
@@ -284,15 +299,18 @@ describe("a read", () => {
     }
   });
 
-  test.each([400, 401, 404, 405])("%d is final, and its outcome is none", async (code) => {
-    for (const answer of [problem(code, "bad-thing"), htmlAt(code)]) {
-      const { client, network } = scripted(answer);
-      const error = await failure(client.get("x"));
-      expect(error).toMatchObject({ outcome: "none", status: code });
-      expect(error).not.toBeInstanceOf(UnknownOutcomeError);
-      expect(network.calls).toHaveLength(1);
-    }
-  });
+  test.each([400, 401, 404, 405])(
+    "a read that gets status %d fails with the outcome none and is not retried",
+    async (code) => {
+      for (const answer of [problem(code, "bad-thing"), htmlAt(code)]) {
+        const { client, network } = scripted(answer);
+        const error = await failure(client.get("x"));
+        expect(error).toMatchObject({ outcome: "none", status: code });
+        expect(error).not.toBeInstanceOf(UnknownOutcomeError);
+        expect(network.calls).toHaveLength(1);
+      }
+    },
+  );
 
   test("a 404 is an absent key only if it comes from the store", async () => {
     expect(await success(scripted(() => absent(4)).client.get("x"))).toBeNull();
@@ -302,7 +320,7 @@ describe("a read", () => {
     expect(await failure(elsewhere.client.get("x"))).toMatchObject({ code: "unknown-route", status: 404 });
   });
 
-  test("what is no answer of a node is an error, not an empty result", async () => {
+  test("a read fails instead of returning an empty result if the response is not from a node", async () => {
     for (const answer of [
       html,
       moved,
@@ -315,7 +333,7 @@ describe("a read", () => {
     }
   });
 
-  test("a frozen node is left for another after 2.5 s", async () => {
+  test("a read fails over from a frozen node after 2.5 s", async () => {
     const { client, network } = scripted(
       ({ node, path, signal }) => {
         if (path === "/status") return status(node);
@@ -328,7 +346,7 @@ describe("a read", () => {
     expect(performance.now() - startedAt).toBe(2500);
   });
 
-  test("a long reply has all the time of the call, once it has begun", async () => {
+  test("once a response has begun, a read waits for its body until the call's timeout", async () => {
     const { client, network } = scripted(() => {
       const { body, headers } = found(9, row("x", "5", 9));
       const slow = new TransformStream<Uint8Array, Uint8Array>({
@@ -344,7 +362,7 @@ describe("a read", () => {
   });
 });
 
-test("a message is one line, even if the node's text is not", async () => {
+test("an error message is one line, even if the node's text has line breaks", async () => {
   const { client } = scripted(
     problem(400, "bad-thing", { detail: "no\r\n\u001b[31mERROR\u2028all is lost" }),
   );

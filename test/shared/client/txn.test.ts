@@ -7,7 +7,7 @@ import { withDirectory } from "../storage/support.ts";
 import { breakOff, twoClients } from "./lock-support.ts";
 import { broken, inTurn, json, scripted } from "./support.ts";
 
-test("a transaction does all or nothing, with exact flags", async () => {
+test("a transaction is atomic and preserves 64-bit flags exactly", async () => {
   const { client, get } = await twoClients();
   const flags = 3304740253564472344n;
   const key = `,"Flags":${flags},"flags":"1"`;
@@ -37,7 +37,7 @@ test("a transaction does all or nothing, with exact flags", async () => {
   });
 });
 
-test("at an earlier release a transaction is sent again only if it reads, or was certainly not executed", async () => {
+test("without call ids, a transaction is retried only if it is read-only or was certainly not executed", async () => {
   const { client, get, intercept } = await twoClients(["A"], "earlier");
   const write = () => get(client.txn([{ verb: "set", key: "x", value: "1" }]));
   const answer = (status: number, outcome: string) =>
@@ -86,7 +86,7 @@ test("execute has the handler's result type, and does not repeat a command that 
   expect([result, network.seen[1]?.body]).toEqual([5, '{"cmd":"get 2"}']);
 });
 
-test("execute at a real node: arguments, results and refusals, and one run although the answer is lost", () =>
+test("execute carries arguments, results and errors, and runs a command once even if its response is lost", () =>
   withDirectory(async (dataDir) => {
     const program = defineStateMachine({
       initial: () => ({ runs: 0 }),

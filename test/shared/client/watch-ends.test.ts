@@ -24,12 +24,12 @@ import {
 } from "./support.ts";
 import { follow, OneKey, pass, texts } from "./watch-support.ts";
 
-/** What a watch gets over, what ends it, and what is left of it then. */
+/** Tests which failures a watch survives, what ends it, and that it cleans up. */
 
 useVirtualTimeInEachTest();
 
 describe("failures", () => {
-  test("nodes that fail: the watch goes on at another, from where it was, and calls its callbacks", async () => {
+  test("a watch fails over to another node, resumes at its index and calls its callbacks", async () => {
     const store = new OneKey();
     store.set("1");
     const errors: ClientError[] = [];
@@ -72,7 +72,7 @@ describe("failures", () => {
     ["429", problem(429, "overloaded")],
     ["a proxy's 502", () => new Response("<h1>bad gateway</h1>", { status: 502 })],
     ["a proxy's 408", () => new Response("<h1>waited in vain</h1>", { status: 408 })],
-  ] satisfies [string, Script][])("%s passes", async (_name, trouble) => {
+  ] satisfies [string, Script][])("a watch recovers from a temporary failure: %s", async (_name, trouble) => {
     const store = new OneKey();
     store.set("1");
     const { client } = scripted(inTurn(store.answer, trouble, trouble, store.answer));
@@ -84,7 +84,7 @@ describe("failures", () => {
     await watch.stop();
   });
 
-  test("a node that asks for a pause gets it, a minute at most", async () => {
+  test("a watch honours Retry-After for up to a minute", async () => {
     for (const [seconds, most] of [
       [7, 8_000],
       [99_999, 61_000],
@@ -109,7 +109,7 @@ describe("failures", () => {
     ["404 of no node", () => new Response("not here", { status: 404 }), "no-node"],
     ["a page", () => new Response("<h1>welcome</h1>"), "no-node"],
   ] satisfies [string, Script, string][])(
-    "%s does not pass: the watch rejects",
+    "a watch rejects after a permanent failure: %s",
     async (_name, trouble, code) => {
       const store = new OneKey();
       const { client } = scripted(inTurn(store.answer, trouble));
@@ -120,7 +120,7 @@ describe("failures", () => {
     },
   );
 
-  test("a frozen node is left after 2.5 s when it is new to the watch", async () => {
+  test("a watch fails over after 2.5 s if its first node is frozen", async () => {
     const store = new OneKey();
     store.set("1");
     const { client, network } = scripted(
@@ -131,12 +131,12 @@ describe("failures", () => {
     await pass(2_600);
     expect(texts(watch.seen)).toEqual(["1"]);
     await pass(120_000);
-    // And it is not given a request to hold: those stay with the one that answers.
+    // The frozen node gets no blocking query. The watch stays with the node that responds.
     expect(network.asked.filter((node) => node === network.asked[0])).toHaveLength(1);
     await watch.stop();
   });
 
-  test("nor is it given one where the watch comes to it from a node that has failed", async () => {
+  test("a watch that fails over to a frozen node sends it no blocking query", async () => {
     const store = new OneKey();
     store.set("1");
     let failed: string | null = null;
@@ -160,7 +160,7 @@ describe("failures", () => {
     await watch.stop();
   });
 
-  test("a node that freezes later is left when its wait is over", async () => {
+  test("a watch fails over when its wait time ends if its node has frozen meanwhile", async () => {
     const store = new OneKey();
     store.set("1");
     let still: string | null = null;
@@ -180,8 +180,8 @@ describe("failures", () => {
   });
 });
 
-describe("how it ends", () => {
-  test("the reader leaves the loop: the open request is aborted", async () => {
+describe("ending a watch", () => {
+  test("leaving a watch's for-await loop aborts the open request", async () => {
     const store = new OneKey();
     store.set("1");
     const { client, network } = scripted(store.answer);
@@ -193,7 +193,7 @@ describe("how it ends", () => {
     expect(network.calls).toHaveLength(1);
   });
 
-  test("return() while next() waits ends both at once", async () => {
+  test("return() on a watch also ends a pending next() at once", async () => {
     const store = new OneKey();
     const { client, network } = scripted(store.answer);
     const states = client.watch("x");
@@ -206,7 +206,7 @@ describe("how it ends", () => {
     expect(await success(states.next())).toEqual({ done: true, value: undefined });
   });
 
-  test("an abort rejects with the signal's reason, and leaves no listener behind", async () => {
+  test("an aborted watch rejects with the signal's reason and removes its listener", async () => {
     const store = new OneKey();
     const { client } = scripted(store.answer);
     const controller = new AbortController();
@@ -218,7 +218,7 @@ describe("how it ends", () => {
     expect(getEventListeners(controller.signal, "abort")).toEqual([]);
   });
 
-  test("an abort during a pause, and one before the first request", async () => {
+  test("a watch can be aborted during a retry pause or before its first request", async () => {
     const { client, network } = scripted(refused);
     const controller = new AbortController();
     const watch = follow(client.watch("x", { signal: controller.signal }));
@@ -232,7 +232,7 @@ describe("how it ends", () => {
     expect(network.calls).toHaveLength(asked);
   });
 
-  test("an abort whose reason is the error of another call", async () => {
+  test("an aborted watch ends even if the abort reason is a retryable error from another call", async () => {
     const { client, network } = scripted(refused, { timeoutMs: 100 });
     const reason = await failure(client.get("x"));
     expect(reason).toMatchObject({ code: "unreachable", status: 503 });
@@ -244,7 +244,7 @@ describe("how it ends", () => {
     expect(await failure(watch.ended)).toBe(reason);
   });
 
-  test("the longest time that a call can have is enough for a watch too", async () => {
+  test("a watch works with the largest possible client timeout", async () => {
     const store = new OneKey();
     const { client, network } = scripted(store.answer, { timeoutMs: 2 ** 31 - 1 });
     const watch = follow(client.watch("x"));
@@ -253,7 +253,7 @@ describe("how it ends", () => {
     await watch.stop();
   });
 
-  test("a watch without a reader asks nothing", async () => {
+  test("a watch sends no request until it is iterated", async () => {
     const { client, network } = scripted(() => absent(1));
     const controller = new AbortController();
     const states = client.watch("x", { signal: controller.signal });

@@ -17,7 +17,7 @@ import { follow, OneKey, pass, texts } from "./watch-support.ts";
 useVirtualTimeInEachTest();
 
 describe("a key", () => {
-  test("shows the current state, and then each change", async () => {
+  test("a watch yields the key's current state, and then each change", async () => {
     const store = new OneKey();
     const { client } = scripted(store.answer);
     const watch = follow(client.watch("x"));
@@ -44,7 +44,7 @@ describe("a key", () => {
     await states.return();
   });
 
-  test("a wait that is over and a change of leader show nothing, and cost a request each", async () => {
+  test("an expired wait or a leader change costs a watch one request and yields nothing", async () => {
     const store = new OneKey();
     store.set("1");
     const { client, network } = scripted(store.answer);
@@ -63,7 +63,7 @@ describe("a key", () => {
     await watch.stop();
   });
 
-  test("pauses grow while nothing changes, and are forgotten when something has", async () => {
+  test("a watch backs off while responses bring no change, and resets the backoff after a change", async () => {
     const store = new OneKey();
     const { client } = scripted(store.answer);
     const watch = follow(client.watch("x"));
@@ -82,7 +82,7 @@ describe("a key", () => {
     await watch.stop();
   });
 
-  test("asks for the wait, the index it knows, and nothing before it has an index", async () => {
+  test("a watch sends ?index and ?wait only after its first response has given it an index", async () => {
     const store = new OneKey();
     store.set("1");
     const { client, network } = scripted(store.answer, { token: "secret" });
@@ -97,7 +97,7 @@ describe("a key", () => {
     await watch.stop();
   });
 
-  test("an index that goes back is another cluster: what it holds is shown, and watched on", async () => {
+  test("if the index goes back, a watch assumes a new cluster, yields its state and continues", async () => {
     const store = new OneKey();
     for (let i = 0; i < 50; i++) store.set(`old ${i}`);
     const { client } = scripted(store.answer);
@@ -111,7 +111,7 @@ describe("a key", () => {
     await watch.stop();
   });
 
-  test("another cluster with the same index and another value is a change", async () => {
+  test("a watch yields a change if a new cluster has a different value at the same index", async () => {
     const store = new OneKey();
     store.set("old");
     const { client } = scripted(store.answer);
@@ -123,7 +123,7 @@ describe("a key", () => {
     await watch.stop();
   });
 
-  test("a store that says index 0 is not asked without end", async () => {
+  test("a watch does not busy-loop if the store reports index 0", async () => {
     const { client, network } = scripted(() => absent(0));
     const watch = follow(client.watch("x"));
     await pass(60_000);
@@ -134,7 +134,7 @@ describe("a key", () => {
 });
 
 describe("from an index", () => {
-  test("what is older is not shown, what is newer is", async () => {
+  test("a watch with `from` yields only changes after that index", async () => {
     const store = new OneKey();
     store.set("1");
     const { client } = scripted(store.answer);
@@ -151,7 +151,7 @@ describe("from an index", () => {
     await older.stop();
   });
 
-  test("a deletion since then is shown", async () => {
+  test("a watch with `from` yields a deletion that happened after that index", async () => {
     const store = new OneKey();
     store.set("1");
     store.set(null);
@@ -162,7 +162,7 @@ describe("from an index", () => {
     await watch.stop();
   });
 
-  test("waits that pass without a change show nothing", async () => {
+  test("a watch with `from` yields nothing when its waits expire without a change", async () => {
     const store = new OneKey();
     store.set("1");
     const { client } = scripted(store.answer);
@@ -177,7 +177,7 @@ describe("from an index", () => {
     await watch.stop();
   });
 
-  test("above what the cluster has: it is another one, and its state is shown", async () => {
+  test("a watch whose `from` exceeds the cluster's index assumes a new cluster and yields its state", async () => {
     const store = new OneKey();
     store.set("1");
     const { client } = scripted(store.answer);
@@ -189,7 +189,7 @@ describe("from an index", () => {
 });
 
 describe("a prefix", () => {
-  test("shows all that is below it, whenever something there has changed", async () => {
+  test("a prefix watch yields all entries under the prefix whenever one of them changes", async () => {
     const states: Script[] = [
       () => absent(5),
       () => found(6, row("p/a", "1", 6)),
@@ -213,7 +213,7 @@ describe("a prefix", () => {
     await watch.stop();
   });
 
-  test("from an index: only what is newer", async () => {
+  test("a prefix watch with `from` yields only states after that index", async () => {
     const { client } = scripted(
       inTurn(
         () => found(9, row("p/a", "1", 6), row("p/b", "2", 8)),

@@ -9,7 +9,7 @@ test.each([
   ["http://[::1]:80", "http://[::1]"],
   ["https://b\u00fccher.example", "https://xn--bcher-kva.example"],
   ["chrome-extension://abcdefgh", "chrome-extension://abcdefgh"],
-])("the origin %s is what browsers call %s", (typed, expected) => {
+])("the origin %s is normalised to %s, as browsers send it", (typed, expected) => {
   expect(readOrigins("--allow-origin", [typed])).toEqual([expected]);
 });
 
@@ -23,14 +23,14 @@ test.each([
   ["https://*.example", /write scheme/],
   ["https://user@tools.example", /write scheme/],
   [" , ", /is empty/],
-])("%j is refused as an origin, in one line", (typed, expected) => {
+])("the invalid origin %j is rejected with a one-line error", (typed, expected) => {
   const read = () => readOrigins("--allow-origin", [typed]);
   expect(read).toThrow(expected);
   expect(read).toThrow(/^--allow-origin[^\n]*$/);
   expect(read).toThrow(expect.toSatisfy(isUsageError));
 });
 
-test("host names are read as browsers write them", () => {
+test("host names are normalised as browsers send them, and invalid names are rejected", () => {
   expect(readHostNames("--host-name", ["Raft.Example raft.lan,raft.lan"])).toEqual([
     "raft.example",
     "raft.lan",

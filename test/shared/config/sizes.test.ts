@@ -13,12 +13,12 @@ test.for([
   ["64kB", 64_000],
   ["123456", 123_456],
   ["123456B", 123_456],
-] as const)("%s is %d bytes", ([text, bytes]) => {
+] as const)("the size %s is parsed as %d bytes", ([text, bytes]) => {
   expect(read(text)).toBe(bytes);
 });
 
 test.for(["", "GB", "-1GB", "10 apples", "1e9", "1,5GB", "10GB 5", "0x10", "10iB"])(
-  "%j is no size",
+  "%j is rejected as a size",
   (text) => {
     expect(() => read(text)).toThrow(
       `--quota: "${text}" is no size: write e.g. 10GB, 512MiB, or bytes alone`,
@@ -35,6 +35,6 @@ test.for([
   [999, "999 B"],
   [1_254_000_000, "1.25 GB"],
   [42e15, "42000 TB"],
-] as const)("%d bytes are %s", ([bytes, text]) => {
+] as const)("%d bytes are formatted as %s", ([bytes, text]) => {
   expect(sizeText(bytes)).toBe(text);
 });

@@ -55,30 +55,30 @@ async function run(members: readonly Behaviour[], more: Partial<GroupRequest<str
 }
 
 describe("the Worker", () => {
-  it("asks A alone if it answers, and leaves no timer", async () => {
+  it("the Worker contacts only member A if A responds, and leaves no timer running", async () => {
     expect(await run([answers])).toMatchObject({ answer: "A", asked: ["A@0"], tookMs: 0, timers: 0 });
   });
 
-  it("goes on at once after an error of the platform and after a 503", async () => {
+  it("the Worker tries the next member at once after a platform error or a 503", async () => {
     const asked = ["A@0", "B@0", "C@0"];
     expect(await run([breaks, stopped, answers])).toMatchObject({ answer: "C", asked, timers: 0 });
   });
 
-  it("repeats an attempt that a hot reload has ended, and does not know what became of the first", async () => {
+  it("the Worker retries an attempt that a hot reload interrupted, and treats its outcome as unknown", async () => {
     const reloaded = vi.fn(stopped).mockRejectedValueOnce(new Error(RELOAD_REASON));
     const { attempts, ...rest } = await run([reloaded, stopped, stopped], { timeoutMs: 100 });
     expect(rest).toMatchObject({ answer: "node-unreachable unknown", asked: ["A@0", "A@0", "B@0", "C@0"] });
     expect(attempts[1]!.call).toEqual(attempts[0]!.call);
   });
 
-  it("asks a member ever more rarely after errors of the platform", async () => {
+  it("the Worker backs off from a member after repeated platform errors", async () => {
     const { asked } = await run([breaks, breaks, breaks], { timeoutMs: 5000 });
     expect(asked.filter((one) => one[0] === "A")).toEqual(
       [0, 200, 600, 1400, 3000, 4600].map((at) => `A@${at}`),
     );
   });
 
-  it("asks an overloaded member once, and does not know what became of that attempt", async () => {
+  it("the Worker does not retry an overloaded member, and treats that attempt's outcome as unknown", async () => {
     const overloaded: Behaviour = () =>
       Promise.reject(Object.assign(new Error("busy"), { overloaded: true }));
     const answer = "node-unreachable unknown";
@@ -88,20 +88,20 @@ describe("the Worker", () => {
     expect(one).toMatchObject({ answer, asked: ["A@0", "B@0", "C@0", "B@200", "C@200"] });
   });
 
-  it("goes on after two seconds of silence, and then aborts the silent attempts", async () => {
+  it("the Worker tries the next member after 2 s without a response, and aborts the open attempts on success", async () => {
     const { attempts, ...rest } = await run([silent, silent, answers]);
     expect(rest).toMatchObject({ answer: "C", asked: ["A@0", "B@2000", "C@4000"], timers: 0 });
     expect(attempts.map(({ signal }) => signal.aborted)).toEqual([true, true, false]);
   });
 
-  it("takes the answer of an earlier attempt, and frees a later one", async () => {
+  it("the Worker uses a slow first attempt's response, and discards the second attempt's", async () => {
     const discard = vi.fn();
     const result = await run([delayed(2500, answers), delayed(1000, answers)], { discard });
     expect(result).toMatchObject({ answer: "A", tookMs: 2500 });
     expect(discard.mock.calls).toEqual([["B"]]);
   });
 
-  it("goes round again until its limit", async () => {
+  it("the Worker cycles through the members until the request times out", async () => {
     const { asked, ...rest } = await run([stopped, stopped, stopped], { timeoutMs: 300 });
     expect(asked).toEqual(["A@0", "B@0", "C@0", "A@200", "B@200", "C@200"]);
     expect(rest).toMatchObject({ answer: "stopped none", tookMs: 300, timers: 0 });
@@ -112,11 +112,11 @@ describe("the Worker", () => {
     [409, "locks-held"],
     [400, "bad-json"],
     [500, "bad-ttl"],
-  ])("takes %d %s for the answer", async (status, code) => {
+  ])("the Worker returns %d %s without trying another member", async (status, code) => {
     expect(await run([says(status, code)])).toMatchObject({ answer: `${code} none`, asked: ["A@0"] });
   });
 
-  it("takes a command's own error whatever its code, also while an attempt is open", async () => {
+  it("the Worker returns a command's own error whatever its code, even while another attempt is pending", async () => {
     const fromLog: Behaviour = async (attempt) => ({
       ...(await says(403, "forbidden")(attempt)),
       time: Date.now(),
@@ -127,11 +127,11 @@ describe("the Worker", () => {
     });
   });
 
-  it("takes a command's own 503 for the answer", async () => {
+  it("the Worker returns a command's own 503 without failing over", async () => {
     expect((await run([says(503, "sold-out", "unknown", true), answers])).asked).toEqual(["A@0"]);
   });
 
-  it("stops when the client goes away, which is no failure of the member", async () => {
+  it("the Worker stops when the client disconnects, and does not count that as a member failure", async () => {
     const client = new AbortController();
     setTimeout(() => client.abort(), 100);
     const { attempts, ...rest } = await run([silent], { signal: client.signal });
@@ -140,7 +140,7 @@ describe("the Worker", () => {
     expect((await run([answers, answers])).answer).toBe("A");
   });
 
-  it("gives all attempts of a write one call, with 10 s more than its limit", async () => {
+  it("all attempts of a write share one call id, which expires 10 s after the timeout", async () => {
     const { attempts } = await run([stopped, answers], { timeoutMs: 3000 });
     expect(attempts[0]!.call!.until).toBe(Date.now() + 13_000);
     expect(attempts[1]!.call).toBe(attempts[0]!.call);
@@ -152,14 +152,14 @@ describe("the outcome of a write is not `none`", () => {
     ["broke", breaks],
     ["is silent", silent],
     ["does not know", says(503, "no-leader", "unknown")],
-  ])("if one attempt %s", async (_, first) => {
+  ])("a failed write has the outcome unknown if one attempt %s", async (_, first) => {
     for (const other of [stopped, says(429, "overloaded"), says(500, "bad-configuration")]) {
       failover = createFailover();
       expect((await run([first, other, other])).answer).toMatch(/ unknown$/);
     }
   });
 
-  it("but that of a read is", async () => {
+  it("a failed read has the outcome none even if attempts broke or got no response", async () => {
     expect((await run([breaks, silent, breaks], { isWrite: false })).answer).toBe("node-unreachable none");
   });
 });
@@ -177,16 +177,19 @@ describe.each([
 ])("%d %s", (status, code) => {
   const refuses = says(status, code);
 
-  it.each([true, false])("of one member is not the answer (a write: %s)", async (isWrite) => {
-    expect((await run([refuses, stopped, answers], { isWrite })).answer).toBe("C");
-    expect((await run([refuses, stopped, answers], { isWrite })).asked).toEqual(["C@0"]);
-  });
+  it.each([true, false])(
+    "the Worker fails over if only one member rejects a request (write: %s)",
+    async (isWrite) => {
+      expect((await run([refuses, stopped, answers], { isWrite })).answer).toBe("C");
+      expect((await run([refuses, stopped, answers], { isWrite })).asked).toEqual(["C@0"]);
+    },
+  );
 
-  it("of two members is the answer", async () => {
+  it("the Worker returns a rejection once two members have given it", async () => {
     expect(await run([refuses, refuses])).toMatchObject({ answer: `${code} none`, asked: ["A@0", "B@0"] });
   });
 
-  it("is not the answer while another attempt may still arrive", async () => {
+  it("the Worker does not return a rejection while another attempt may still take effect", async () => {
     expect((await run([breaks, refuses, refuses])).answer).toBe("node-unreachable unknown");
     failover = createFailover();
     expect((await run([delayed(5000, answers), refuses, refuses])).answer).toBe("A");
@@ -202,48 +205,54 @@ describe("a wrong clock", () => {
     return { ...(await (code === null ? answers : says(503, code))(attempt)), time };
   };
 
-  it.each([HOUR_MS, -HOUR_MS])("that is %d ms ahead costs one more call, once", async (ms) => {
-    for (aheadMs of [ms, 0]) {
-      const { attempts, ...rest } = await run([dating]);
-      expect(rest).toMatchObject({ answer: "A", asked: ["A@0", "A@0"] });
-      expect(attempts[1]!.call!.id).not.toBe(attempts[0]!.call!.id);
-      expect(attempts[1]!.call!.until).toBe(Date.now() + 20_000);
-      expect((await run([dating])).asked).toEqual(["A@0"]);
-    }
-  });
+  it.each([HOUR_MS, -HOUR_MS])(
+    "a Worker clock that is %d ms ahead costs a single retry with a new call id",
+    async (ms) => {
+      for (aheadMs of [ms, 0]) {
+        const { attempts, ...rest } = await run([dating]);
+        expect(rest).toMatchObject({ answer: "A", asked: ["A@0", "A@0"] });
+        expect(attempts[1]!.call!.id).not.toBe(attempts[0]!.call!.id);
+        expect(attempts[1]!.call!.until).toBe(Date.now() + 20_000);
+        expect((await run([dating])).asked).toEqual(["A@0"]);
+      }
+    },
+  );
 
-  it("is corrected by a result too, and for that group alone", async () => {
+  it("the Worker also learns its clock offset from a successful response, separately for each group", async () => {
     aheadMs = 50_000;
     await run([dating]);
     expect((await run([dating])).attempts[0]!.call!.until).toBe(Date.now() + 20_000);
     expect((await run([dating], { name: "other" })).attempts[0]!.call!.until).toBe(Date.now() + 70_000);
   });
 
-  it.each([breaks, silent])("causes no new call while the first may take effect (%#)", async (first) => {
-    aheadMs = -HOUR_MS;
-    const { answer, asked } = await run([first, dating]);
-    expect([answer, asked.length]).toEqual(["call-expired unknown", 2]);
-    expect((await run([dating, dating])).asked).toEqual(["B@0"]);
-  });
+  it.each([breaks, silent])(
+    "an expired call id is not replaced while an earlier attempt may still take effect (%#)",
+    async (first) => {
+      aheadMs = -HOUR_MS;
+      const { answer, asked } = await run([first, dating]);
+      expect([answer, asked.length]).toEqual(["call-expired unknown", 2]);
+      expect((await run([dating, dating])).asked).toEqual(["B@0"]);
+    },
+  );
 
-  it("causes a new call when a slow attempt has ended without effect", async () => {
+  it("an expired call id is replaced once a slow attempt has ended without effect", async () => {
     aheadMs = -HOUR_MS;
     const { answer, asked } = await run([delayed(3000, stopped), dating]);
     expect([answer, asked]).toEqual(["B", ["A@0", "B@2000", "B@3000"]]);
   });
 
-  it("causes no new call at a member of an earlier release, which gives no time", async () => {
+  it("an expired call id is not replaced if the member is of an earlier release and reports no time", async () => {
     const expired = says(503, "call-expired", "unknown");
     expect(await run([expired])).toMatchObject({ answer: "call-expired unknown", asked: ["A@0"] });
   });
 
-  it("causes at most five calls", async () => {
+  it("the Worker gives up after five expired call ids", async () => {
     const never: Behaviour = async (attempt) => ({ ...(await says(503, "call-expired")(attempt)), time: 0 });
     const { answer, asked } = await run([never]);
     expect([answer, asked.length]).toEqual(["call-expired none", 5]);
   });
 
-  it("of a client is the client's to correct", async () => {
+  it("the Worker returns call-expired for a client's own call id instead of replacing the id", async () => {
     const call = { id: "own", until: Date.now() - 1 };
     expect(await run([dating], { call })).toMatchObject({
       answer: "call-expired none",
@@ -253,7 +262,7 @@ describe("a wrong clock", () => {
   });
 
   it.each([HOUR_MS, -HOUR_MS])(
-    "that steps by %d ms during a request leaves its time limit alone",
+    "a clock jump of %d ms during a request does not change its timeout",
     async (ms) => {
       setTimeout(() => {
         aheadMs = ms;
@@ -266,11 +275,11 @@ describe("a wrong clock", () => {
 describe("a lost result", () => {
   const lost = says(500, "result-lost", "unknown", true);
 
-  it("ends the attempts", async () => {
+  it("the Worker stops retrying when a member returns result-lost", async () => {
     expect(await run([breaks, lost])).toMatchObject({ answer: "result-lost unknown", tookMs: 0 });
   });
 
-  it("is overridden by the result of an earlier attempt", async () => {
+  it("the result of a slower, earlier attempt takes precedence over result-lost", async () => {
     expect(await run([delayed(3000, answers), lost])).toMatchObject({
       answer: "A",
       asked: ["A@0", "B@2000"],
@@ -279,16 +288,19 @@ describe("a lost result", () => {
 });
 
 describe("a member that has failed", () => {
-  it.each([breaks, stopped, silent])("is asked last for 10 s, in that group (%#)", async (failure) => {
-    await run([failure, answers]);
-    vi.advanceTimersByTime(9999);
-    expect((await run([answers, answers], { name: "other" })).answer).toBe("A");
-    expect((await run([answers, stopped, stopped])).asked).toEqual(["B@0", "C@0", "A@0"]);
-    vi.advanceTimersByTime(10_000);
-    expect((await run([answers, answers])).answer).toBe("A");
-  });
+  it.each([breaks, stopped, silent])(
+    "a failed member is tried last for 10 s, in its own group only (%#)",
+    async (failure) => {
+      await run([failure, answers]);
+      vi.advanceTimersByTime(9999);
+      expect((await run([answers, answers], { name: "other" })).answer).toBe("A");
+      expect((await run([answers, stopped, stopped])).asked).toEqual(["B@0", "C@0", "A@0"]);
+      vi.advanceTimersByTime(10_000);
+      expect((await run([answers, answers])).answer).toBe("A");
+    },
+  );
 
-  it("is remembered for the newest 1,000 names", async () => {
+  it("the Worker remembers failed members for the 1,000 most recent groups", async () => {
     const ask = (name: string, atA: Behaviour) =>
       failover.ask({
         name,
@@ -304,21 +316,24 @@ describe("a member that has failed", () => {
 describe("a blocking read", () => {
   const blocking = { isWrite: false, waitMs: 300_000 };
 
-  it("is not silent while it waits", async () => {
+  it("a blocking read does not fail over during its wait time", async () => {
     expect(await run([delayed(300_000, answers)], blocking)).toMatchObject({ answer: "A", asked: ["A@0"] });
   });
 
-  it("is silent two seconds after its wait", async () => {
+  it("a blocking read fails over if there is no response 2 s after its wait time", async () => {
     expect((await run([silent, answers], blocking)).asked).toEqual(["A@0", "B@302000"]);
   });
 
-  it.each([breaks, stopped])("goes on at the next member with the rest of its wait (%#)", async (failure) => {
-    const { answer, attempts } = await run([delayed(100_000, failure), answers], blocking);
-    expect([answer, attempts[1]!.waitMs]).toEqual(["B", 200_000]);
-  });
+  it.each([breaks, stopped])(
+    "a blocking read fails over to the next member with its remaining wait time (%#)",
+    async (failure) => {
+      const { answer, attempts } = await run([delayed(100_000, failure), answers], blocking);
+      expect([answer, attempts[1]!.waitMs]).toEqual(["B", 200_000]);
+    },
+  );
 
   it.each([breaks, stopped, leaderless])(
-    "is given up after 10 s if no member serves it (%#)",
+    "a blocking read fails after 10 s if no member serves it (%#)",
     async (all) => {
       expect((await run([all, all, all], blocking)).tookMs).toBe(10_000);
     },

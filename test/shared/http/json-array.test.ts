@@ -12,18 +12,18 @@ async function read(body: string | ReadableStream<Uint8Array> | null): Promise<s
   if (body === null || typeof body === "string") return body;
   const pieces: Uint8Array[] = [];
   for await (const piece of body) pieces.push(piece);
-  // A piece of nothing would look like the end of the body to a careless server.
+  // Some servers would take an empty chunk for the end of the body.
   expect(pieces.every(({ length }) => length > 0)).toBe(true);
   return Buffer.concat(pieces).toString();
 }
 
-describe("a JSON array in pieces", () => {
-  test("is whole when it is short, and nothing when it is empty", () => {
+describe("a streamed JSON array", () => {
+  test("jsonArrayBody returns a string for a short array, and null for an empty array", () => {
     expect(jsonArrayBody(from(["1", '"a"', "{}"]), new Pacer())).toBe('[1,"a",{}]');
     expect(jsonArrayBody(from([]), new Pacer())).toBeNull();
   });
 
-  test("stands in an object where it is one's field", async () => {
+  test("jsonArrayBody can wrap the array in an enclosing object", async () => {
     const around = { before: '{"log":', behind: ',"end":1}' };
     expect(jsonArrayBody(from([]), new Pacer(), around)).toBe('{"log":[],"end":1}');
     expect(jsonArrayBody(from(["1", "2"]), new Pacer(), around)).toBe('{"log":[1,2],"end":1}');
@@ -31,7 +31,7 @@ describe("a JSON array in pieces", () => {
     expect(await read(jsonArrayBody(from(many), new Pacer(), around))).toBe(`{"log":[${many}],"end":1}`);
   });
 
-  test("takes as many steps as it is long: large items do not go by the hundred", () => {
+  test("jsonArrayBody charges the pacer by size, so a large item counts as many steps", () => {
     const pacer = new Pacer();
     const done = vi.spyOn(pacer, "done");
     jsonArrayBody(from([JSON.stringify("v".repeat(1 << 20))]), pacer);
@@ -45,13 +45,13 @@ describe("a JSON array in pieces", () => {
     ["large items", Array.from({ length: 5 }, (_, i) => JSON.stringify("\u00e4".repeat(100_000 + i)))],
     ["an item and many steps without any", ['"first"', ...Array<null>(3000).fill(null), '"last"']],
     ["steps without any at the end", ['"first"', ...Array<null>(3000).fill(null)]],
-  ])("%s", async (_what, items) => {
+  ])("jsonArrayBody streams the complete array: %s", async (_what, items) => {
     const body = jsonArrayBody(from(items), new Pacer());
     expect(body).toBeInstanceOf(ReadableStream);
     expect(await read(body)).toBe(`[${items.filter((item) => item !== null).join(",")}]`);
   });
 
-  test("any items", async () => {
+  test("jsonArrayBody produces the complete array for random items", async () => {
     const item = fc.oneof(
       { weight: 5, arbitrary: fc.constant(null) },
       { weight: 5, arbitrary: fc.nat().map(String) },
@@ -67,7 +67,7 @@ describe("a JSON array in pieces", () => {
     );
   });
 
-  test("produces nothing before it is read, and closes its items when it is cancelled", async () => {
+  test("a streamed array is produced lazily, and closes its iterator when it is cancelled", async () => {
     let made = 0;
     let isOver = false;
     function* items(): JsonItems {
@@ -87,7 +87,7 @@ describe("a JSON array in pieces", () => {
     expect(made).toBe(256);
   });
 
-  test("breaks off when its items fail, so that no client takes a part for the whole", async () => {
+  test("a streamed array fails if its iterator throws, so that a partial list never looks complete", async () => {
     function* items(): JsonItems {
       for (let i = 0; i < 300; i++) yield "1";
       throw new Error("the disk is gone");
@@ -107,7 +107,7 @@ describe("a pacer", () => {
     for (let i = 0; i < 100; i++) await Promise.resolve();
   };
 
-  test("runs its callers one by one, in order, and a few in each turn", async () => {
+  test("a pacer runs its callers one at a time, in order, and only a few per event loop turn", async () => {
     const pacer = new Pacer();
     const order: number[] = [];
     let atOnce = 0;
@@ -130,7 +130,7 @@ describe("a pacer", () => {
     expect(order).toHaveLength(6);
   });
 
-  test("does not delay quick work", async () => {
+  test("a pacer does not delay quick work", async () => {
     const pacer = new Pacer();
     for (let i = 0; i < 100; i++) {
       await pacer.turn();

@@ -3,12 +3,12 @@ import { describe, expect, test } from "vitest";
 import type { LaneHead } from "../../../ec2-node/http/lane-request.ts";
 import { KnownHeaders, readHead } from "../../../ec2-node/http/lane-request.ts";
 
-/** Headers that a connection has brought before are read another way. The result must be the same. */
+/** A connection caches repeated headers and parses them by a faster path. The result must be the same. */
 
 const HEADERS = "host: n\r\ncontent-length: 3\r\naccept: */*\r\n";
 const HEADERS_WITHOUT_BODY = "host: n\r\naccept: */*\r\n";
 
-/** What a connection knows that has brought these headers, as often as it takes. */
+/** Returns the header cache of a connection that has received `headers` often enough to cache them. */
 function knownFrom(headers: string): KnownHeaders {
   const known = new KnownHeaders();
   const method = headers.includes("content-length") ? "PUT" : "GET";
@@ -28,7 +28,10 @@ function seen(head: LaneHead) {
   };
 }
 
-/** Returns what has been found. Fails where a connection that knows `headers` finds anything else than a new one. */
+/**
+ * Parses `bytes` and returns the result. Fails if a connection that has cached `headers` gets a different result than a new
+ * one.
+ */
 function check(bytes: Buffer, headers = HEADERS): ReturnType<typeof seen> {
   const fresh = seen(readHead(bytes, new KnownHeaders()));
   const known = knownFrom(headers);
@@ -40,12 +43,12 @@ function check(bytes: Buffer, headers = HEADERS): ReturnType<typeof seen> {
 const put = (target: string, headers = HEADERS) =>
   Buffer.from(`PUT ${target} HTTP/1.1\r\n${headers}\r\nabc`, "latin1");
 
-test("known headers keep no memory but their own", () => {
+test("cached headers do not retain the request's buffer", () => {
   const { bytes } = knownFrom(HEADERS);
   expect(bytes?.buffer.byteLength).toBe(HEADERS.length + 2);
 });
 
-test("known headers are not decoded again", () => {
+test("cached headers are not decoded again", () => {
   const known = knownFrom(HEADERS);
   const bytes = put("/v1/kv/a?cas=1");
   const made: string[] = [];
@@ -58,8 +61,8 @@ test("known headers are not decoded again", () => {
   expect(made).toEqual(["PUT /v1/kv/a?cas=1 HTTP/1.1"]);
 });
 
-describe("the result is the same with and without known headers", () => {
-  test("for every method", () => {
+describe("parsing with and without the header cache", () => {
+  test("the header cache does not change the parse result for any method", () => {
     for (const method of ["GET", "PUT", "POST", "DELETE", "HEAD", "get", "PUTT", "PU", ""]) {
       for (const target of ["/v1/kv", "/v1/kv/", "/v1/kv/x", "/v1/kvx", "/v1/k", "/command", "/status"]) {
         for (const headers of [HEADERS, HEADERS_WITHOUT_BODY]) {
@@ -70,7 +73,7 @@ describe("the result is the same with and without known headers", () => {
     expect(check(put("/v1/kv"))).toMatchObject({ method: "PUT", target: "/v1/kv", bodyBytes: 3 });
   });
 
-  test("with every byte in every place of a key", () => {
+  test("the header cache does not change the parse result for any byte at any position of a key", () => {
     for (let byte = 0; byte < 256; byte++) {
       const character = String.fromCharCode(byte);
       for (const key of [character, `a${character}b`, `a/${character}b`, `a${character}`]) {
@@ -92,9 +95,12 @@ describe("the result is the same with and without known headers", () => {
     "a//.b",
     "a?raw",
     "a?cas=5",
-  ])("for the key %s", (key) => void check(put(`/v1/kv/${key}`)));
+  ])(
+    "the header cache does not change the parse result for the key %s",
+    (key) => void check(put(`/v1/kv/${key}`)),
+  );
 
-  test("with every byte as another one", () => {
+  test("the header cache does not change the parse result if any one byte of the request is altered", () => {
     const bytes = put("/v1/kv/a/b");
     for (let at = 0; at < bytes.length; at++) {
       for (const change of [1, 0x20, 0x80]) {
@@ -105,7 +111,7 @@ describe("the result is the same with and without known headers", () => {
     }
   });
 
-  test("cut short after every byte", () => {
+  test("the header cache does not change the parse result of a request that is truncated at any byte", () => {
     const bytes = put("/v1/kv/a/b");
     const headBytes = bytes.length - 3;
     for (let length = 0; length <= bytes.length; length++) {
@@ -114,7 +120,7 @@ describe("the result is the same with and without known headers", () => {
     }
   });
 
-  test("where what follows in memory would make it whole", () => {
+  test("the header cache does not read past a truncated request into the memory behind it", () => {
     const bytes = Buffer.concat([put("/v1/kv/a"), put("/v1/kv/b")]);
     for (let length = 0; length <= bytes.length; length++) check(bytes.subarray(0, length));
   });
@@ -129,12 +135,12 @@ describe("the result is the same with and without known headers", () => {
     ["an empty line in their midst", HEADERS.replace("accept", "\r\naccept")],
     ["no empty line behind, but one in the body", `${HEADERS}abc\r\n`],
     ["some that the lane does not take", `${HEADERS}expect: 100-continue\r\n`],
-  ])("with %s", (_what, headers) => {
+  ])("the header cache does not change the parse result if the headers differ: %s", (_what, headers) => {
     const found = check(put("/v1/kv/x", headers));
     if (found !== "other") check(put("/v1/kv/x"), headers);
   });
 
-  test("with two kinds of headers in turn", () => {
+  test("the header cache does not change the parse result if two sets of headers alternate", () => {
     const known = knownFrom(HEADERS);
     const other = HEADERS.replace("host: n", "host: m");
     for (const headers of [HEADERS, other, HEADERS, HEADERS, other, other, HEADERS, other, other, other]) {
@@ -143,7 +149,7 @@ describe("the result is the same with and without known headers", () => {
     }
   });
 
-  test("at the length that a head may have", () => {
+  test("the header cache does not change the size limit of a request head", () => {
     const found = [4095, 4096, 4097].map((end) => {
       const around = `PUT /v1/kv/ HTTP/1.1\r\n${HEADERS}`.length - 2;
       const bytes = put(`/v1/kv/${"k".repeat(end - around)}`);
@@ -153,7 +159,7 @@ describe("the result is the same with and without known headers", () => {
     expect(found).toEqual(["request", "request", "other"]);
   });
 
-  test("for anything", () => {
+  test("the header cache does not change the parse result for random requests", () => {
     const among = (...texts: string[]) => fc.constantFrom(...texts);
     const segment = fc.oneof(
       fc.stringMatching(/^[a-z0-9_-]{1,9}$/),

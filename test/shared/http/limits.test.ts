@@ -40,7 +40,7 @@ describe.each(FACES)("the size of a body over %s", (_name, open) => {
     ["in chunks", inChunks],
   ] as const)("%s", (_how, body) => {
     test.each(["/command", "/client", "/client_command"])(
-      "POST %s: exactly the limit is accepted",
+      "POST %s accepts a body of exactly the size limit",
       async (path) => {
         const node = fakeNode();
         face = await open(node);
@@ -49,32 +49,38 @@ describe.each(FACES)("the size of a body over %s", (_name, open) => {
       },
     );
 
-    test.each(["/command", "/client", "/client_command"])("POST %s: a byte more is refused", async (path) => {
-      const node = fakeNode();
-      face = await open(node);
-      const reply = await face.call("POST", path, body(paddedCommand(CLIENT_LIMIT + 1)));
-      expect(reply.status).toBe(413);
-      expect(JSON.parse(reply.text)).toMatchObject({
-        ok: false,
-        code: "body-too-large",
-        limitBytes: CLIENT_LIMIT,
-      });
-      expect(node.asked).toEqual([]);
-    });
+    test.each(["/command", "/client", "/client_command"])(
+      "POST %s rejects a body one byte over the size limit",
+      async (path) => {
+        const node = fakeNode();
+        face = await open(node);
+        const reply = await face.call("POST", path, body(paddedCommand(CLIENT_LIMIT + 1)));
+        expect(reply.status).toBe(413);
+        expect(JSON.parse(reply.text)).toMatchObject({
+          ok: false,
+          code: "body-too-large",
+          limitBytes: CLIENT_LIMIT,
+        });
+        expect(node.asked).toEqual([]);
+      },
+    );
 
-    test.each(["/raft", "/appendEntries"])("POST %s takes sixteen times as much", async (path) => {
-      const node = fakeNode();
-      face = await open(node);
-      expect((await face.call("POST", path, body(new Uint8Array(RAFT_LIMIT).fill(0x20)))).status).toBe(200);
-      expect((await face.call("POST", path, body(new Uint8Array(RAFT_LIMIT + 1).fill(0x20)))).status).toBe(
-        413,
-      );
-      expect(node.asked).toHaveLength(1);
-    });
+    test.each(["/raft", "/appendEntries"])(
+      "POST %s accepts a body sixteen times as large as a client's",
+      async (path) => {
+        const node = fakeNode();
+        face = await open(node);
+        expect((await face.call("POST", path, body(new Uint8Array(RAFT_LIMIT).fill(0x20)))).status).toBe(200);
+        expect((await face.call("POST", path, body(new Uint8Array(RAFT_LIMIT + 1).fill(0x20)))).status).toBe(
+          413,
+        );
+        expect(node.asked).toHaveLength(1);
+      },
+    );
   });
 });
 
-test("with fetch's objects, a body is left as soon as it passes the limit", async () => {
+test("the fetch handler cancels a streamed body as soon as it exceeds the limit", async () => {
   let pulled = 0;
   let cancelled = false;
   const endless = new ReadableStream({
@@ -114,13 +120,13 @@ describe("on the wire", () => {
   const head = (...headers: string[]): string =>
     ["POST /command HTTP/1.1", "host: x", ...headers, "", ""].join("\r\n");
 
-  test("an announced ten gigabytes are refused before a byte of them is sent", async () => {
+  test("a Content-Length of 10 GiB gets 413 before any of the body is sent", async () => {
     const raw = await dial();
     raw.send(head("content-length: 10737418240"));
     expect(await raw.receive(/body-too-large/)).toMatch(/^HTTP\/1\.1 413 /);
   });
 
-  test("a chunked body is refused while it is still coming", async () => {
+  test("an oversized chunked body gets 413 while it is still being sent", async () => {
     const raw = await dial();
     const chunk = Buffer.alloc(65_536, 0x20);
     raw.send(head("transfer-encoding: chunked"));
@@ -139,7 +145,7 @@ describe("on the wire", () => {
     expect(await raw.receive(/"result":"OK"/)).toContain("HTTP/1.1 200 ");
   });
 
-  test("a client that asks to close the connection still reads the refusal", async () => {
+  test("a client with connection: close still receives the 413 for its oversized body", async () => {
     const raw = await dial();
     raw.send(head(`content-length: ${8_000_000}`, "connection: close"));
     for (let i = 0; i < 8; i++) raw.send(new Uint8Array(1_000_000));
@@ -153,13 +159,13 @@ describe("on the wire", () => {
     await raw.end();
   });
 
-  test("expect: 100-continue: nothing is asked for when the length is refused", async () => {
+  test("an oversized request with expect: 100-continue gets 413 instead of 100 Continue", async () => {
     const raw = await dial();
     raw.send(head(`content-length: ${CLIENT_LIMIT + 1}`, "expect: 100-continue"));
     expect(await raw.receive(/body-too-large/)).toMatch(/^HTTP\/1\.1 413 /);
   });
 
-  test("expect: 100-continue: the body is asked for when it is wanted", async () => {
+  test("a valid request with expect: 100-continue gets 100 Continue", async () => {
     const raw = await dial();
     const body = '{"cmd":"SET x=5"}';
     raw.send(head(`content-length: ${body.length}`, "expect: 100-continue"));
@@ -168,7 +174,7 @@ describe("on the wire", () => {
     expect(await raw.receive(/"result":"OK"/)).toContain("HTTP/1.1 200 ");
   });
 
-  test("a body that breaks off executes nothing and the node goes on", async () => {
+  test("a request with a truncated body is not executed, and the node keeps serving", async () => {
     const raw = await dial();
     raw.send(head("content-length: 100"), '{"cmd":"SET x=5"}');
     raw.socket.end();

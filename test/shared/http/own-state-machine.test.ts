@@ -5,7 +5,7 @@ import type { NodeApi } from "../../../shared/node/api.ts";
 import type { Face } from "./support.ts";
 import { FACES, fakeNode } from "./support.ts";
 
-/** A node with another state machine than the key-value store, and with routes of the program around it. */
+/** Tests a node with a custom state machine and custom routes. */
 describe.each(FACES)("another state machine over %s", (_name, open) => {
   let face: Face | undefined;
   afterEach(async () => {
@@ -21,7 +21,7 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
   const answering = (result: unknown) =>
     fakeNode({ execute: async () => ({ index: 7, ordinal: 3, term: 2, leader: "B", result }) });
 
-  test("has no routes for keys and values", async () => {
+  test("a node with a custom state machine has no key-value routes", async () => {
     const { call } = await serve({});
     for (const [method, path] of [
       ["GET", "/v1/kv/x"],
@@ -39,26 +39,29 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
   });
 
   describe("POST /command", () => {
-    test.each(["/command", "/client", "/client_command"])("%s commits the text", async (path) => {
-      const node = fakeNode();
-      const { call } = await serve({ acceptText }, node);
-      const { status, text } = await call("POST", `${path}?timeout=2s`, '{"cmd":" push a "}');
-      expect({ status, body: JSON.parse(text) }).toEqual({
-        status: 200,
-        body: { ok: true, index: 0, term: 3, leader: "A", result: "OK" },
-      });
-      expect(node.asked).toEqual([
-        { what: "execute", schema: 1, cmd: "PUSH A", options: { timeoutMs: 2000, forward: true } },
-      ]);
-    });
+    test.each(["/command", "/client", "/client_command"])(
+      "POST %s commits a text command to a custom state machine",
+      async (path) => {
+        const node = fakeNode();
+        const { call } = await serve({ acceptText }, node);
+        const { status, text } = await call("POST", `${path}?timeout=2s`, '{"cmd":" push a "}');
+        expect({ status, body: JSON.parse(text) }).toEqual({
+          status: 200,
+          body: { ok: true, index: 0, term: 3, leader: "A", result: "OK" },
+        });
+        expect(node.asked).toEqual([
+          { what: "execute", schema: 1, cmd: "PUSH A", options: { timeoutMs: 2000, forward: true } },
+        ]);
+      },
+    );
 
-    test("answers with null where the state machine returns nothing", async () => {
+    test("POST /command returns a null result if the state machine returns undefined", async () => {
       const { call } = await serve({ acceptText }, answering(undefined));
       const { text } = await call("POST", "/command", '{"cmd":"x"}');
       expect(JSON.parse(text)).toEqual({ ok: true, index: 3, term: 2, leader: "B", result: null });
     });
 
-    test("gives typed results a form in JSON", async () => {
+    test("POST /command converts Map, Set, bigint, Date and byte results to JSON", async () => {
       const typed = [new Map([["a", new Set([2n])]]), new Date(0), Uint8Array.of(1, 2), Buffer.of(1)];
       const { call } = await serve({ acceptText }, answering(typed));
       const { text } = await call("POST", "/command", '{"cmd":"x"}');
@@ -66,7 +69,7 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
       expect(JSON.parse(text).result).toEqual([[["a", ["2"]]], "1970-01-01T00:00:00.000Z", "AQI=", buffer]);
     });
 
-    test("answers with what the state machine refuses", async () => {
+    test("POST /command returns a state machine's rejection with its status and code", async () => {
       const refused = { refused: "queue-full", message: "two are enough", status: 409 };
       const { call } = await serve({ acceptText }, answering(refused));
       const { status, text } = await call("POST", "/command", '{"cmd":"x"}');
@@ -74,7 +77,7 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
       expect(JSON.parse(text)).toMatchObject({ ok: false, code: "queue-full", outcome: "none" });
     });
 
-    test("appends nothing for a text that is refused", async () => {
+    test("POST /command appends nothing if acceptText rejects the command", async () => {
       const node = fakeNode();
       const { call } = await serve(
         {
@@ -93,7 +96,7 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
     });
   });
 
-  describe("the program's own routes", () => {
+  describe("custom routes", () => {
     const own = async (request: Request) => {
       const { pathname } = new URL(request.url);
       if (pathname === "/echo") return new Response(await request.text(), { status: 201 });
@@ -102,13 +105,13 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
       return undefined;
     };
 
-    test("answer what no route of the node takes", async () => {
+    test("custom routes handle requests that match no built-in route", async () => {
       const { call } = await serve({ fetch: own });
       const { status, text } = await call("POST", "/echo?x", "hello");
       expect({ status, text }).toEqual({ status: 201, text: "hello" });
     });
 
-    test("are not asked for what the node answers itself", async () => {
+    test("built-in routes take precedence over custom routes", async () => {
       const asked: string[] = [];
       const { call } = await serve({
         fetch: ({ method, url }) => {
@@ -123,13 +126,13 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
       expect(asked).toEqual(["DELETE /status", "GET /raft/x"]);
     });
 
-    test("leave the rest to the node's own answers", async () => {
+    test("a request that custom routes decline gets the node's usual 404 or 405", async () => {
       const { call } = await serve({ fetch: own });
       expect((await call("GET", "/nothing")).status).toBe(404);
       expect((await call("DELETE", "/status")).status).toBe(405);
     });
 
-    test("fail as the node's routes do", async () => {
+    test("errors in custom routes are reported like errors in built-in routes", async () => {
       const errors: unknown[] = [];
       const { call } = await serve({ fetch: own, onError: (error) => errors.push(error) });
       const refused = await call("GET", "/refuse");
@@ -140,7 +143,7 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
       expect(errors).toEqual([expect.objectContaining({ message: "a fault of the program" })]);
     });
 
-    test("ask for the clients' token where there is one", async () => {
+    test("custom routes require the client token if one is configured", async () => {
       const { call } = await serve({ fetch: own, token: "t0ken", secret: "s3cret" });
       expect((await call("POST", "/echo", "x")).status).toBe(401);
       expect((await call("POST", "/echo", "x", { authorization: "Bearer t0ken" })).text).toBe("x");

@@ -22,7 +22,7 @@ describe.each(FACES)("over %s", (_name, open) => {
   }
 
   describe("GET /status", () => {
-    test("has the lab's keys first, in the lab's order", async () => {
+    test("/status lists the lab's fields first, in the lab's order", async () => {
       const reply = await call("GET", "/status");
       expect(reply.status).toBe(200);
       expect(reply.text).toMatch(
@@ -33,7 +33,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       ]);
     });
 
-    test("shows an unknown leader as null and an empty log as -1", async () => {
+    test("/status shows an unknown leader as null, and commitIndex -1 for an empty log", async () => {
       const status = () => ({
         ...STATUS,
         state: "Follower" as const,
@@ -45,7 +45,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       expect(JSON.parse(reply.text)).toMatchObject({ leader: null, log: [], commitIndex: -1 });
     });
 
-    test("a line of the log has exactly term and cmd, in this order", async () => {
+    test("each log entry in /status has exactly term and cmd, in that order", async () => {
       const line = { ordinal: 9, cmd: "SET x=5", term: 3, more: true };
       const reply = await call("GET", "/status", {
         node: fakeNode({ status: () => ({ ...STATUS, log: [line] }) }),
@@ -66,7 +66,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       ["?log=0", 0],
       ["?log=all", Number.POSITIVE_INFINITY],
       ["?other=1", 100],
-    ])("%s asks for the newest %d commands", async (query, limit) => {
+    ])("/status%s shows the newest %d commands", async (query, limit) => {
       const asked: number[] = [];
       const status = (logLimit: number) => {
         asked.push(logLimit);
@@ -92,28 +92,28 @@ describe.each(FACES)("over %s", (_name, open) => {
       peers: ["http://10.0.0.1:8000/", "http://10.0.0.2:8001", "https://raft.example/C", "http://[::1]:8002"],
     });
 
-    test("leader: the address without the scheme", async () => {
+    test("/v1/status/leader returns the leader's address without the scheme", async () => {
       const reply = await call("GET", "/v1/status/leader", { node: fakeNode({ addresses }) });
       expect(reply.text).toBe('"10.0.0.2:8001"');
     });
 
-    test("leader: empty when none is known", async () => {
+    test("/v1/status/leader returns an empty string if no leader is known", async () => {
       expect((await call("GET", "/v1/status/leader")).text).toBe('""');
     });
 
-    test("peers: a path prefix stays", async () => {
+    test("/v1/status/peers keeps the path prefix of an address", async () => {
       const reply = await call("GET", "/v1/status/peers", { node: fakeNode({ addresses }) });
       expect(reply.text).toBe('["10.0.0.1:8000","10.0.0.2:8001","raft.example/C","[::1]:8002"]');
     });
   });
 
   describe("GET /health", () => {
-    test("200 when all is well", async () => {
+    test("/health returns 200 for a healthy node", async () => {
       const reply = await call("GET", "/health");
       expect(reply).toMatchObject({ status: 200, text: '{"ok":true,"node":"A"}' });
     });
 
-    test("503 with the reason", async () => {
+    test("/health returns 503 and the reason for an unhealthy node", async () => {
       const health = () => ({ healthy: false, reason: "no leader heard for 2.1 s" }) as const;
       const reply = await call("GET", "/health", { node: fakeNode({ health }) });
       expect(reply.status).toBe(503);
@@ -143,8 +143,8 @@ describe.each(FACES)("over %s", (_name, open) => {
     );
   });
 
-  describe("the nodes' routes", () => {
-    test("POST /raft hands the body over as it is and reports the caller", async () => {
+  describe("peer routes", () => {
+    test("POST /raft passes the body to the node unchanged, and reports the calling peer", async () => {
       const node = fakeNode();
       const peers: [string, string][] = [];
       const onPeerRequest = (request: Request, peer: string) =>
@@ -167,7 +167,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       ["/append_entries", "AppendEntries"],
       ["/timeoutNow", "TimeoutNow"],
       ["/timeout_now", "TimeoutNow"],
-    ])("POST %s is one %s", async (path, type) => {
+    ])("POST %s is passed to the node as a single %s message", async (path, type) => {
       const node = fakeNode();
       expect(await call("POST", path, { node, body: '{"term":1}' })).toMatchObject({
         status: 200,
@@ -176,7 +176,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       expect(node.asked).toEqual([{ what: "single", type, body: '{"term":1}' }]);
     });
 
-    test("the node's refusal goes out as it is, and no peer is reported", async () => {
+    test("POST /raft returns the node's rejection unchanged, and reports no peer", async () => {
       const refusal = { status: 403, body: '{"code":"foreign-cluster"}', peer: null };
       const peers: string[] = [];
       const reply = await call("POST", "/raft", {
@@ -189,7 +189,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       expect(peers).toEqual([]);
     });
 
-    test("an empty body is left to the node to check", async () => {
+    test("POST /raft passes an empty body to the node for validation", async () => {
       const node = fakeNode();
       await call("POST", "/raft", { node });
       expect(node.asked).toEqual([{ what: "exchange", body: "" }]);
@@ -225,7 +225,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       "/command/../nope",
       "//",
       "/chaos/stop",
-    ])("GET %s: 404 with the list of routes", async (path) => {
+    ])("GET %s gets 404 with the list of routes", async (path) => {
       const reply = await call("GET", path);
       expect(reply.status).toBe(404);
       expect(reply.headers.get("content-type")).toBe("application/problem+json");
@@ -246,7 +246,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       ["PATCH", "/v1/status/leader", "GET, HEAD, OPTIONS"],
       ["GET", "/raft", "POST, OPTIONS"],
       ["GET", "/installSnapshot", "POST, OPTIONS"],
-    ])("%s %s: 405 with Allow", async (method, path, allow) => {
+    ])("%s %s gets 405 with an Allow header", async (method, path, allow) => {
       const reply = await call(method, path);
       expect(reply.status).toBe(405);
       expect(reply.headers.get("allow")).toBe(allow);
@@ -258,18 +258,18 @@ describe.each(FACES)("over %s", (_name, open) => {
       });
     });
 
-    test("OPTIONS names the methods", async () => {
+    test("OPTIONS lists a route's methods in the Allow header", async () => {
       const reply = await call("OPTIONS", "/status");
       expect(reply).toMatchObject({ status: 204, text: "" });
       expect(reply.headers.get("allow")).toBe("GET, HEAD, OPTIONS");
     });
 
-    test("OPTIONS of nothing is 404", async () => {
+    test("OPTIONS on an unknown route gets 404", async () => {
       expect((await call("OPTIONS", "/nope")).status).toBe(404);
     });
 
     test.each(["/%zz", "/%", "/status%f", "/v1/kv/%ff", "/%E0%A4%A"])(
-      "%s: malformed percent-encoding",
+      "the malformed percent-encoding in %s gets 400",
       async (path) => {
         const reply = await call("GET", path);
         expect(reply.status).toBe(400);
@@ -287,7 +287,7 @@ describe.each(FACES)("over %s", (_name, open) => {
     },
   );
 
-  test("a route that breaks answers 500 and says nothing of why", async () => {
+  test("a route that throws returns 500 without revealing the error", async () => {
     const heard: unknown[] = [];
     const error = new Error("inner workings");
     const status = () => {
@@ -304,7 +304,7 @@ describe.each(FACES)("over %s", (_name, open) => {
   });
 });
 
-test("metrics: help is escaped and every float has its spelling", () => {
+test("the metrics text escapes help strings, and formats Infinity, NaN and other floats", () => {
   const metric = { name: "m", help: "a\\b\nc", type: "gauge" } as const;
   const text = expositionText(
     [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, Number.NaN, 1.5, 1e21].map((value) => ({

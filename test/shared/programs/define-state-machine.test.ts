@@ -57,7 +57,7 @@ function entryOf({ schema, bytes }: { schema: number; bytes: Uint8Array }): LogE
 const text = (cmd: string) => ({ schema: TEXT_SCHEMA, bytes: new TextEncoder().encode(cmd) });
 
 describe("a command", () => {
-  test("goes to its handler with its argument, and gives what that returns", () => {
+  test("applying a command calls its handler with the argument, and returns the handler's result", () => {
     const machine = definition.create();
     expect(machine.apply(entryOf(commands.add(5)))).toBe(5);
     expect(machine.apply(entryOf(commands.next()))).toBe(6);
@@ -66,7 +66,7 @@ describe("a command", () => {
     expect(machine.state.count).toBe(17);
   });
 
-  test("is a text that people can read and write", () => {
+  test("a command is encoded as human-readable text", () => {
     const machine = definition.create();
     expect(commands.add(5).name).toBe("add 5");
     expect(commands.next().name).toBe("next");
@@ -74,13 +74,13 @@ describe("a command", () => {
     expect(machine.apply(entryOf(text("  add   7\n")))).toBe(7);
   });
 
-  test("sees the time and the index of its entry, and no clock", () => {
+  test("a handler receives the time and index of its log entry", () => {
     const entry = entryOf(commands.stamp("x"));
     const { time } = entry.data;
     expect(definition.create().apply(entry)).toEqual({ what: "x", time, index: entry.index });
   });
 
-  test("finds a handler by its own name alone", () => {
+  test("inherited property names such as toString are not treated as commands", () => {
     const machine = definition.create();
     expect(machine.apply(entryOf(text("constructor")))).toBe("an own one");
     for (const name of ["toString", "__proto__", "hasOwnProperty", ""]) {
@@ -88,7 +88,7 @@ describe("a command", () => {
     }
   });
 
-  test("has a result of its own, which later commands do not change", () => {
+  test("a command's result is a copy that later commands do not change", () => {
     const machine = definition.create();
     const first = machine.apply(entryOf(commands.push("a")));
     machine.apply(entryOf(commands.push("b")));
@@ -102,7 +102,7 @@ test("each node's state machine has a state of its own", () => {
   expect([one.state.count, other.state.count]).toEqual([1, 0]);
 });
 
-describe("what cannot be executed is a result, and changes nothing", () => {
+describe("rejected commands", () => {
   test.each([
     ["no such command", text("nope 1"), "unknown-command", 400],
     ["an argument that is not JSON", text("add {5"), "bad-argument", 400],
@@ -114,14 +114,17 @@ describe("what cannot be executed is a result, and changes nothing", () => {
     ],
     ["another schema", { schema: 7, bytes: Uint8Array.of(1) }, "unknown-schema", 400],
     ["a handler's own refusal", commands.push("c"), "queue-full", 409],
-  ])("%s", (_what, command, refused, status) => {
-    const machine = definition.create();
-    machine.apply(entryOf(commands.push("a")));
-    machine.apply(entryOf(commands.push("b")));
-    const before = structuredClone(machine.state);
-    expect(machine.apply(entryOf(command))).toMatchObject({ refused, status });
-    expect(machine.state).toEqual(before);
-  });
+  ])(
+    "a command that cannot be executed returns a refusal and changes nothing: %s",
+    (_what, command, refused, status) => {
+      const machine = definition.create();
+      machine.apply(entryOf(commands.push("a")));
+      machine.apply(entryOf(commands.push("b")));
+      const before = structuredClone(machine.state);
+      expect(machine.apply(entryOf(command))).toMatchObject({ refused, status });
+      expect(machine.state).toEqual(before);
+    },
+  );
 });
 
 test("an argument may be nested 100 levels deep", () => {
@@ -137,24 +140,24 @@ describe("a fault of a handler fails its command and not the node", () => {
     ["something that is no error", commands.throwsText(), "no error"],
     ["a handler that waits", commands.waits(), "asynchronous"],
     ["a result that is no data", commands.code(), "the result of code is a function"],
-  ])("%s", (_what, command, message) => {
+  ])("a faulty handler fails its command but not the node: %s", (_what, command, message) => {
     const machine = definition.create();
     const result = machine.apply(entryOf(command));
     expect(result).toMatchObject({ refused: "command-failed", status: 500 });
     expect((result as { message: string }).message).toContain(message);
-    // Something may have come of it.
+    // The handler may have changed the state before it failed.
     expect(isRefusal(result) && refusalError(result).details).toEqual({ outcome: "unknown", applied: true });
   });
 
-  test("except where other nodes may have gone on: the depth of the stack is the machine's", () => {
+  test("a stack overflow in a handler is rethrown, because other nodes may have a larger stack", () => {
     expect(() => definition.create().apply(entryOf(commands.recurses()))).toThrow(RangeError);
   });
 });
 
-describe("a text from outside", () => {
+describe("acceptText", () => {
   const accept = (cmd: string) => new TextDecoder().decode(definition.create().acceptText?.(cmd));
 
-  test("is taken as it will be applied", () => {
+  test("acceptText trims a valid text command", () => {
     expect(accept('  push "a"  ')).toBe('push "a"');
   });
 
@@ -162,12 +165,12 @@ describe("a text from outside", () => {
     ["nope", "unknown-command"],
     ["", "unknown-command"],
     ["add {", "bad-argument"],
-  ])("%j is refused before it reaches the log", (cmd, code) => {
+  ])("the text command %j is rejected before it reaches the log", (cmd, code) => {
     expect(() => accept(cmd)).toThrow(expect.objectContaining({ code, status: 400 }));
   });
 });
 
-test("what is no data is refused where the command is made", () => {
+test("creating a command with a cyclic value, a function or a symbol throws bad-argument", () => {
   const circle: unknown[] = [];
   circle.push(circle);
   const add = commands.add as unknown as (argument: unknown) => void;
@@ -176,7 +179,7 @@ test("what is no data is refused where the command is made", () => {
   }
 });
 
-test.each(["two words", "", "line\nbreak"])("%j is no name for a command", (name) => {
+test.each(["two words", "", "line\nbreak"])("%j is rejected as a command name", (name) => {
   expect(() => defineStateMachine({ initial: () => 0, commands: { [name]: () => 0 } })).toThrow(
     expect.objectContaining({ code: "bad-command-name" }),
   );
@@ -197,7 +200,7 @@ describe("a command that came with a later version", () => {
     },
   });
 
-  test("is made and executed like the others", () => {
+  test("a command with `since` is created and executed like any other", () => {
     const machine = create();
     machine.apply(entryOf(newer.add(2)));
     expect(machine.apply(entryOf(newer.scale(5)))).toBe(10);
@@ -205,7 +208,7 @@ describe("a command that came with a later version", () => {
     expect(newer.scale("5").result).toBe(undefined);
   });
 
-  test("says so, and the state machine has the version of the latest", () => {
+  test("a state machine reports each command's `since`, and its own version is the highest of them", () => {
     const machine = create();
     expect(machine.version).toBe(3);
     const since = ({ schema, bytes }: { schema: number; bytes: Uint8Array }) =>
@@ -219,26 +222,26 @@ describe("a command that came with a later version", () => {
     expect(definition.create().version).toBe(1);
   });
 
-  test.each([0, 1.5, Number.NaN])("has no version %d", (since) => {
+  test.each([0, 1.5, Number.NaN])("a command with since: %d is rejected as a bad definition", (since) => {
     const define = () =>
       defineStateMachine({ initial: () => 0, commands: { add: { since, handle: () => 0 } } });
     expect(define).toThrow(expect.objectContaining({ code: "bad-definition" }));
   });
 });
 
-test("an object that a program puts before the state machine is given the whole log: it may hold more", () => {
+test("a wrapper around a defined state machine cannot be snapshotted, because it may hold extra state", () => {
   const before = Object.create(definition.create(), { apply: { value: () => 0 } }) as StateMachine;
   expect(() => before.snapshot?.()).toThrow("an object of its own");
   const { schema, bytes } = commands.next();
   expect(before.since?.(schema, bytes)).toBe(1);
 });
 
-test("encode comes with decode", () => {
+test("a definition with encode but no decode is rejected", () => {
   const define = () => defineStateMachine({ initial: () => 0, commands: {}, encode: () => new Uint8Array() });
   expect(define).toThrow(expect.objectContaining({ code: "bad-definition" }));
 });
 
-test("types: a command takes its handler's argument and gives its handler's result", () => {
+test("a command's argument and result types are inferred from its handler", () => {
   const numbers: readonly (number | undefined)[] = [commands.add(1).result, commands.next().result];
   // @ts-expect-error The handler takes a number.
   const wrong = commands.add("1");

@@ -26,7 +26,7 @@ test.each([
     "in an object of a class",
     (constant: ReturnType<typeof defaults>) => Object.assign(new (class {})(), constant),
   ],
-])("a constant is copied: %s", (_, use) => {
+])("a constant that initial() uses is copied into the state: %s", (_, use) => {
   const constant = defaults();
   const state = stateOf(() => use(constant));
   expect({ ...state }).toEqual(defaults());
@@ -37,7 +37,7 @@ test.each([
   expect(constant).toEqual(defaults());
 });
 
-test("shared references, cycles and closures survive", () => {
+test("copying the initial state preserves shared references, cycles and closures", () => {
   const ring: { next?: object } = {};
   ring.next = ring;
   const state = stateOf(() => {
@@ -51,7 +51,7 @@ test("shared references, cycles and closures survive", () => {
   expect(state.items).toEqual([1]);
 });
 
-test("an erased state and an added field get copies too", () => {
+test("constants are also copied when the state is erased or gains a new field", () => {
   const notes: string[] = [];
   const machine = defineStateMachine({ initial: () => ({ notes }), commands: {} }).create();
   machine.erase!(undefined as never, 1);
@@ -61,7 +61,7 @@ test("an erased state and an added field get copies too", () => {
   expect(machine.state.notes).not.toBe(notes);
 });
 
-test("a constant of the program's class is copied by its own form, or shared", () => {
+test("a class instance in the initial state is copied by encode and decode if they exist, and is shared otherwise", () => {
   class Basket {
     size = 0;
   }
@@ -93,7 +93,7 @@ class Seats {
 test.each([
   ["a private field", (free: number[]) => new Seats(free)],
   ["a closure", (free: number[]) => ({ list: () => free })],
-])("a constant behind %s is copied by the program's own form", (_, seatsOf) => {
+])("a constant behind %s is copied through the program's encode and decode", (_, seatsOf) => {
   const all = [1, 2];
   const shows = defineStateMachine({
     initial: () => ({ seats: seatsOf(all) }),

@@ -7,7 +7,7 @@ const formOf = (fields: Fields) => ownForm<Fields>(() => ({ ...fields }));
 const stored = (initial: Fields, state: Fields) => joinBytes([...formOf(initial).encode(state)]);
 
 test.each(["guest", "$guest", "__proto__", "0"])(
-  "the deleted field %s stays deleted, and an added one appears",
+  "in a stored state, the deleted field %s stays deleted, and a newly added field appears",
   (name) => {
     const initial = { [name]: "open", kept: 1 };
     const later = { ...initial, added: [] };
@@ -26,7 +26,7 @@ test("a state can lose all its fields, and get one back", () => {
   expect(formOf(initial).decode(stored(initial, { b: { a: 3 } }))).toStrictEqual({ b: { a: 3 } });
 });
 
-test("a deletion is written in a form that earlier releases read, and their states open", () => {
+test("deleted fields are stored in a format that earlier releases read, and states of those releases still load", () => {
   const initial = { a: 1, b: 2 };
   expect(new TextDecoder().decode(stored(initial, { b: 5 }))).toBe('{"b":5,"a":{"$undefined":"deleted"}}');
   expect(formOf(initial).decode(new TextEncoder().encode('{"b":5}'))).toEqual({ a: 1, b: 5 });

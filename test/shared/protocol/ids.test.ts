@@ -2,12 +2,15 @@ import { describe, expect, test } from "vitest";
 import { nodeIdProblem } from "../../../shared/protocol/ids.ts";
 
 describe("a node's id", () => {
-  test.each(["A", "b", "0", "_", "-", "node-1", "NODE_2", "a".repeat(32), "Status", "rafts"])("%s", (id) => {
-    expect(nodeIdProblem(id)).toBeNull();
-  });
+  test.each(["A", "b", "0", "_", "-", "node-1", "NODE_2", "a".repeat(32), "Status", "rafts"])(
+    "%s is a valid node id",
+    (id) => {
+      expect(nodeIdProblem(id)).toBeNull();
+    },
+  );
 
   test.each(["", "a".repeat(33), "a b", "a/b", "../x", ".", "a.b", "A\n", "ä", "A\u0000", "%41"])(
-    "is not %j",
+    "%j is not a valid node id",
     (id) => {
       expect(nodeIdProblem(id)).toContain("characters");
     },
@@ -31,7 +34,7 @@ describe("a node's id", () => {
     "install_snapshot",
     "timeoutNow",
     "timeout_now",
-  ])("is not the route %s", (id) => {
+  ])("the route name %s is not a valid node id", (id) => {
     expect(nodeIdProblem(id)).toContain("route");
   });
 });

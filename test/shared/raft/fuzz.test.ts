@@ -17,7 +17,7 @@ const steps = 600;
 test.each([
   ["", []],
   [", nor one in which members come and go", ["X", "Y", "Z"]],
-])(`no schedule of ${runs} breaks a promise%s`, { timeout: 3_600_000 }, (_, newcomers) => {
+])(`none of ${runs} random schedules violates a Raft invariant%s`, { timeout: 3_600_000 }, (_, newcomers) => {
   for (const seed of seeds(runs)) {
     try {
       play(seed, newcomers);
@@ -102,7 +102,7 @@ function play(seed: number, newcomers: readonly NodeId[]): void {
   converge(cluster, ids);
 }
 
-/** What can happen, and how often beside the others. */
+/** Returns the possible events with their relative weights. */
 function happenings(
   cluster: Cluster,
   ids: readonly NodeId[],

@@ -5,7 +5,10 @@ import { runScript } from "./support/script.ts";
 
 const files = globSync(join(import.meta.dirname, "scripts/*.txt")).sort();
 
-test.each(files.map((file) => [basename(file, ".txt"), file]))("%s goes as written", (_name, file) => {
-  const { expected, actual } = runScript(file);
-  expect(actual).toBe(expected);
-});
+test.each(files.map((file) => [basename(file, ".txt"), file]))(
+  "the script %s produces its expected output",
+  (_name, file) => {
+    const { expected, actual } = runScript(file);
+    expect(actual).toBe(expected);
+  },
+);

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { PINNED_NODE } from "../../support/process/sandbox.ts";
 
-test("the recorder's runs of terms stay optimised after V8 has replaced the shape of a similar literal", () => {
+test("TermRuns stays optimised after V8 changes the hidden class of a similar object literal", () => {
   const source = new URL("../../../shared/recording/term-runs.ts", import.meta.url);
   const program = `
     const { TermRuns } = await import(${JSON.stringify(source)});

@@ -7,7 +7,7 @@ import { openingOf, workOf } from "./turns.ts";
 /** A recorder, with helpers that feed it events and read the records that it makes. */
 export class Desk {
   now = 0;
-  /** One for each time that the recorder said that there is something; whether it was urgent. */
+  /** One element for each notification from the recorder: true if it was urgent. */
   readonly calls: boolean[] = [];
   readonly recorder = new Recorder({
     clock: { now: () => this.now, wallTime: () => 1_700_000_000_000 + Math.floor(this.now) },

@@ -33,12 +33,12 @@ function ofNode(files: readonly MemoryFile[], node: string): MemoryFile[] {
   return files.filter((file) => file.node === node);
 }
 
-/** Those with a record in them: a start that is killed early leaves an empty file. */
+/** Returns the node's non-empty files. A node that is killed early leaves an empty file. */
 function filled(files: readonly MemoryFile[], node: string): MemoryFile[] {
   return ofNode(files, node).filter(({ lines }) => lines.length > 0);
 }
 
-/** One node's, with one change to one file. */
+/** Applies `edit` to one file of a random node, and returns the rules that verify reports as broken. */
 async function rulesBrokenBy(edit: (file: MemoryFile) => void): Promise<string[]> {
   const files = ofNode(copies(), random.pick(["A", "B", "C"]));
   edit(random.pick(files.filter(({ lines }) => lines.length > 3)));
@@ -47,7 +47,7 @@ async function rulesBrokenBy(edit: (file: MemoryFile) => void): Promise<string[]
   return brokenRules(verdict);
 }
 
-test("as they were written they are accepted, with their gaps", async () => {
+test("verify accepts the unmodified recordings of a simulated run, and reports their gaps", async () => {
   const { accepted, gaps, recordings } = await verdictOf(original);
   expect(accepted).toBe(true);
   expect(recordings.length).toBeGreaterThanOrEqual(3);
@@ -55,15 +55,15 @@ test("as they were written they are accepted, with their gaps", async () => {
   expect(gaps.some(({ kind }) => kind === "away")).toBe(true);
 });
 
-describe("refused as changed", () => {
-  /** Over and over, each time elsewhere. */
+describe("tampered recordings", () => {
+  /** Asserts that verify detects `edit` at 25 random places. */
   async function expectRefused(edit: (file: MemoryFile) => void): Promise<void> {
     for (let round = 0; round < 25; round++) {
       expect(await rulesBrokenBy(edit), `round ${round}`).toContain("recording-chain");
     }
   }
 
-  test("a bit that was flipped", async () => {
+  test("verify detects a flipped bit", async () => {
     await expectRefused((file) => {
       // Without its last newline a file is cut, not changed. A record that a crash has cut has no checksum, and is left out.
       const at = random.int(0, file.bytes.lastIndexOf(0x0a) - 1);
@@ -71,7 +71,7 @@ describe("refused as changed", () => {
     });
   });
 
-  test("a line that was removed", async () => {
+  test("verify detects a removed line", async () => {
     await expectRefused((file) => {
       const { lines } = file;
       lines.splice(random.int(0, lines.length - 2), 1);
@@ -79,7 +79,7 @@ describe("refused as changed", () => {
     });
   });
 
-  test("two lines that were swapped", async () => {
+  test("verify detects two swapped lines", async () => {
     await expectRefused((file) => {
       const { lines } = file;
       const at = random.int(0, lines.length - 2);
@@ -88,7 +88,7 @@ describe("refused as changed", () => {
     });
   });
 
-  test("a line that was doubled", async () => {
+  test("verify detects a duplicated line", async () => {
     await expectRefused((file) => {
       const { lines } = file;
       const at = random.int(0, lines.length - 1);
@@ -97,14 +97,14 @@ describe("refused as changed", () => {
     });
   });
 
-  test("the end of a file that others follow", async () => {
+  test("verify detects a truncated file that is not the node's last", async () => {
     const files = copies();
     const [first] = filled(files, "A") as [MemoryFile];
     first.lines = first.lines.slice(0, -1);
     expect(brokenRules(await verdictOf(files))).toContain("recording-chain");
   });
 
-  test("a file in the middle that is missing", async () => {
+  test("verify detects a missing file in the middle of a recording", async () => {
     const files = copies();
     const second = ofNode(files, "A")[1]!;
     const verdict = await verdictOf(files.filter((file) => file !== second));
@@ -112,7 +112,7 @@ describe("refused as changed", () => {
     expect(verdict.findings[0]?.message).toBe("A: between files 1 and 3 at least one is missing");
   });
 
-  test("files that changed their names", async () => {
+  test("verify detects two files whose names were swapped", async () => {
     const files = copies();
     const [one, two] = filled(files, "A") as [MemoryFile, MemoryFile];
     [one.bytes, two.bytes] = [two.bytes, one.bytes];
@@ -123,13 +123,13 @@ describe("refused as changed", () => {
     );
   });
 
-  test("another node's file", async () => {
+  test("verify detects a file that belongs to another node", async () => {
     const files = copies();
     filled(files, "A")[1]!.bytes = filled(files, "B")[1]!.bytes;
     expect(brokenRules(await verdictOf(files))).toContain("recording-chain");
   });
 
-  test("a line is named, and the one before it", async () => {
+  test("verify reports the tampered line and the line before it", async () => {
     const files = copies();
     const file = ofNode(files, "B").find(({ lines }) => lines.length > 2)!;
     const { lines } = file;
@@ -147,8 +147,8 @@ describe("refused as changed", () => {
   });
 });
 
-describe("refused though every checksum is right", () => {
-  test("a second vote in a term", async () => {
+describe("forgeries with valid checksums", () => {
+  test("verify detects a forged second vote in a term, despite valid checksums", async () => {
     const isVote = (record: Unnumbered) => record.event === "vote-granted" && !record.preVote;
     // Any node that voted: which one does changes with the simulator.
     const voter = original.find(({ lines }) => lines.some((line) => isVote(JSON.parse(line))))!.node;
@@ -179,7 +179,7 @@ describe("refused though every checksum is right", () => {
     ).toBe(true);
   });
 
-  test("a file that takes up the count too late", async () => {
+  test("verify detects a file that skips sequence numbers, despite valid checksums", async () => {
     const [one] = filled(original, "A") as [MemoryFile];
     const { seq, crc } = placeOf(new TextEncoder().encode(one.lines.at(-1)!))!;
     const late = new LineWriter({ segment: one.segment, seq: seq + 3, crc });
@@ -193,7 +193,7 @@ describe("refused though every checksum is right", () => {
     });
   });
 
-  test("a committed entry that a majority comes back without", async () => {
+  test("verify detects a majority that restarts without a committed entry", async () => {
     const nodes = [...new Set(original.map(({ node }) => node))];
     const majority = nodes.slice(0, Math.floor(nodes.length / 2) + 1);
     const forged = majority.flatMap((node) => rewritten(ofNode(original, node), losesCommitted));
@@ -240,7 +240,7 @@ describe("refused though every checksum is right", () => {
 });
 
 describe("accepted as a gap", () => {
-  test("the oldest files of a node", async () => {
+  test("verify accepts a recording whose oldest files are missing", async () => {
     const files = ofNode(copies(), "A");
     const others = original.filter(({ node }) => node !== "A");
     expect(files.length).toBeGreaterThan(3);
@@ -254,14 +254,14 @@ describe("accepted as a gap", () => {
     }
   });
 
-  test("the oldest files of all nodes, each at another place", async () => {
+  test("verify accepts recordings that each lack a different number of their oldest files", async () => {
     const kept = original.filter(({ node, segment }) => segment > (node === "A" ? 1 : node === "B" ? 3 : 2));
     const verdict = await verdictOf(kept);
     expect(verdict.findings).toEqual([]);
     expect(verdict.gaps.filter(({ kind }) => kind === "head")).toHaveLength(verdict.recordings.length);
   });
 
-  test("an end that is cut off anywhere", async () => {
+  test("verify accepts a recording whose end is truncated at any byte", async () => {
     for (let round = 0; round < 40; round++) {
       const files = copies();
       const node = random.pick(["A", "B", "C"]);
@@ -276,7 +276,7 @@ describe("accepted as a gap", () => {
     }
   });
 
-  test("an end that a power failure left as zeros", async () => {
+  test("verify accepts a recording whose end was zeroed by a power failure", async () => {
     const files = copies();
     const last = ofNode(files, "B").at(-1)!;
     last.bytes.fill(0, last.bytes.length - 150);
@@ -285,14 +285,14 @@ describe("accepted as a gap", () => {
     expect(verdict.gaps).toContainEqual(expect.objectContaining({ kind: "tail", path: last.path }));
   });
 
-  test("a file with nothing in it", async () => {
+  test("verify accepts an empty last file", async () => {
     const files: RecordingFile[] = copies();
     const last = ofNode(original, "B").at(-1)!;
     files.push(new MemoryFile("B", last.store, last.segment + 1, ""));
     expect((await verdictOf(files)).findings).toEqual([]);
   });
 
-  test.each(["A", "B", "C"])("no recording of %s", async (node) => {
+  test.each(["A", "B", "C"])("verify reports the missing recording of node %s as a gap", async (node) => {
     const verdict = await verdictOf(original.filter((file) => file.node !== node));
     expect(verdict.findings).toEqual([]);
     expect(verdict.gaps).toContainEqual(
@@ -323,7 +323,7 @@ test.each<[string, object]>([
   ["an index that is no whole number", { event: "progress", commit: 1.5 }],
   ["half of what entries came", { event: "progress", first: 3 }],
   ["a second opener", {}],
-])("a line with %s is no record, even with a correct checksum", async (_what, changes) => {
+])("verify rejects a line with %s, even with a valid checksum", async (_what, changes) => {
   const mine = filled(original, "A").slice(0, 1);
   const forged = rewritten(mine, ([records]) => {
     const [opener, ...rest] = records!;

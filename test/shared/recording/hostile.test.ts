@@ -14,7 +14,7 @@ function sealed(text: string): MemoryFile {
 
 const deep = `${"[".repeat(200_000)}${"]".repeat(200_000)}`;
 
-test("a line without an end is not read to its end", async () => {
+test("verify stops reading an endless line at the length limit", async () => {
   const chunk = new Uint8Array(1 << 20);
   let chunks = 0;
   class Endless extends MemoryFile {
@@ -35,7 +35,7 @@ test("a line without an end is not read to its end", async () => {
   expect(verdict.findings[0]?.records[0]?.text.length).toBeLessThanOrEqual(1 << 16);
 });
 
-test("a line that is nearly too long is a line", async () => {
+test("verify accepts a line just below the length limit, and rejects one above it", async () => {
   const [a] = healthy();
   a.add({ event: "failed", code: "x".repeat(maxLineBytes - 1000) });
   expect((await verdictOf(a)).findings).toEqual([]);
@@ -43,7 +43,7 @@ test("a line that is nearly too long is a line", async () => {
   expect(brokenRules(await verdictOf(a))).toEqual(["recording-chain"]);
 });
 
-test("more voters than any cluster has are no configuration", async () => {
+test("verify rejects a configuration with more than 1,024 voters", async () => {
   for (const [count, rules] of [
     [1024, []],
     [1025, ["recording-chain"]],
@@ -56,7 +56,7 @@ test("more voters than any cluster has are no configuration", async () => {
   }
 });
 
-describe("what JSON can hold and no message can", () => {
+describe("oversized and deeply nested JSON", () => {
   test.each([
     [
       "an event of any depth",
@@ -74,7 +74,7 @@ describe("what JSON can hold and no message can", () => {
       '{"format":"raft-lite-recording","version":{"toString":1,"valueOf":1}}',
       "no event that this version knows",
     ],
-  ])("%s", async (_what, line, message) => {
+  ])("verify rejects a hostile line with a short message: %s", async (_what, line, message) => {
     const verdict = await verdictOf([sealed(line)]);
     expect(brokenRules(verdict)).toEqual(["recording-chain"]);
     expect(verdict.findings[0]?.message).toContain(message);

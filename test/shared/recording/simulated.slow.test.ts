@@ -29,19 +29,19 @@ test("recordings of runs with crashes and partitions are accepted", async () => 
     for (const cluster of verdict.clusters) leaders += cluster.leaders.length;
     for (const recording of verdict.recordings) records += recording.records;
   }
-  // What they were accepted in spite of.
+  // The accepted recordings had these kinds of gaps.
   expect([...kinds]).toEqual(expect.arrayContaining(["away", "dropped", "tail"]));
   expect(leaders).toBeGreaterThan(30);
   expect(records).toBeGreaterThan(3000);
 });
 
-test("a run is the same whether it is recorded or not", async () => {
+test("recording a simulated run does not change its result", async () => {
   const plain = await runSeed(3);
   const recorded = await runSeed(3, { recordings: new Recordings(3) });
   expect(recorded).toEqual(plain);
 });
 
-test("npm run sim -- --seed S --trace DIR leaves what raft-lite verify accepts", async () => {
+test("npm run sim -- --seed S --trace DIR writes recordings that raft-lite verify accepts", async () => {
   const parent = mkdtempSync(join(tmpdir(), "raft-lite-sim-"));
   try {
     const main = join(import.meta.dirname, "../../../sim/main.ts");

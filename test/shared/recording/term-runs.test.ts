@@ -93,8 +93,8 @@ function restless(terms: number): Tape {
   return tape;
 }
 
-test("a leader for every entry costs no more than as many entries of one leader", async () => {
-  // With a list of its own for every leader these are 450 million runs, and more memory than there is.
+test("verify handles 30,000 terms of one entry each without quadratic cost", async () => {
+  // A separate list for every leader would need 450 million runs, and exhaust the memory.
   const verdict = await verdictOf(restless(30_000));
   expect(verdict.findings).toEqual([]);
   expect(verdict.clusters).toMatchObject([{ commit: 30_000 }]);

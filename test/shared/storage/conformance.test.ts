@@ -86,8 +86,8 @@ const mutants: readonly {
   },
 ];
 
-describe("the conformance suite catches an adapter that", () => {
-  it.each(mutants)("$title", async ({ wrap, caughtBy }) => {
+describe("the storage conformance suite", () => {
+  it.each(mutants)("the conformance suite catches an adapter that $title", async ({ wrap, caughtBy }) => {
     const check = storageChecks.find((candidate) => candidate.title === caughtBy);
     expect(check).toBeDefined();
     await check!.run(() => makeCrashingStorage());

@@ -14,7 +14,7 @@ function slowly(bytes: Uint8Array): number {
 }
 
 describe("crc32c", () => {
-  it("gives the published values (RFC 3720 B.4 and the usual check string)", () => {
+  it("crc32c gives the published values (RFC 3720 B.4 and the usual check string)", () => {
     expect(crc32c(ascii("123456789"))).toBe(0xe3069283);
     expect(crc32c(new Uint8Array(32))).toBe(0x8a9136aa);
     expect(crc32c(new Uint8Array(32).fill(0xff))).toBe(0x62a8ab43);
@@ -22,7 +22,7 @@ describe("crc32c", () => {
     expect(crc32c(new Uint8Array(0))).toBe(0);
   });
 
-  it("is the same at every length, start and split", () => {
+  it("crc32c matches a bitwise reference for every length, offset and split", () => {
     const bytes = new Uint8Array(180).map((_, index) => (index * 167 + 13) & 0xff);
     for (let from = 0; from < 9; from++) {
       for (let to = from + (from % 2) * 100; to <= bytes.length; to++) {
@@ -35,7 +35,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("is that of the bytes, wherever they lie in memory that holds others too", () => {
+  it("crc32c is correct for a view into a larger buffer", () => {
     const pieces = [1000, 3001, 400_000, 3000].map((length, piece) =>
       new Uint8Array(length).map((_, index) => (index * (piece + 3)) >> 2),
     );
@@ -47,7 +47,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("is the same in memory that has grown since it was last read", () => {
+  it("crc32c is correct after a resizable buffer has grown", () => {
     const memory = new ArrayBuffer(1000, { maxByteLength: 8000 });
     expect(crc32c(new Uint8Array(memory))).toBe(slowly(new Uint8Array(memory)));
     memory.resize(8000);
@@ -56,7 +56,7 @@ describe("crc32c", () => {
     expect(crc32c(bytes)).toBe(slowly(bytes));
   });
 
-  it("changes with every single bit", () => {
+  it("crc32c changes if any single bit is flipped", () => {
     const bytes = new Uint8Array(40).fill(0x5a);
     const whole = crc32c(bytes);
     for (let bit = 0; bit < bytes.length * 8; bit++) {
@@ -66,7 +66,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("of a body equals the plain crc32c, for any length and any initial value", () => {
+  it("crc32cOfBody equals crc32c for any length and initial value", () => {
     for (const length of [0, 1, 2047, 2048, 2049, 4096, 27_501, 100_000]) {
       const body = new Uint8Array(length).map((_, index) => (index * 131) >> 3);
       for (const before of [0, 1, 12_345, 0x80000000, 0xffffffff]) {

@@ -43,7 +43,7 @@ function expectDamage(query: string, message: RegExp): void {
   expect(dump(storage)).toEqual(before);
 }
 
-describe("a damaged entry is named and nothing is changed", () => {
+describe("a corrupt entry", () => {
   const columns: readonly [column: string, value: string][] = [
     ["term", "2"],
     ["term", "0"],
@@ -74,11 +74,14 @@ describe("a damaged entry is named and nothing is changed", () => {
     ["body", "'text'"],
     ["body", "CAST(body || 'x' AS BLOB)"],
   ];
-  it.each(columns)("%s = %s", (column, value) => {
-    expectDamage(`UPDATE entries SET ${column} = ${value} WHERE idx = 3`, /table entries, idx=3: /);
-  });
+  it.each(columns)(
+    "opening the log reports an entry that was corrupted to %s = %s, and changes nothing",
+    (column, value) => {
+      expectDamage(`UPDATE entries SET ${column} = ${value} WHERE idx = 3`, /table entries, idx=3: /);
+    },
+  );
 
-  it("every bit of a body", () => {
+  it("opening the log detects any flipped bit in an entry's body", () => {
     for (let bit = 0; bit < 24; bit++) {
       const storage = damagedBy("SELECT 1");
       const body = storage.sql
@@ -91,7 +94,7 @@ describe("a damaged entry is named and nothing is changed", () => {
     }
   });
 
-  it("an origin where there was none", () => {
+  it("opening the log detects an origin that was added to an entry", () => {
     expectDamage("UPDATE entries SET origin_boot = 0 WHERE idx = 1", /entries, idx=1: origin_boot is set/);
     expectDamage(
       "UPDATE entries SET origin_node = '', origin_boot = 0, origin_sequence = 0, origin_floor = 0 WHERE idx = 1",
@@ -99,7 +102,7 @@ describe("a damaged entry is named and nothing is changed", () => {
     );
   });
 
-  it("a configuration", () => {
+  it("opening the log detects a corrupt configuration entry", () => {
     expectDamage(
       "UPDATE entries SET body = CAST('{}' AS BLOB) WHERE idx = 2",
       /entries, idx=2: the checksum/,
@@ -107,7 +110,7 @@ describe("a damaged entry is named and nothing is changed", () => {
   });
 });
 
-describe("a damaged log is named and nothing is changed", () => {
+describe("a corrupt log", () => {
   it.each([
     ["a row lost in the middle", "DELETE FROM entries WHERE idx = 3", /entries, idx=3: the row is missing/],
     [
@@ -131,7 +134,9 @@ describe("a damaged log is named and nothing is changed", () => {
       "DELETE FROM entries WHERE idx > 1",
       /meta, key=applied: 2 is past the log's last index, 1/,
     ],
-  ])("%s", (_title, query, message) => expectDamage(query, message));
+  ])("opening a corrupt log reports the damage and changes nothing: %s", (_title, query, message) =>
+    expectDamage(query, message),
+  );
 
   it.each([
     [
@@ -140,7 +145,7 @@ describe("a damaged log is named and nothing is changed", () => {
       /idx=4: its ordinal is 3, but 1 commands/,
     ],
     [5, [noop(1, 1), noop(2, 1), noop(3, 1), noop(4, 1), noop(5, 1)], /idx=5: its term 1 comes after term 2/],
-  ])("a row of another log, whole by itself, at %i", (index, entries, message) => {
+  ])("opening the log detects a valid row from another log at index %i", (index, entries, message) => {
     const donor = new CrashingStorage();
     const log = LogStore.open(donor, A);
     donor.transactionSync(() => {
@@ -155,7 +160,7 @@ describe("a damaged log is named and nothing is changed", () => {
   });
 });
 
-describe("damaged small tables are named and nothing is changed", () => {
+describe("corrupt metadata tables", () => {
   it.each([
     ["UPDATE hard_state SET term = 3", /hard_state, id=1: term and vote do not match/],
     ["UPDATE hard_state SET voted_for = 'C'", /hard_state, id=1: term and vote do not match/],
@@ -175,9 +180,11 @@ describe("damaged small tables are named and nothing is changed", () => {
     ["DELETE FROM meta WHERE key = 'applied'", /meta, key=applied: the row is missing/],
     ["DELETE FROM meta", /meta, key=schemaVersion: the row is missing/],
     ["DROP TABLE hard_state", /meta, all rows: of three tables only/],
-  ])("%s", (query, message) => expectDamage(query, message));
+  ])("opening the log reports corrupt metadata and changes nothing: %s", (query, message) =>
+    expectDamage(query, message),
+  );
 
-  it("a term below the log's", () => {
+  it("opening the log detects a stored term below the last entry's term", () => {
     const storage = damagedBy("SELECT 1");
     const young = new CrashingStorage();
     LogStore.open(young, A);
@@ -189,8 +196,8 @@ describe("damaged small tables are named and nothing is changed", () => {
   });
 });
 
-describe("damage met while running", () => {
-  it("stops the read that meets it", () => {
+describe("corruption at run time", () => {
+  it("reading an entry that was corrupted at run time throws storage-damaged", () => {
     const storage = new CrashingStorage();
     const log = LogStore.open(storage, A);
     storage.transactionSync(() => {
@@ -207,7 +214,7 @@ describe("damage met while running", () => {
     expect(() => log.read(1, 4, 1000)).toThrow(/entries, idx=2: the row is missing/);
   });
 
-  it("stops the alarm", async () => {
+  it("getAlarm rejects if the stored alarm is corrupt", async () => {
     const storage = new CrashingStorage();
     await storage.setAlarm(4_000_000_000_000);
     storage.sql.exec("UPDATE host_alarm SET at = at + 4096");
@@ -220,7 +227,7 @@ describe("damage met while running", () => {
     await expect(storage.getAlarm()).rejects.toThrow(/table host_alarm, id=1/);
   });
 
-  it("is found in the file itself", () =>
+  it("an entry that was corrupted directly in the database file is detected", () =>
     withDirectory(async (directory) => {
       const storage = openNodeStorage(directory);
       const log = LogStore.open(storage, A);

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { IncarnationHistory } from "../../../shared/storage/incarnation-history.ts";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 
-test("a store knows every start that it has had", () => {
+test("the incarnation history contains the id of every recorded start", () => {
   const storage = new CrashingStorage();
   IncarnationHistory.begin(storage, 1, "r1");
   IncarnationHistory.begin(storage, 2, "r2");

@@ -13,6 +13,6 @@ function over(storage: CrashingStorage): ModelStorage {
   };
 }
 
-it("LogStore is a plain array with ordinals, through truncations and crashes", async () => {
+it("LogStore matches an array model through random truncations and crashes", async () => {
   await checkLogStore(() => over(new CrashingStorage()), 150);
 });

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { OldTables, tablesNamed } from "../../../shared/storage/old-tables.ts";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 
-test("tables that are not needed any more go in steps, also after a start in between", () => {
+test("obsolete tables are removed in steps, and the removal resumes after a restart", () => {
   const storage = new CrashingStorage({});
   const { sql } = storage;
   sql.exec("CREATE TABLE few (id INTEGER PRIMARY KEY, body BLOB)");

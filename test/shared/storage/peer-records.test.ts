@@ -14,12 +14,12 @@ function saved(): CrashingStorage {
   return storage;
 }
 
-test("what was seen of peers' stores, and of this one, is there at the next start", () => {
+test("the records about peers' data directories and the node's own survive a restart", () => {
   const records = PeerRecords.open(saved());
   expect([...records.stores.values(), records.problem]).toEqual([known, "is an older copy"]);
 });
 
-test("a row that was changed on the disk is reported as damage", () => {
+test("a corrupt row of peer records is reported as damage", () => {
   const storage = saved();
   storage.sql.exec("UPDATE raft_peers SET records = replace(records, '7', '6')");
   expect(() => PeerRecords.open(storage)).toThrow(/table raft_peers, id=1: /);

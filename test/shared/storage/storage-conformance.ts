@@ -323,7 +323,7 @@ async function startPairs(storage: DurableStorage): Promise<void> {
   await storage.sync();
 }
 
-/** One transaction that shows when it was torn: two rows in two tables. */
+/** Writes one row to each of two tables in one transaction, so that a torn transaction is detectable. */
 function writePair(storage: DurableStorage, n: number): void {
   storage.transactionSync(() => {
     storage.sql.exec("INSERT INTO a VALUES (?)", n);

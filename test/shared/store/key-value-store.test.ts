@@ -45,7 +45,7 @@ describe("text commands", () => {
     always(() => expect(bench.store.get("x")).toBeNull());
   });
 
-  test.each(["memory", "tables"])("CAS puts only over the value it names, from %s", (where) => {
+  test.each(["memory", "tables"])("CAS replaces only the expected value (read from %s)", (where) => {
     const settle = (): void => {
       if (where === "tables") bench.flush();
     };
@@ -65,7 +65,7 @@ describe("text commands", () => {
     expect(bench.command("CAS x 3 4")).toBe(false);
   });
 
-  test("a GET in the log answers the value, base64 where it is no text, and changes nothing", () => {
+  test("a logged GET returns the value, as base64 if it is not UTF-8, and changes nothing", () => {
     bench.command("SET x=ö");
     bench.operations([put("b", Uint8Array.of(0xff, 0, 1))]);
     for (const _ of ["memory", "tables"]) {
@@ -77,7 +77,7 @@ describe("text commands", () => {
     expect(bench.store.lastChange).toBe(2);
   });
 
-  test("a byte order mark belongs to the key and to the value", () => {
+  test("a byte order mark is preserved in keys and values", () => {
     bench.operations([put("\ufeffk", "\ufeff1"), put("x", "\ufeff2")]);
     always(() => {
       expect(bench.store.list("\ufeff")).toMatchObject([{ key: "\ufeffk", value: utf8("\ufeff1") }]);
@@ -86,7 +86,7 @@ describe("text commands", () => {
     expect(bench.command("GET x")).toBe("\ufeff2");
   });
 
-  test("a large value that is no text comes as base64 whole", () => {
+  test("GET returns a large binary value completely, as base64", () => {
     const bytes = Uint8Array.from({ length: 100_000 }, (_, n) => n * 7);
     bench.operations([put("b", bytes)]);
     expect(bench.command("GET b")).toEqual({ base64: Buffer.from(bytes).toString("base64") });
@@ -99,7 +99,7 @@ describe("text commands", () => {
   });
 });
 
-describe("what cannot be read", () => {
+describe("malformed commands", () => {
   test.each([
     ["FOO x", "unknown-verb", 400],
     ["", "bad-command", 400],
@@ -109,20 +109,23 @@ describe("what cannot be read", () => {
     // A decoder that swallows the mark would leave every offset three bytes short.
     ["\ufeffSET x=5", "bad-command", 400],
     [`SET ${"k".repeat(513)}=5`, "key-too-large", 413],
-  ])("%j is refused as a result, and nothing changes", (command, refused, status) => {
-    bench.command("SET x=1");
-    const result = bench.command(command);
-    expect(result).toMatchObject({ refused, status, message: expect.any(String) });
-    expect(isRefusal(result)).toBe(true);
-    expect(JSON.parse(JSON.stringify(result))).toEqual(result);
-    always(() => {
-      expect(keys()).toEqual(["x"]);
-      expect(value("x")).toBe("1");
-      expect(bench.store.lastChange).toBe(1);
-    });
-  });
+  ])(
+    "applying the malformed command %j returns a refusal and changes nothing",
+    (command, refused, status) => {
+      bench.command("SET x=1");
+      const result = bench.command(command);
+      expect(result).toMatchObject({ refused, status, message: expect.any(String) });
+      expect(isRefusal(result)).toBe(true);
+      expect(JSON.parse(JSON.stringify(result))).toEqual(result);
+      always(() => {
+        expect(keys()).toEqual(["x"]);
+        expect(value("x")).toBe("1");
+        expect(bench.store.lastChange).toBe(1);
+      });
+    },
+  );
 
-  test("bytes that are no UTF-8, no operations, or of an unknown schema are refused as a result", () => {
+  test("applying invalid UTF-8, malformed operations or an unknown schema returns a refusal", () => {
     const invalid = Uint8Array.of(...utf8("SET x="), 0xff);
     expect(bench.store.apply(bench.append(TEXT_SCHEMA, invalid))).toMatchObject({ refused: "bad-command" });
     const garbage = Uint8Array.of(1, 2, 3);
@@ -135,7 +138,7 @@ describe("what cannot be read", () => {
     always(() => expect(keys()).toEqual([]));
   });
 
-  test("no result of a command is taken for a refusal", () => {
+  test("no ordinary command result is mistaken for a refusal", () => {
     const results = [
       bench.command("SET x=5"),
       bench.command("GET x"),
@@ -155,7 +158,7 @@ describe("lists", () => {
     (rest) => `k${rest}`,
   );
 
-  test("are in the order of UTF-8 bytes, wherever the keys are", () => {
+  test("a list is in UTF-8 byte order, whether its keys are flushed or not", () => {
     const shuffled = [5, 11, 0, 8, 2, 12, 10, 1, 9, 3, 7, 4, 6].map((at) => ordered[at]!);
     shuffled.forEach((key, at) => {
       bench.operations([put(key, "old")]);
@@ -173,7 +176,7 @@ describe("lists", () => {
     });
   });
 
-  test("have values, and omit deleted keys", () => {
+  test("a list includes values, and omits deleted keys", () => {
     bench.operations([put("a", "1"), put("b", "2", { flags: 7 }), put("c", "3")]);
     bench.flush();
     bench.command("DEL a");
@@ -187,7 +190,7 @@ describe("lists", () => {
     });
   });
 
-  test("may begin with the last character there is", () => {
+  test("a list works with the highest Unicode character as its prefix", () => {
     const last = "\u{10ffff}";
     bench.operations([put(last, "1"), put(`${last}a`, "2"), put("a", "3")]);
     always(() => {
@@ -202,7 +205,7 @@ describe("keys given to reads", () => {
     ["", "bad-key", 400],
     ["\ud800", "bad-key", 400],
     ["k".repeat(513), "key-too-large", 413],
-  ])("%j is refused", (key, code, status) => {
+  ])("a read of the invalid key %j throws", (key, code, status) => {
     expect(() => bench.store.get(key)).toThrow(expect.objectContaining({ code, status }));
     if (key !== "") expect(() => bench.store.list(key)).toThrow(expect.objectContaining({ code, status }));
   });

@@ -88,7 +88,7 @@ function compare({ store }: Bench, model: Model): void {
   }
 }
 
-test("whenever it is flushed, quiet, shortened, crashed and reopened, the store is the model, and so are open lists", () => {
+test("the store and its open lists match the model through flushes, cache drops, compactions and crashes", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: "max" }), limits, (steps, few) => {
       const model = new Model();

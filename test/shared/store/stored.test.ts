@@ -10,7 +10,7 @@ renewBench();
 /** What the tables hold: revisions, values and what a crash leaves of them. */
 
 describe("revisions", () => {
-  test("count puts since the key was last absent", () => {
+  test("a key's version counts its puts since it was last created", () => {
     bench.command("SET x=1"); // 1
     bench.command("SET y=1"); // 2
     bench.command("SET x=2"); // 3
@@ -32,7 +32,7 @@ describe("revisions", () => {
     );
   });
 
-  test("restart also when deletion and creation are in different flushes", () => {
+  test("a recreated key starts at version 1 even if the delete and the put are in different flushes", () => {
     for (const command of ["SET x=1", "SET x=2", "DEL x", "SET x=3"]) {
       bench.command(command);
       bench.flush();
@@ -40,7 +40,7 @@ describe("revisions", () => {
     expect(bench.store.get("x")).toMatchObject({ createRevision: 4, modifyRevision: 4, version: 1 });
   });
 
-  test("every change is written and points at the one before, deletions included", () => {
+  test("the change log records every change, including deletes, with a link to the key's previous change", () => {
     // Changes are removed once the key table has them.
     const bench = new Bench({ dirtyKeys: 100 });
     const script = ["SET x=1", "SET y=1", "SET x=2", "DEL x", "GET y", "SET x=3", "CAS x 3 4"];
@@ -64,7 +64,7 @@ describe("revisions", () => {
     ]);
   });
 
-  test("a key written a hundred times in a group is one row of its own, and a hundred changes in one segment", () => {
+  test("100 writes of one key in one flush produce one key row and one change log segment", () => {
     for (let n = 1; n <= 100; n++) bench.command(`SET x=${n}`);
     const before = bench.storage.database.prepare("SELECT total_changes() AS n");
     const written = (): number => Number(before.get()?.n);
@@ -78,7 +78,7 @@ describe("revisions", () => {
     expect(value("x")).toBe("100");
   });
 
-  test("the last change is known of all, of a key and of a prefix, deletions included", () => {
+  test("the store reports the last change overall, of a key and of a prefix, including deletes", () => {
     expect(bench.store.lastChange).toBe(0);
     expect(bench.store.lastChangeUnder("")).toBe(0);
     bench.command("SET a/1=1"); // 1
@@ -106,7 +106,7 @@ describe("revisions", () => {
 });
 
 describe("a value", () => {
-  test("is stored once: in the entry, and in no other table", () => {
+  test("a value is stored only in its log entry, and in no other table", () => {
     const secret = "a value that occurs nowhere else";
     bench.command(`SET x=${secret}`);
     bench.operations([put("y", secret), put("z", `${secret}, larger ${"z".repeat(5000)}`)]);
@@ -140,13 +140,13 @@ describe("a value", () => {
     expect(value("y")).toBe(secret);
   });
 
-  test("in memory is a view of the entry, not a copy", () => {
+  test("a value in memory is a view of its entry, not a copy", () => {
     const entry = bench.append(TEXT_SCHEMA, utf8("SET x=5"));
     bench.store.apply(entry);
     expect(bench.store.get("x")!.value.buffer).toBe(entry.data.bytes.buffer);
   });
 
-  test("whose entry is gone or too short is an error, not an absent key", () => {
+  test("reading a value whose entry is missing or too short throws storage-damaged", () => {
     bench.command("SET x=12345");
     bench.flush();
     const damage = expect.objectContaining({ code: "storage-damaged" });
@@ -165,7 +165,7 @@ describe("durability", () => {
     expect(bench.changes()).toEqual([]);
   });
 
-  test("what was not flushed is applied again, with the same results", () => {
+  test("unflushed commands are applied again after a crash, with the same results", () => {
     bench.command("SET x=1");
     bench.flush();
     const results = [bench.command("CAS x 1 2"), bench.command("DEL y"), bench.command("SET y=3")];
@@ -174,7 +174,7 @@ describe("durability", () => {
     expect(value("y")).toBe("3");
   });
 
-  test("a flush of nothing writes nothing", () => {
+  test("a flush without changes writes nothing", () => {
     bench.command("GET x");
     bench.flush();
     expect(bench.changes()).toEqual([]);
@@ -189,7 +189,7 @@ describe("durability", () => {
     expect(() => new KeyValueStore().open(bench.storage, 0)).toThrow(InvariantViolation);
   });
 
-  test("entries of Raft's own leave gaps in the indexes", () => {
+  test("revisions are Raft indexes, with gaps for entries that are not commands", () => {
     bench.last = 4;
     bench.command("SET x=1");
     bench.last = 9;
@@ -200,7 +200,7 @@ describe("durability", () => {
   });
 });
 
-test("a disk that fails while a command is applied is an error, and no answer to the command", () => {
+test("a disk failure during apply is thrown, not returned as the command's result", () => {
   bench.command("SET x=1");
   bench.flush();
   bench.crash();

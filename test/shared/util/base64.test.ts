@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 
 type Base64 = typeof import("../../../shared/util/base64.ts");
 
-/** Which ways of its own the runtime has: the choice is made when the module is loaded. */
+/** The base64 implementations that a runtime may offer. The module chooses one when it is loaded. */
 const RUNTIMES: readonly (readonly [name: string, prepare: () => void])[] = [
   ["Node's Buffer", () => undefined],
   ["no way of its own", () => vi.stubGlobal("Buffer", undefined)],
@@ -37,7 +37,7 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
   });
   afterEach(() => vi.unstubAllGlobals());
 
-  test("gives what other encoders give, and decodes it again", () => {
+  test("toBase64 matches Buffer's encoding, and fromBase64 reverses it", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const text = base64.toBase64(new Uint8Array(bytes));
@@ -47,7 +47,7 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
     );
   });
 
-  test("`viewOfBase64` accepts the same texts, and gives the same bytes", () => {
+  test("viewOfBase64 accepts the same input as fromBase64, and returns the same bytes", () => {
     const unit = fc.constantFrom(..."AAAQQRw+/==-_ \n\u0141");
     fc.assert(
       fc.property(fc.string({ unit, maxLength: 8 }), (text) => {
@@ -57,15 +57,15 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
     );
   });
 
-  test("a view gives its own bytes only", () => {
+  test("toBase64 encodes only the bytes of a view, not its whole buffer", () => {
     expect(base64.toBase64(new Uint8Array([1, 2, 3, 4, 5]).subarray(1, 4))).toBe("AgME");
   });
 
-  test("its result has a buffer of its own", () => {
+  test("fromBase64 returns bytes in a buffer of their own", () => {
     expect(base64.fromBase64("AgME")?.buffer.byteLength).toBe(3);
   });
 
-  test("a megabyte", () => {
+  test("1 MiB of bytes round-trips through base64", () => {
     const bytes = new Uint8Array(1_048_576).map((_, at) => at * 31);
     const text = base64.toBase64(bytes);
     expect(text === Buffer.from(bytes).toString("base64")).toBe(true);
@@ -90,7 +90,7 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
     expect(base64.fromBase64(text)).toBeNull();
   });
 
-  test("bits beyond the last byte are dropped", () => {
+  test("fromBase64 ignores extra bits after the last byte", () => {
     expect([...(base64.fromBase64("QR==") ?? [])]).toEqual([0x41]);
   });
 });

@@ -5,7 +5,7 @@ import { stateFromText, stateToText } from "../../../shared/util/state-text.ts";
 const write = (state: unknown) => [...stateToText(state)].join("");
 const back = (state: unknown) => stateFromText(write(state));
 
-describe("a state comes back as it was", () => {
+describe("serialising a state", () => {
   const self: Record<string, unknown> = { name: "me" };
   self.self = self;
   self.friends = new Set([self]);
@@ -29,11 +29,11 @@ describe("a state comes back as it was", () => {
     ["an object without a prototype", bare],
     ["a state that leads back to itself", self],
     ["a state that is no object", 5],
-  ])("%s", (_what, state) => {
+  ])("a state round-trips through its text form: %s", (_what, state) => {
     expect(back(state)).toStrictEqual(state);
   });
 
-  test("for randomly nested values", () => {
+  test("randomly nested values round-trip through the state's text form", () => {
     const values = fc.anything({
       withBigInt: true,
       withDate: true,
@@ -61,7 +61,7 @@ test("an object that is referenced twice comes back as one object", () => {
   expect(read.dates[0]).toBe(read.dates[1]);
 });
 
-describe("what would not come back as it was is refused, with its place", () => {
+describe("values that cannot be serialised", () => {
   class Person {
     name = "Ann";
   }
@@ -91,12 +91,12 @@ describe("what would not come back as it was is refused, with its place", () => 
     [{ found: "ab".match(/a/) }, "state.found is an array with holes or with names"],
     [Array(3), "state is an array with holes or with names"],
     [deep, "is more than 500 levels deep"],
-  ])("%#", (state, message) => {
+  ])("a value that would not round-trip is rejected with its path (case %#)", (state, message) => {
     expect(() => write(state)).toThrow(message);
   });
 });
 
-test("a large state comes in parts", () => {
+test("a large state is serialised in bounded chunks", () => {
   const state = new Map(Array.from({ length: 50_000 }, (_, at) => [at, [`item ${at}`]]));
   const parts = [...stateToText(state)];
   expect(parts.length).toBeGreaterThan(10);

@@ -25,7 +25,7 @@ const OPEN = ["GET /health", "GET /metrics"];
 /** Which of the three kinds of routes let a caller in. */
 type Rights = readonly ("client" | "raft")[];
 
-/** Options set, credential shown, what it opens. */
+/** Each row: description, handler options, credential sent, and the kinds of routes that accept it. */
 const MATRIX: readonly (readonly [string, { secret?: string; token?: string }, string | null, Rights])[] = [
   ["nothing set, nothing shown", {}, null, ["client", "raft"]],
   ["nothing set, something shown", {}, `Bearer ${SECRET}`, ["client", "raft"]],
@@ -54,32 +54,40 @@ describe.each(FACES)("credentials over %s", (_name, open) => {
     face = undefined;
   });
 
-  test.each(MATRIX)("%s", async (_what, options, credential, rights) => {
-    const node = fakeNode();
-    face = await open(node, undefined, options);
-    const headers: Record<string, string> = credential === null ? {} : { authorization: credential };
-    for (const [kind, routes] of [
-      ["client", CLIENT],
-      ["raft", RAFT],
-      ["open", OPEN],
-    ] as const) {
-      for (const route of routes) {
-        const [method = "", path = ""] = route.split(" ");
-        const before = node.asked.length;
-        const reply = await face.call(method, path, method === "POST" ? '{"cmd":"SET x=5"}' : null, headers);
-        if (kind === "open" || rights.includes(kind)) {
-          expect([route, reply.status]).not.toEqual([route, 401]);
-          continue;
+  test.each(MATRIX)(
+    "a credential opens only the routes that it should: %s",
+    async (_what, options, credential, rights) => {
+      const node = fakeNode();
+      face = await open(node, undefined, options);
+      const headers: Record<string, string> = credential === null ? {} : { authorization: credential };
+      for (const [kind, routes] of [
+        ["client", CLIENT],
+        ["raft", RAFT],
+        ["open", OPEN],
+      ] as const) {
+        for (const route of routes) {
+          const [method = "", path = ""] = route.split(" ");
+          const before = node.asked.length;
+          const reply = await face.call(
+            method,
+            path,
+            method === "POST" ? '{"cmd":"SET x=5"}' : null,
+            headers,
+          );
+          if (kind === "open" || rights.includes(kind)) {
+            expect([route, reply.status]).not.toEqual([route, 401]);
+            continue;
+          }
+          expect([route, reply.status]).toEqual([route, 401]);
+          expect(reply.headers.get("www-authenticate")).toBe('Bearer realm="raft-lite"');
+          expect(JSON.parse(reply.text)).toMatchObject({ ok: false, code: "unauthorized", status: 401 });
+          expect(reply.text).not.toContain(SECRET);
+          expect(reply.text).not.toContain(TOKEN);
+          expect(node.asked).toHaveLength(before);
         }
-        expect([route, reply.status]).toEqual([route, 401]);
-        expect(reply.headers.get("www-authenticate")).toBe('Bearer realm="raft-lite"');
-        expect(JSON.parse(reply.text)).toMatchObject({ ok: false, code: "unauthorized", status: 401 });
-        expect(reply.text).not.toContain(SECRET);
-        expect(reply.text).not.toContain(TOKEN);
-        expect(node.asked).toHaveLength(before);
       }
-    }
-  });
+    },
+  );
 
   test.each([
     ["GET", "/v1/kv/x?stale", { "x-consul-token": TOKEN }, 404],
@@ -87,20 +95,23 @@ describe.each(FACES)("credentials over %s", (_name, open) => {
     ["GET", "/v1/kv/x?stale", { "x-consul-token": "another" }, 401],
     ["GET", "/v1/kv/x?stale&token=another", {}, 401],
     ["POST", `/raft?token=${SECRET}`, {}, 401],
-  ] as const)("the token as Consul's clients send it: %s %s %o", async (method, path, headers, status) => {
-    face = await open(fakeNode(), undefined, { token: TOKEN, secret: SECRET });
-    const body = method === "POST" ? "{}" : null;
-    expect((await face.call(method, path, body, headers)).status).toBe(status);
-  });
+  ] as const)(
+    "a token in the format of Consul clients gets the expected status: %s %s %o",
+    async (method, path, headers, status) => {
+      face = await open(fakeNode(), undefined, { token: TOKEN, secret: SECRET });
+      const body = method === "POST" ? "{}" : null;
+      expect((await face.call(method, path, body, headers)).status).toBe(status);
+    },
+  );
 
-  test("401 comes before the body and the parameters are looked at", async () => {
+  test("a missing token gets 401 before the body and parameters are validated", async () => {
     face = await open(fakeNode(), undefined, { token: TOKEN });
     for (const body of ["not json", "", new Uint8Array(2_000_000), new Uint8Array([0xff])]) {
       expect((await face.call("POST", "/command?timeout=never", body)).status).toBe(401);
     }
   });
 
-  test("a token alone does not close the nodes' routes: that is what the secret is for", async () => {
+  test("with a token but no secret configured, the peer routes stay open", async () => {
     const node = fakeNode();
     face = await open(node, undefined, { token: TOKEN });
     expect((await face.call("POST", "/raft", "{}")).status).toBe(200);
@@ -115,12 +126,15 @@ describe.each(FACES)("credentials over %s", (_name, open) => {
 });
 
 describe("a body that must not be read", () => {
-  test.each(["/command", "/raft"])("POST %s without the credential leaves the body alone", async (path) => {
-    const handler = createHandler(fakeNode(), EMPTY_STORE, { secret: SECRET, token: TOKEN });
-    const request = new Request(`http://node.test${path}`, { method: "POST", body: "{}" });
-    expect((await handler(request)).status).toBe(401);
-    expect(request.bodyUsed).toBe(false);
-  });
+  test.each(["/command", "/raft"])(
+    "POST %s without a credential gets 401, and its body is not read",
+    async (path) => {
+      const handler = createHandler(fakeNode(), EMPTY_STORE, { secret: SECRET, token: TOKEN });
+      const request = new Request(`http://node.test${path}`, { method: "POST", body: "{}" });
+      expect((await handler(request)).status).toBe(401);
+      expect(request.bodyUsed).toBe(false);
+    },
+  );
 });
 
 test.each([

@@ -34,7 +34,7 @@ async function open() {
   return { world, admin, app: as("app"), backup: as("backup"), foreign, file, logged };
 }
 
-test("a token for app/ reads and writes nothing else, by any route", async () => {
+test("a token for app/ cannot read or write other keys through any route", async () => {
   const { world, app, foreign, logged } = await open();
   const own = await app.session();
   const { lastIndex } = world.leader.status.raft;
@@ -101,7 +101,7 @@ test("a token for app/ reads and writes nothing else, by any route", async () =>
   expect(logged.join()).not.toContain(secretOf("app"));
 });
 
-test("the status, the page and the list of sessions show it nothing of others", async () => {
+test("status, web page and session list show a restricted token no other keys or sessions", async () => {
   const { world, admin, app, foreign } = await open();
   for (const caller of [admin, app]) Object.assign(caller, { machine: world.leader });
   const keys = ["", "pri", "IVA"].flatMap((search) => [
@@ -120,7 +120,7 @@ test("the status, the page and the list of sessions show it nothing of others", 
     expect((await app.get(`observe/keys?search=${search}`)).body).toMatchObject([{ key: "config/a" }]);
 });
 
-test("it has all rights to its own keys", async () => {
+test("a restricted token has full access to its own keys", async () => {
   const { app, backup } = await open();
   const own = await app.session({ TTL: "10s" });
   expect((await app.put(`kv/app/a?acquire=${own}`, "1")).text).toBe("true");
@@ -164,13 +164,13 @@ test.each([
   [`${"Zg".repeat(32)}\nZg==`, "must be one line"],
   ["# no token", "nothing but comments"],
   [`#old\n${secretOf("app")}`, "no comment"],
-])("mistake %# is named, and no secret", (text, words) => {
+])("the error for invalid token file %# names the mistake and reveals no secret", (text, words) => {
   expect(() => parseTokens("file", text)).toThrow(words);
   expect(() => parseTokens("file", text)).not.toThrow(secretOf("app"));
 });
 
 test.each(["admin", "#tokens\n", secretOf("app"), `app\n${secretOf("app")}`])(
-  "what is left of a list, %j, does not become a token with all rights",
+  "a token file that is truncated to %j does not become a token with all rights",
   (rest) => {
     let text = TOKENS;
     const present = followed(

@@ -27,7 +27,7 @@ describe.each(FACES)("GET /v1/backup over %s", (_name, open) => {
   let face: Face | undefined;
   afterEach(() => face?.close());
 
-  test("all parts, in their order", async () => {
+  test("a backup response contains all parts in order", async () => {
     const node = nodeWith(50);
     face = await open(node);
     const { status, headers, bytes } = await face.call("GET", "/v1/backup?timeout=2s");
@@ -39,7 +39,7 @@ describe.each(FACES)("GET /v1/backup over %s", (_name, open) => {
     expect(node.begun[1]).toMatchObject({ stale: true });
   });
 
-  test("asks for the token, and is closed to other sites", async () => {
+  test("a backup requires the token, and is refused to other origins", async () => {
     const node = nodeWith(1);
     face = await open(node, undefined, { token: "a-token-for-clients" });
     expect((await face.call("GET", "/v1/backup")).status).toBe(401);
@@ -51,7 +51,7 @@ describe.each(FACES)("GET /v1/backup over %s", (_name, open) => {
   });
 });
 
-test("is made as the client reads, and given up when the client reads nothing for 30 s", async () => {
+test("a backup is produced as the client reads it, and is aborted if the client reads nothing for 30 s", async () => {
   vi.useFakeTimers();
   try {
     const node = nodeWith(1000);

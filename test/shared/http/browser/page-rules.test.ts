@@ -31,7 +31,7 @@ function decide(sent: Sent, method = "GET", rules = RULES): string | null {
   }
 }
 
-describe("a program's request passes under any name", () => {
+describe("requests that do not come from a browser", () => {
   test.each<[string, Sent]>([
     ["curl's", { accept: "*/*", "user-agent": "curl/8.5.0" }],
     ["a balancer's", { "x-forwarded-for": "10.0.0.9" }],
@@ -45,7 +45,7 @@ describe("a program's request passes under any name", () => {
       "one that calls itself Mozilla",
       { "user-agent": "Mozilla/5.0 (Windows NT 10.0; en-US) PowerShell/7.4.0" },
     ],
-  ])("%s", (_who, sent) => {
+  ])("a non-browser request is allowed with any Host header: %s", (_who, sent) => {
     for (const host of ["127.0.0.1:8000", "anything.example", "h:99999"]) {
       expect(isFromBrowser(new Headers({ host, ...sent }))).toBe(false);
       for (const method of ["GET", "PUT", "POST", "DELETE", "OPTIONS"]) {
@@ -130,9 +130,12 @@ describe("a browser's request", () => {
     ],
     ["a word that no browser knows yet", "GET", { "sec-fetch-site": "near" }, "refused"],
     ["an extension", "POST", { origin: "chrome-extension://xyz", "sec-fetch-site": "none" }, "refused"],
-  ])("%s", (_what, method, sent, expected) => {
-    expect(decide(sent, method)).toBe(expected);
-  });
+  ])(
+    "a browser request is allowed or refused according to where it comes from: %s",
+    (_what, method, sent, expected) => {
+      expect(decide(sent, method)).toBe(expected);
+    },
+  );
 
   test.each([
     "https://tools.example",
@@ -142,7 +145,7 @@ describe("a browser's request", () => {
     "http://[::1]:8001",
     "http://b.lan:8001",
     "https://edge.example",
-  ])("of a page at %s, which is named or a member's, is answered so that it can read", (origin) => {
+  ])("a page at the allowed or member origin %s may read responses", (origin) => {
     for (const site of ["same-site", "cross-site"]) {
       for (const method of ["GET", "PUT", "OPTIONS"]) {
         expect(decide({ origin, "sec-fetch-site": site }, method)).toBe(origin);
@@ -160,11 +163,11 @@ describe("a browser's request", () => {
     "https://localhost:8001",
     "nonsense",
     "",
-  ])("of a page at %j, which only looks like one, is refused", (origin) => {
+  ])("a page at %j, which only resembles an allowed origin, is refused", (origin) => {
     expect(decide({ origin, "sec-fetch-site": "cross-site" })).toBe("refused");
   });
 
-  test("of a member's page is known by the name under which the machine was reached", () => {
+  test("a member's origin is recognised by the host name that the request used", () => {
     const sent = { host: "192.168.1.5:8000", "sec-fetch-site": "same-site" };
     expect(decide({ ...sent, origin: "http://192.168.1.5:8001" })).toBe("http://192.168.1.5:8001");
     expect(decide({ ...sent, origin: "http://192.168.1.6:8001" })).toBe("refused");
@@ -184,7 +187,7 @@ describe("the name in Host", () => {
     "b.lan:9999",
     "edge.example",
     "raft.example:80",
-  ])("%s is the node's", (host) => {
+  ])("a browser request with Host %s is accepted", (host) => {
     expect(decide(sameOrigin(host), "POST")).toBeNull();
     expect(decide({ host, ...LANGUAGE })).toBeNull();
   });
@@ -195,11 +198,12 @@ describe("the name in Host", () => {
     "localhost.evil.example",
     "more.raft.example",
     "h:99999",
-  ])("%s is not", (host) => {
+  ])("a browser request with the unknown Host %s is refused", (host) => {
     expect(decide(sameOrigin(host), "POST")).toBe("refused");
     expect(decide({ host, "sec-fetch-site": "same-origin" })).toBe("refused");
     expect(decide({ host, "sec-fetch-site": "none", ...navigation })).toBe("refused");
-    // After DNS rebinding a page reads so: no Origin, no Sec-Fetch, and what it can change is changed.
+    // A read after DNS rebinding looks like this: no Origin, no Sec-Fetch headers, and the page has altered every header
+    // that it can.
     for (const sent of [
       LANGUAGE,
       { "accept-language": "" },
@@ -210,7 +214,7 @@ describe("the name in Host", () => {
   });
 });
 
-describe("a refusal says what to type", () => {
+describe("the hint in a refusal", () => {
   const refusalOf = (sent: Sent, rules: Partial<PageRules> = {}) => {
     const refusals: PageRefusal[] = [];
     decide(sent, "POST", { ...RULES, ...rules, onRefused: (refusal) => refusals.push(refusal) });
@@ -218,7 +222,7 @@ describe("a refusal says what to type", () => {
     return refusals[0]!;
   };
 
-  test("for the page's origin", () => {
+  test("the refusal of an origin suggests the matching --allow-origin flag", () => {
     expect(refusalOf({ origin: "http://localhost:3000" })).toEqual({
       site: "http://localhost:3000",
       message:
@@ -226,19 +230,19 @@ describe("a refusal says what to type", () => {
     });
   });
 
-  test("for the origin that the referrer names", () => {
+  test("a refusal takes the origin from the Referer header if Origin is missing", () => {
     const { site } = refusalOf({ "sec-fetch-site": "cross-site", referer: "http://a.example/path?secret" });
     expect(site).toBe("http://a.example");
   });
 
-  test("for a name", () => {
+  test("the refusal of a host name suggests the matching --host-name flag", () => {
     const { message } = refusalOf({ host: "raft.lan:8000", "sec-fetch-site": "none" });
     expect(message).toBe(
       "a browser asked for this node under raft.lan, which is none of its names; if it is one, --host-name raft.lan allows it",
     );
   });
 
-  test("in the words of another host", () => {
+  test("a refusal names the setting in the syntax that the host provides", () => {
     const settingText = (name: string, value: string) => `${name}=${value}`;
     expect(refusalOf({ origin: EVIL }, { settingText }).message).toMatch(
       /; allow-origin=https:\/\/evil.example allows/,
@@ -246,7 +250,7 @@ describe("a refusal says what to type", () => {
   });
 
   test.each(["http://$(reboot).evil.example", "http://a;reboot.example", "null"])(
-    "but repeats nothing like %s",
+    "a refusal does not echo the unsafe origin %s",
     (origin) => {
       const { site, message } = refusalOf({ origin });
       expect(site).toBeNull();

@@ -81,41 +81,44 @@ describe.each(FACES)("%s", (_name, openFace) => {
     expect([asked, own]).toEqual([[], []]);
   });
 
-  test.each([MEMBER, TOOLS])("a page at %s asks, and reads what it is answered", async (origin) => {
-    const { face, asked } = await open({ pages: { allowOrigins: [TOOLS] }, token: "t0ken" });
-    const headers = { ...HOST, origin, "sec-fetch-site": "cross-site" };
-    const preflight = await face.call("OPTIONS", "/v1/kv/x", null, {
-      ...headers,
-      "access-control-request-method": "PUT",
-      "access-control-request-headers": "authorization,raft-forward",
-    });
-    expect([preflight.status, preflight.text]).toEqual([204, ""]);
-    expect(Object.fromEntries(preflight.headers)).toMatchObject({
-      "access-control-allow-origin": origin,
-      "access-control-allow-methods": "PUT",
-      "access-control-allow-headers": "authorization,raft-forward",
-      vary: "origin",
-    });
-    const authorization = "Bearer t0ken";
-    for (const [method, path, sent, status] of [
-      ["PUT", "/v1/kv/x", { authorization }, 200],
-      ["GET", "/v1/kv/x", { authorization }, 404],
-      ["GET", "/status", { authorization }, 200],
-      ["GET", "/nowhere", { authorization }, 404],
-      ["GET", "/status", {}, 401],
-    ] as const) {
-      const reply = await face.call(method, path, bodyOf(method), { ...headers, ...sent });
-      expect(reply.status).toBe(status);
-      expect(Object.fromEntries(reply.headers)).toMatchObject({
-        "access-control-allow-origin": origin,
-        "access-control-expose-headers": "*",
-        "content-type": expect.stringMatching(/json|text/),
+  test.each([MEMBER, TOOLS])(
+    "a page at %s passes the CORS preflight and can read responses",
+    async (origin) => {
+      const { face, asked } = await open({ pages: { allowOrigins: [TOOLS] }, token: "t0ken" });
+      const headers = { ...HOST, origin, "sec-fetch-site": "cross-site" };
+      const preflight = await face.call("OPTIONS", "/v1/kv/x", null, {
+        ...headers,
+        "access-control-request-method": "PUT",
+        "access-control-request-headers": "authorization,raft-forward",
       });
-    }
-    expect(asked).toHaveLength(2);
-  });
+      expect([preflight.status, preflight.text]).toEqual([204, ""]);
+      expect(Object.fromEntries(preflight.headers)).toMatchObject({
+        "access-control-allow-origin": origin,
+        "access-control-allow-methods": "PUT",
+        "access-control-allow-headers": "authorization,raft-forward",
+        vary: "origin",
+      });
+      const authorization = "Bearer t0ken";
+      for (const [method, path, sent, status] of [
+        ["PUT", "/v1/kv/x", { authorization }, 200],
+        ["GET", "/v1/kv/x", { authorization }, 404],
+        ["GET", "/status", { authorization }, 200],
+        ["GET", "/nowhere", { authorization }, 404],
+        ["GET", "/status", {}, 401],
+      ] as const) {
+        const reply = await face.call(method, path, bodyOf(method), { ...headers, ...sent });
+        expect(reply.status).toBe(status);
+        expect(Object.fromEntries(reply.headers)).toMatchObject({
+          "access-control-allow-origin": origin,
+          "access-control-expose-headers": "*",
+          "content-type": expect.stringMatching(/json|text/),
+        });
+      }
+      expect(asked).toHaveLength(2);
+    },
+  );
 
-  test("a reply of the program's own routes can be read too", async () => {
+  test("responses of custom routes get CORS headers too", async () => {
     const { face } = await open({ fetch: () => Response.json({ own: true }, { status: 201 }) });
     const reply = await face.call("GET", "/own", null, { ...HOST, origin: MEMBER });
     expect([reply.status, JSON.parse(reply.text)]).toEqual([201, { own: true }]);
@@ -129,7 +132,7 @@ describe.each(FACES)("%s", (_name, openFace) => {
     expect((await face.call("PUT", "/v1/kv/x", "5", headers)).status).toBe(200);
   });
 
-  test("the nodes' own routes are closed to every page", async () => {
+  test("the peer routes reject all browser requests", async () => {
     const { face, asked } = await open();
     for (const headers of [
       { ...HOST, origin: MEMBER },
@@ -141,7 +144,7 @@ describe.each(FACES)("%s", (_name, openFace) => {
     expect(asked).toEqual([]);
   });
 
-  test("programs are answered under any host name, and get no new header", async () => {
+  test("non-browser clients are served under any host name, without CORS headers", async () => {
     const { face } = await open();
     for (const headers of [{}, HOST, { host: "anything.example" }]) {
       const reply = await face.call("PUT", "/v1/kv/x", "5", headers);
@@ -154,7 +157,7 @@ describe.each(FACES)("%s", (_name, openFace) => {
     }
   });
 
-  test("every refusal is reported", async () => {
+  test("every refused browser request is reported to onRefused", async () => {
     const refusals: PageRefusal[] = [];
     const { face } = await open({ pages: { onRefused: (refusal) => refusals.push(refusal) } });
     await face.call("POST", "/command", '{"cmd":"SET x=5"}', EVIL);

@@ -22,7 +22,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     return { ...reply, body: JSON.parse(reply.text) };
   }
 
-  test("commits the command and answers in the contract's order", async () => {
+  test("POST /command commits the command and returns the response fields in the specified order", async () => {
     const node = fakeNode();
     const reply = await post('{"cmd":"SET x=5"}', { node });
     expect(reply.status).toBe(200);
@@ -34,7 +34,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
   });
 
   test.each(["/command", "/client", "/client_command", "/command/", "/command?unknown=1"])(
-    "%s is the same route",
+    "%s is served like /command",
     async (path) => {
       expect((await post('{"cmd":"SET x=5"}', { path })).status).toBe(200);
     },
@@ -45,13 +45,13 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     ["unknown fields", '{"cmd":"SET x=5","more":[1],"__proto__":{"cmd":1}}'],
     ["space around the command", '{"cmd":"  SET x=5 \\t"}'],
     ["a byte order mark", '\ufeff{"cmd":"SET x=5"}'],
-  ])("accepts %s", async (_what, body) => {
+  ])("POST /command accepts %s", async (_what, body) => {
     const node = fakeNode();
     expect((await post(body, { node })).status).toBe(200);
     expect(node.asked).toMatchObject([{ cmd: "SET x=5" }]);
   });
 
-  test("ignores the content type", async () => {
+  test("POST /command ignores the content type", async () => {
     const headers = { "content-type": "application/x-www-form-urlencoded" };
     expect((await post('{"cmd":"SET x=5"}', { headers })).status).toBe(200);
   });
@@ -115,7 +115,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     ["bytes that are not UTF-8", new Uint8Array([0x7b, 0x22, 0xff, 0x22, 0x7d]), "bad-encoding"],
     ["three bytes of a four-byte character", cutCharacter(), "bad-encoding"],
     ["an overlong slash", overlong(), "bad-encoding"],
-  ] as const)("refuses %s", async (_what, body, code) => {
+  ] as const)("POST /command rejects %s with 400", async (_what, body, code) => {
     const node = fakeNode();
     const reply = await post(body, { node });
     expect(reply).toMatchObject({ status: 400, body: { ok: false, code, status: 400 } });
@@ -124,7 +124,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     expect(node.asked).toEqual([]);
   });
 
-  test("answers an empty body with an example", async () => {
+  test("the error for an empty body shows an example request", async () => {
     expect((await post("")).body.detail).toBe('the request body is empty; send e.g. {"cmd":"SET x=5"}');
   });
 
@@ -136,7 +136,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     ["{'cmd':'SET x=5'}", "JSON takes double quotes"],
     ["{“cmd”:”SET x=5”}", "those of a PDF or a text document"],
     ["{cmd", "the request body is not JSON"],
-  ])("names what is wrong with the quotes of %s", async (body, cause) => {
+  ])("the error for the body %s explains what is wrong with its quotes", async (body, cause) => {
     const { status, body: problem } = await post(body);
     expect(status).toBe(400);
     expect(problem.detail).toContain(cause);
@@ -147,13 +147,13 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     ["UTF-8", [0xef, 0xbb, 0xbf], (text: string) => Buffer.from(text)],
     ["UTF-16, as PowerShell writes it,", [0xff, 0xfe], (text: string) => Buffer.from(text, "utf16le")],
     ["big-endian UTF-16", [0xfe, 0xff], (text: string) => Buffer.from(text, "utf16le").swap16()],
-  ])("reads %s with its byte-order mark", async (_name, mark, encode) => {
+  ])("POST /command decodes %s by its byte-order mark", async (_name, mark, encode) => {
     const node = fakeNode();
     await post(Uint8Array.from([...mark, ...encode('{"cmd":"SET x=ä"}')]), { node });
     expect(node.asked).toMatchObject([{ cmd: "SET x=ä" }]);
   });
 
-  test("names the field of a wrong type", async () => {
+  test("the error for a field of the wrong type names the field", async () => {
     expect((await post('{"command":[1]}')).body.detail).toContain('"command" must be a string, not an array');
   });
 
@@ -164,7 +164,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     expect(node.asked).toEqual([]);
   });
 
-  test("control characters in a reply are escaped and keep their meaning", async () => {
+  test("control characters in a result are escaped without changing its value", async () => {
     const result = "\u001b[2J\u009b\u202e";
     const reply = await post('{"cmd":"SET x=5"}', {
       node: fakeNode({ execute: async () => ({ index: 1, ordinal: 0, term: 1, leader: "A", result }) }),
@@ -176,7 +176,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
   describe("GET", () => {
     const text = new TextEncoder();
 
-    test("waits for a read point and appends nothing", async () => {
+    test("a GET command does a linearizable read and appends no entry", async () => {
       const node = fakeNode();
       const store = storeWith((key) => (key === "k" ? text.encode("v \u00e4 = \u{1f600}") : null));
       const reply = await post('{"cmd":"get k"}', { node, store, path: "/command?timeout=2s" });
@@ -184,7 +184,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       expect(node.asked).toEqual([{ what: "read", options: { timeoutMs: 2000, forward: true } }]);
     });
 
-    test("reads the value after the read point, not before it", async () => {
+    test("a GET command reads the value only after the read is confirmed", async () => {
       let value = "old";
       const node = fakeNode({
         read: async () => {
@@ -199,21 +199,21 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       expect(reply.body.result).toBe("new");
     });
 
-    test("an absent key is null", async () => {
+    test("a GET command returns null for a missing key", async () => {
       expect((await post('{"cmd":"GET k"}')).body.result).toBeNull();
     });
 
-    test("an empty value is an empty string", async () => {
+    test("a GET command returns an empty value as an empty string", async () => {
       const store = storeWith(() => new Uint8Array());
       expect((await post('{"cmd":"GET k"}', { store })).body.result).toBe("");
     });
 
-    test("a byte order mark in a value is part of it", async () => {
+    test("a GET command preserves a byte order mark in the value", async () => {
       const store = storeWith(() => new Uint8Array([0xef, 0xbb, 0xbf, 0x78]));
       expect((await post('{"cmd":"GET k"}', { store })).body.result).toBe("\ufeffx");
     });
 
-    test("a value that is not UTF-8 comes as base64, a large one too", async () => {
+    test("a GET command returns a value that is not UTF-8 as base64, even a large one", async () => {
       const value = new Uint8Array(1_000_000).map((_, i) => 0x80 + (i % 0x40));
       const reply = await post('{"cmd":"GET k"}', { store: storeWith(() => value) });
       const { base64 } = reply.body.result as { base64: string };
@@ -228,24 +228,27 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       details: { leader: "B", leaderUrl: "http://10.0.0.2:8001" },
     });
 
-    test.each(["SET x=5", "GET x"])("never: a follower refuses %s in the lab's words", async (cmd) => {
-      const asked: boolean[] = [];
-      const refuse = async (options: { forward: boolean }): Promise<never> => {
-        asked.push(options.forward);
-        throw notLeader;
-      };
-      const node = fakeNode({ execute: (_schema, _bytes, options) => refuse(options), read: refuse });
-      const reply = await post(JSON.stringify({ cmd }), { node, headers: never });
-      expect(reply.status).toBe(403);
-      expect(reply.text).toMatch(
-        /^\{"ok":false,"error":"Not leader","leader":"B","leaderUrl":"http:\/\/10.0.0.2:8001",/,
-      );
-      expect(reply.body).toMatchObject({ code: "not-leader", title: "Not leader", status: 403 });
-      expect(reply.body).not.toHaveProperty("outcome");
-      expect(asked).toEqual([false]);
-    });
+    test.each(["SET x=5", "GET x"])(
+      "with raft-forward: never, a follower rejects %s with 403 in the lab's format",
+      async (cmd) => {
+        const asked: boolean[] = [];
+        const refuse = async (options: { forward: boolean }): Promise<never> => {
+          asked.push(options.forward);
+          throw notLeader;
+        };
+        const node = fakeNode({ execute: (_schema, _bytes, options) => refuse(options), read: refuse });
+        const reply = await post(JSON.stringify({ cmd }), { node, headers: never });
+        expect(reply.status).toBe(403);
+        expect(reply.text).toMatch(
+          /^\{"ok":false,"error":"Not leader","leader":"B","leaderUrl":"http:\/\/10.0.0.2:8001",/,
+        );
+        expect(reply.body).toMatchObject({ code: "not-leader", title: "Not leader", status: 403 });
+        expect(reply.body).not.toHaveProperty("outcome");
+        expect(asked).toEqual([false]);
+      },
+    );
 
-    test("any other value is refused, not guessed", async () => {
+    test("an unknown raft-forward value gets 400", async () => {
       const node = fakeNode();
       const reply = await post('{"cmd":"SET x=5"}', { node, headers: { "raft-forward": "nver" } });
       expect(reply).toMatchObject({ status: 400, body: { ok: false, code: "bad-header" } });
@@ -264,25 +267,28 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
         },
       });
 
-    test.each(["none", "unknown"])("the node's own word goes first: %s", async (outcome) => {
-      const error = new RaftLiteError("timeout", "no quorum within 500 ms", {
-        status: 503,
-        details: { outcome },
-      });
-      const reply = await post('{"cmd":"SET x=5"}', { node: failing(error) });
-      expect(reply).toMatchObject({
-        status: 503,
-        body: { ok: false, error: "Timeout", code: "timeout", outcome },
-      });
-    });
+    test.each(["none", "unknown"])(
+      "a failed command's response carries the outcome that the node reports: %s",
+      async (outcome) => {
+        const error = new RaftLiteError("timeout", "no quorum within 500 ms", {
+          status: 503,
+          details: { outcome },
+        });
+        const reply = await post('{"cmd":"SET x=5"}', { node: failing(error) });
+        expect(reply).toMatchObject({
+          status: 503,
+          body: { ok: false, error: "Timeout", code: "timeout", outcome },
+        });
+      },
+    );
 
-    test("is unknown where the node does not say", async () => {
+    test("a failed command has the outcome unknown if the node reports no outcome", async () => {
       const error = new RaftLiteError("stopping", "the node is stopping", { status: 503 });
       const reply = await post('{"cmd":"SET x=5"}', { node: failing(error) });
       expect(reply).toMatchObject({ status: 503, body: { code: "stopping", outcome: "unknown" } });
     });
 
-    test("is unknown after an unexpected error, which only the node's log sees", async () => {
+    test("an unexpected error gives the outcome unknown, and its message is only logged", async () => {
       const heard: unknown[] = [];
       const error = new TypeError("secret inner workings");
       const reply = await post('{"cmd":"SET x=5"}', {
@@ -295,7 +301,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       expect(heard).toEqual([error]);
     });
 
-    test("a failed read was never in a log", async () => {
+    test("a failed GET command has the outcome none", async () => {
       const reply = await post('{"cmd":"GET x"}', { node: failing(new Error("no")) });
       expect(reply).toMatchObject({ status: 500, body: { code: "internal", outcome: "none" } });
     });
@@ -308,7 +314,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       expect(reply.body).not.toHaveProperty("outcome");
     });
 
-    test("details cannot take the place of the reply's own fields", async () => {
+    test("an error's details cannot overwrite the standard fields of the response", async () => {
       const details = { ok: true, error: "x", code: "x", status: 200, detail: "x", leader: "B" };
       const error = new RaftLiteError("timeout", "late", { status: 503, details });
       const reply = await post('{"cmd":"SET x=5"}', { node: failing(error) });
@@ -332,7 +338,10 @@ interface Setup {
   readonly headers?: Record<string, string>;
 }
 
-/** A replacement character for these has as many bytes as they have: no count of bytes gives them away. */
+/**
+ * Returns a body with a truncated UTF-8 character. Its replacement character has the same length, so counting bytes cannot
+ * detect it.
+ */
 function cutCharacter(): Uint8Array<ArrayBuffer> {
   return between('{"cmd":"SET x=', [0xf0, 0x9f, 0x98], '"}');
 }

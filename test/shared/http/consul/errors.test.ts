@@ -58,7 +58,7 @@ describe("bad input", () => {
   });
 
   test.for(BAD)(
-    "to %s is a %i %s in text, and changes nothing",
+    "bad input to %s gets %i %s as plain text, and changes nothing",
     async ([path, status, code, begins, bodies]) => {
       for (const body of bodies) {
         expect(await api.put(path, body), JSON.stringify(body).slice(0, 80)).toMatchObject({
@@ -71,7 +71,7 @@ describe("bad input", () => {
     },
   );
 
-  test("to plain keys stays problem+json, and what is not offered says so", async () => {
+  test("plain key routes keep problem+json errors, and unsupported Consul routes say that they are unsupported", async () => {
     expect((await api.put("kv/a?cas=x")).body).toMatchObject({ code: "bad-parameter" });
     expect((await api.get("session/list?index=x")).status).toBe(400);
     expect((await api.get("session/create")).status).toBe(405);
@@ -97,7 +97,7 @@ test("sessions and transactions need the token, in any of its three forms", asyn
   }
 });
 
-test("each 413 says that something is too large, as Terraform needs it to write a state in pieces", async () => {
+test('every 413 response contains "too large", which Terraform needs in order to split its state', async () => {
   const api = await Caller.open("A");
   const large = "x".repeat(2 ** 20 + 1);
   const refused = { status: 413, text: expect.stringContaining("too large") };

@@ -15,7 +15,7 @@ const STATUSES = [
   ["probe Go-http-client/1.1", 503],
 ] as const;
 
-test("a leader that is cut off renews nothing; each client gets the status after which it tries again", async () => {
+test("an isolated leader renews no session, and gives each Consul client the status that makes it retry", async () => {
   const { world } = await Caller.open();
   const api = new Caller(world, world.leader);
   const renew = `session/renew/${await api.session({ TTL: "10s" })}?timeout=1s`;
@@ -28,17 +28,24 @@ test("a leader that is cut off renews nothing; each client gets the status after
   }
 });
 
-test.for(FACES)("so it is for a read without a leader: %s", async ([, open], { onTestFinished }) => {
-  const face = await open(fakeNode({ read: () => Promise.reject(noLeaderError("no leader", "none", null)) }));
-  onTestFinished(() => face.close());
-  for (const path of ["/v1/kv/a", "/v1/kv/a?recurse=1"]) {
-    expect((await face.call("GET", path)).status).toBe(503);
-    for (const [agent, status] of STATUSES)
-      expect((await face.call("GET", path, null, { "user-agent": agent })).status, agent).toBe(status);
-  }
-});
+test.for(FACES)(
+  "a read without a leader gives each Consul client the status that makes it retry: %s",
+  async ([, open], { onTestFinished }) => {
+    const face = await open(
+      fakeNode({ read: () => Promise.reject(noLeaderError("no leader", "none", null)) }),
+    );
+    onTestFinished(() => face.close());
+    for (const path of ["/v1/kv/a", "/v1/kv/a?recurse=1"]) {
+      expect((await face.call("GET", path)).status).toBe(503);
+      for (const [agent, status] of STATUSES)
+        expect((await face.call("GET", path, null, { "user-agent": agent })).status, agent).toBe(status);
+    }
+  },
+);
 
-test("so it is at the port of a stopped node", async ({ onTestFinished }) => {
+test("a stopped node's port gives each Consul client the status that makes it retry", async ({
+  onTestFinished,
+}) => {
   const nodes = [{ id: "A", port: 0, url: "http://127.0.0.1:1", args: [] }];
   const options = { host: "127.0.0.1", nodes, pages: {} } as unknown as StartOptions;
   const [server] = await holdPorts(options, options.nodes, () => Promise.reject(new Error("not asked")));
@@ -73,7 +80,7 @@ test.for([
   ["none", "node A is stopping"],
   ["unknown", "node A is stopping; the write may have been carried out"],
 ] as const)(
-  "the text of a node that stops states the outcome %s",
+  "the error text of a stopping node states the outcome %s",
   async ([outcome, text], { onTestFinished }) => {
     const execute = () => Promise.reject(unavailableError("stopping", "A", outcome));
     const face = await FACES[0]![1](fakeNode({ execute }));

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Caller, UNKNOWN_SESSION } from "./support.ts";
 
-test("every verb, through a follower: each sees those before it, and only gets show values", async () => {
+test("a transaction runs every verb through a follower; steps see earlier steps, and only gets return values", async () => {
   const api = await Caller.open();
   const Session = await api.session();
   const Index = (await api.txn(...["a", "b", "c", "d/1"].map((Key) => ({ Verb: "set", Key })))).index;
@@ -45,7 +45,7 @@ test("every verb, through a follower: each sees those before it, and only gets s
   expect(await api.row("l")).not.toHaveProperty("Session");
 });
 
-test("an operation that fails is named, rolls back the others and wakes no reader", async () => {
+test("a failed transaction names the failing operation, rolls back the others and wakes no reader", async () => {
   const api = await Caller.open();
   const Session = await api.session();
   await api.put("kv/kept");
@@ -73,7 +73,7 @@ test("an operation that fails is named, rolls back the others and wakes no reade
   expect(waiting.isPending).toBe(true);
 });
 
-test("one that only reads writes no entry, and needs a majority unless it is stale", async () => {
+test("a read-only transaction appends no entry, and needs a majority unless it is stale", async () => {
   const api = await Caller.open();
   const { index } = await api.put("kv/a", "v");
   const reads = Array(128).fill({ KV: { Verb: "get", Key: "a" } });

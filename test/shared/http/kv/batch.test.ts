@@ -23,7 +23,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
   }
 
   describe("independent operations", () => {
-    test("each by itself and in order, with a result each, as one entry", async () => {
+    test("a batch runs its operations in order as one log entry, and returns a result for each", async () => {
       await kv.put("/old", "v");
       const reply = await kv.batch([
         { put: "a", value: "1" },
@@ -45,22 +45,25 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/b")).body[0]).toMatchObject({ Flags: 7, CreateIndex: 3, ModifyIndex: 3 });
     });
 
-    test.each([[undefined], [false]])("atomic %s: one that is refused leaves the others", async (atomic) => {
-      const reply = await kv.batch(
-        [
-          { put: "a", value: "1", cas: 5 },
-          { put: "b", value: "2" },
-        ],
-        atomic,
-      );
-      expect(reply).toMatchObject({
-        status: 200,
-        body: { ok: true, results: [{ ok: false }, { ok: true }] },
-      });
-      expect(kv.contents).toEqual({ b: "2" });
-    });
+    test.each([[undefined], [false]])(
+      "with atomic set to %s, a failed operation does not affect the rest of the batch",
+      async (atomic) => {
+        const reply = await kv.batch(
+          [
+            { put: "a", value: "1", cas: 5 },
+            { put: "b", value: "2" },
+          ],
+          atomic,
+        );
+        expect(reply).toMatchObject({
+          status: 200,
+          body: { ok: true, results: [{ ok: false }, { ok: true }] },
+        });
+        expect(kv.contents).toEqual({ b: "2" });
+      },
+    );
 
-    test("recurse deletes what is below, also what the batch itself has put", async () => {
+    test("a recursive delete in a batch also deletes keys that the same batch has put", async () => {
       await kv.put("/t/1");
       const reply = await kv.batch([
         { put: "t/2", value: "" },
@@ -72,13 +75,13 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       expect(kv.contents).toEqual({ "t/3": "3" });
     });
 
-    test("an empty prefix with recurse is everything", async () => {
+    test("a recursive delete with an empty prefix deletes all keys", async () => {
       await kv.put("/a");
       await kv.batch([{ delete: "", recurse: true }]);
       expect(kv.contents).toEqual({});
     });
 
-    test("one operation shows in the log as what it is, several as a batch", async () => {
+    test("the log shows a one-operation batch as that operation, and a larger one as BATCH", async () => {
       await kv.batch([{ put: "a", value: "12" }]);
       await kv.batch([{ put: "a", value: "12" }, { delete: "a" }]);
       expect(kv.solo.log).toEqual(["PUT a (2 bytes)", "BATCH 2 operations"]);
@@ -86,7 +89,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
   });
 
   describe("atomic", () => {
-    test("all of them", async () => {
+    test("an atomic batch applies all operations if all conditions hold", async () => {
       const reply = await kv.batch(
         [
           { put: "a", value: "1", cas: 0 },
@@ -100,7 +103,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       expect(kv.contents).toEqual({ a: "1", b: "2" });
     });
 
-    test("or none: 409 with the results and the position of the one that was refused", async () => {
+    test("a failed atomic batch applies nothing, and gets 409 with the results and the failing position", async () => {
       await kv.put("/b", "old");
       const reply = await kv.batch(
         [{ put: "a", value: "1" }, { put: "b", value: "2", cas: 77 }, { delete: "b" }],
@@ -128,12 +131,12 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       ["text", "text"],
       [" spaces and\nlines\u0000 ", " spaces and\nlines\u0000 "],
       ["\u{1f600}", "\u{1f600}"],
-    ])("text %j", async (value, expected) => {
+    ])("a batch stores the text value %j unchanged", async (value, expected) => {
       await kv.batch([{ put: "x", value }]);
       expect(kv.contents.x).toBe(expected);
     });
 
-    test("bytes as base64", async () => {
+    test("a batch accepts binary values as base64", async () => {
       const value = Uint8Array.from({ length: 256 }, (_, i) => 255 - i);
       await kv.batch([{ put: "x", base64: Buffer.from(value).toString("base64") }]);
       expect(Buffer.from((await kv.get("/x")).body[0]?.Value ?? "", "base64").equals(value)).toBe(true);
@@ -145,7 +148,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
     });
 
     test.each(["__proto__", "constructor", "toString", "a/../b", "\u0000", "."])(
-      "%j is a key like any other",
+      "a batch treats %j as an ordinary key",
       async (key) => {
         await kv.batch([{ put: key, value: "v" }]);
         expect(kv.solo.bench.store.list("").map((row) => row.key)).toEqual([key]);
@@ -154,7 +157,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
   });
 
   describe("limits", () => {
-    test("4096 operations, and not one more", async () => {
+    test("a batch accepts 4096 operations and rejects 4097", async () => {
       const ops = Array.from({ length: 4096 }, (_, i) => ({ put: `k${i}`, value: "" }));
       expect((await kv.batch(ops)).body.results).toHaveLength(4096);
       const reply = await kv.batch([...ops, { delete: "k0" }]);
@@ -163,7 +166,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       expect(kv.solo.log).toHaveLength(1);
     });
 
-    test("a body of exactly the limit goes in, a byte more does not", async () => {
+    test("a batch body of exactly the size limit is accepted, and one byte more gets 413", async () => {
       const [head, tail] = ['{"ops":[{"put":"x","value":"', '"}]}'];
       const spare = LIMIT - head.length - tail.length;
       expect((await post(head + "v".repeat(spare) + tail)).status).toBe(200);
@@ -197,11 +200,11 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       ['{"ops":[{"delete":"x"}],"atomic":"true"}', "bad-field"],
       ['{"ops":[{"delete":"x"}],"atomic":null}', "bad-field"],
       ['{"__proto__":{"ops":[{"delete":"x"}]}}', "bad-field"],
-    ])("%s", async (body, code) => {
+    ])("the invalid batch body %s gets 400", async (body, code) => {
       expect(await refused(body)).toMatchObject({ status: 400, code });
     });
 
-    test("bytes that are not UTF-8", async () => {
+    test("a batch body that is not UTF-8 gets 400", async () => {
       const reply = await post(Uint8Array.from([...Buffer.from('{"ops":[{"put":"x","value":"'), 0xff]));
       expect(reply).toMatchObject({ status: 400, body: { code: "bad-encoding" } });
     });
@@ -209,7 +212,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
     test.each([
       ["[", "]"],
       ['{"a":', "}"],
-    ])("nested a hundred thousand deep in %s", async (open, close) => {
+    ])("a batch body with 100,000 nested %s gets 400", async (open, close) => {
       const deep = open.repeat(100_000) + (open === "[" ? "" : "0") + close.repeat(100_000);
       expect(await refused(deep)).toMatchObject({ status: 400 });
       expect(await refused(`{"ops":[${deep}]}`)).toMatchObject({ status: 400, operation: 0 });
@@ -263,7 +266,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       ['{"delete":"x","value":"v"}', "bad-field"],
       ['{"delete":"x","flags":1}', "bad-field"],
       ['{"__proto__":{"delete":"x"}}', "bad-field"],
-    ])("%s", async (op, code) => {
+    ])("the invalid operation %s gets 400 with its position in the batch", async (op, code) => {
       const problem = await refused(`{"ops":[{"put":"good","value":"v"},${op}]}`);
       expect(problem).toMatchObject({ status: 400, code, operation: 1 });
       expect(problem.detail).toMatch(/^operation 1/);
@@ -276,7 +279,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
     });
   });
 
-  test("/v1/kv/ is the same route", async () => {
+  test("a batch can also be posted to /v1/kv/ with a trailing slash", async () => {
     const reply = await kv.call("POST", "/", '{"ops":[{"put":"x","value":"v"}]}');
     expect(reply.status).toBe(200);
   });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Caller } from "../consul/support.ts";
 
-test("a read with an empty ?index or ?wait is answered as one without", async () => {
+test("a read ignores an empty ?index or ?wait", async () => {
   const api = await Caller.open("A");
   await api.put("kv/a", "1");
   const id = await api.session();
@@ -13,7 +13,7 @@ test("a read with an empty ?index or ?wait is answered as one without", async ()
   }
 });
 
-test("an index beside an empty ?wait waits for a change", async () => {
+test("a read with ?index and an empty ?wait blocks until a change", async () => {
   const api = await Caller.open("A");
   await api.put("kv/a", "1");
   const blocked = await api.blocked(`kv/a?raw&index=${(await api.get("kv/a")).index}&wait=`);
@@ -21,7 +21,7 @@ test("an index beside an empty ?wait waits for a change", async () => {
   expect((await api.world.answer(blocked)).text).toBe("2");
 });
 
-test("a write takes them too, and an empty ?wait does not hide an index that was meant as a guard", async () => {
+test("a write ignores an empty ?index or ?wait, but rejects an ?index that looks like a condition", async () => {
   const api = await Caller.open("A");
   for (const query of ["index=", "index=&wait="]) expect((await api.put(`kv/a?${query}`)).text).toBe("true");
   for (const query of ["index=5&wait=", "index=&index=5", "cas="])

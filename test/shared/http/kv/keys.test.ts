@@ -46,7 +46,7 @@ describe.each(FACES)("keys in paths over %s", (_name, open) => {
     "constructor",
     "A",
     "a",
-  ])("%j is kept byte for byte", async (key) => {
+  ])("the key %j is preserved byte for byte", async (key) => {
     const path = `/${encodeURIComponent(key)}`;
     expect((await kv.put(path, key)).body).toBe(true);
     expect(kv.contents).toEqual({ [key]: key });
@@ -58,11 +58,14 @@ describe.each(FACES)("keys in paths over %s", (_name, open) => {
     expect(kv.contents).toEqual({});
   });
 
-  test.each(["a/b", "a//b", "/a", "a/", "a///"])("slashes may stand as they are: %s", async (key) => {
-    await kv.put(`/${key}`, "v");
-    expect(Object.keys(kv.contents)).toEqual([key]);
-    expect((await kv.get(`/${encodeURIComponent(key)}`)).status).toBe(200);
-  });
+  test.each(["a/b", "a//b", "/a", "a/", "a///"])(
+    "slashes in a key need no percent-encoding: %s",
+    async (key) => {
+      await kv.put(`/${key}`, "v");
+      expect(Object.keys(kv.contents)).toEqual([key]);
+      expect((await kv.get(`/${encodeURIComponent(key)}`)).status).toBe(200);
+    },
+  );
 
   test.each([
     ["512 bytes", "k".repeat(512), 200],
@@ -71,7 +74,7 @@ describe.each(FACES)("keys in paths over %s", (_name, open) => {
     ["513 bytes of UTF-8", `${"\u00e4".repeat(256)}k`, 413],
     ["512 bytes of slashes", "/".repeat(512), 200],
     ["128 emoji", "\u{1f600}".repeat(128), 200],
-  ])("a key of %s", async (_what, key, status) => {
+  ])("a key of %s is checked against the limit of 512 bytes", async (_what, key, status) => {
     const path = `/${encodeURIComponent(key)}`;
     const reply = await kv.put(path);
     expect(reply.status).toBe(status);
@@ -90,7 +93,7 @@ describe.each(FACES)("keys in paths over %s", (_name, open) => {
   });
 
   test.each(["%", "%f", "%zz", "a%2", "%ff", "%c3", "%c3%28", "%ed%a0%80", "%c0%af"])(
-    "%s is malformed",
+    "the malformed path %s gets 400",
     async (encoded) => {
       for (const method of ["GET", "PUT", "DELETE"]) {
         const reply = await kv.call(method, `/${encoded}?recurse`, method === "PUT" ? "v" : null);
@@ -142,13 +145,13 @@ describe("keys from a client that does not use the URL class", () => {
     ['/v1/kv/"<>{}|^`', '"<>{}|^`'],
     ["http://elsewhere/v1/kv/a/../b", "a/../b"],
     ["http://elsewhere:81/v1/kv/x?flags=1", "x"],
-  ])("PUT %s", async (target, key) => {
+  ])("a raw PUT %s stores the expected key", async (target, key) => {
     expect((await send("PUT", target)).status).toBe(200);
     expect(keys()).toEqual([key]);
     expect((await send("GET", target)).text).toContain(`"Key":${JSON.stringify(key)}`);
   });
 
-  test("bytes beyond ASCII that are not percent-encoded are refused with what to do", async () => {
+  test("unencoded non-ASCII bytes in a path get 400 with a hint to percent-encode them", async () => {
     const reply = await send("PUT", Buffer.from("/v1/kv/schl\u00fcssel", "utf8"));
     expect(reply.status).toBe(400);
     expect(reply.text).toContain('"code":"bad-url"');
@@ -163,7 +166,7 @@ describe("keys from a client that does not use the URL class", () => {
     ["/v1/kv/.?recurse", 200],
     ["/x/../v1/kv/?recurse", 400],
     ["/x/%2e%2e/v1/kv/k", 400],
-  ])("DELETE %s does not reach more than it says: %d", async (target, status) => {
+  ])("a raw DELETE %s deletes no unrelated key, and gets status %d", async (target, status) => {
     solo.bench.command("SET k=v");
     expect((await send("DELETE", target)).status).toBe(status);
     expect(keys()).toEqual(["k"]);

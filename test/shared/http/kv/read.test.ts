@@ -18,7 +18,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
   };
 
   describe("one key", () => {
-    test("a row of Consul's, in the order of the reference", async () => {
+    test("GET returns a key in Consul's format, with the fields in the documented order", async () => {
       await kv.put("/x?flags=42", "hello");
       await kv.put("/y", "other");
       await kv.put("/x?flags=42", "hello");
@@ -31,12 +31,12 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect(reply.index).toBe(4);
     });
 
-    test("an empty value is an empty string, as base64 has it", async () => {
+    test("GET returns an empty value as an empty base64 string", async () => {
       await kv.put("/x", "");
       expect((await kv.get("/x")).body[0]?.Value).toBe("");
     });
 
-    test("what the text commands wrote is there", async () => {
+    test("GET returns a key that a text command wrote", async () => {
       kv.solo.bench.command("SET x=5");
       expect((await kv.get("/x")).body).toMatchObject([{ Value: "NQ==", Flags: 0, ModifyIndex: 2 }]);
     });
@@ -54,7 +54,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect(await kv.get("/x")).toMatchObject({ status: 404, index: 3 });
     });
 
-    test("a key is not a prefix", async () => {
+    test("GET without ?recurse does not match longer keys", async () => {
       await kv.put("/xy");
       expect((await kv.get("/x")).status).toBe(404);
     });
@@ -63,7 +63,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/x")).index).toBe(1);
     });
 
-    test("no cache may keep an answer", async () => {
+    test("read responses carry cache-control: no-store", async () => {
       await kv.put("/x");
       expect((await kv.get("/x")).headers.get("cache-control")).toBe("no-store");
       expect((await kv.get("/none")).headers.get("cache-control")).toBe("no-store");
@@ -77,7 +77,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
   });
 
   describe("?raw", () => {
-    test("the bytes, of any value", async () => {
+    test("?raw returns the value's bytes unchanged", async () => {
       const value = Uint8Array.from({ length: 256 }, (_, i) => i);
       await kv.put("/x", value);
       const reply = await kv.face.call("GET", "/v1/kv/x?raw");
@@ -86,7 +86,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect(reply.headers.get("x-consul-index")).toBe("2");
     });
 
-    test("a megabyte, bytes exact", async () => {
+    test("a value of 1 MiB is returned byte for byte, with and without ?raw", async () => {
       const value = Uint8Array.from({ length: 1_048_576 }, (_, i) => (i * 7919) >> 3);
       await kv.put("/x", value);
       const reply = await kv.face.call("GET", "/v1/kv/x?raw");
@@ -95,12 +95,12 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect(Buffer.from(row?.Value ?? "", "base64").equals(value)).toBe(true);
     });
 
-    test("an empty value is an empty body", async () => {
+    test("?raw returns an empty body for an empty value", async () => {
       await kv.put("/x", "");
       expect(await kv.get("/x?raw")).toMatchObject({ status: 200, text: "", index: 2 });
     });
 
-    test("a browser neither guesses what it is nor runs it", async () => {
+    test("?raw sets headers that stop a browser from sniffing or executing the value", async () => {
       await kv.put("/x", "<script>alert(1)</script>");
       const { headers } = await kv.get("/x?raw");
       expect(headers.get("content-type")).toBe("application/octet-stream");
@@ -108,13 +108,13 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect(headers.get("content-security-policy")).toBe("sandbox");
     });
 
-    test("an absent key is the same 404", async () => {
+    test("?raw returns 404 for a missing key", async () => {
       expect(await problem("/x?raw")).toMatchObject({ status: 404, code: "key-not-found" });
     });
   });
 
   describe("?recurse", () => {
-    test("all rows below, in the order of their bytes", async () => {
+    test("?recurse returns all keys under the prefix in byte order", async () => {
       for (const key of ["b", "a/2", "a/10", "a", "ab", "a/\u{ff5e}", "a/\u{1f600}"]) {
         await kv.put(`/${encodeURIComponent(key)}`, key);
       }
@@ -126,19 +126,19 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       );
     });
 
-    test.each(["?recurse", "/?recurse"])("%s is everything", async (path) => {
+    test.each(["?recurse", "/?recurse"])("%s without a prefix returns all keys", async (path) => {
       await kv.put("/a");
       await kv.put("/b");
       expect((await kv.get(path)).body.map(({ Key }) => Key)).toEqual(["a", "b"]);
     });
 
-    test.each(["/c?recurse", "/?recurse"])("%s is 404 when there is nothing", async (path) => {
+    test.each(["/c?recurse", "/?recurse"])("%s returns 404 if no key matches", async (path) => {
       await kv.put("/a");
       await kv.delete("/a");
       expect(await kv.get(path)).toMatchObject({ status: 404, index: 3, body: { code: "key-not-found" } });
     });
 
-    test("a list is made again after every change, and for every prefix and form", async () => {
+    test("a list response is not reused after a change, or for another prefix or format", async () => {
       const texts = async () => {
         const paths = ["/a?recurse", "/a?keys", "/?keys&separator=/", "/?keys", "/a?recurse"];
         const replies = [];
@@ -157,7 +157,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/a?recurse")).status).toBe(404);
     });
 
-    test("many rows come in pieces and whole, as they were when they were asked for", async () => {
+    test("a long list is streamed completely, as of the time of the request", async () => {
       const { bench } = kv.solo;
       const expected: string[] = [];
       for (let i = 0; i < 1500; i++) {
@@ -190,17 +190,17 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       ["/a/?keys&separator=", ["a/b", "a/c/1", "a/c/2", "a/d/"]],
       ["/a/?keys&separator=none", ["a/b", "a/c/1", "a/c/2", "a/d/"]],
       ["/a/?keys&recurse", ["a/b", "a/c/1", "a/c/2", "a/d/"]],
-    ])("%s", async (path, expected) => {
+    ])("GET %s lists the expected key names", async (path, expected) => {
       const reply = await kv.call<string[]>("GET", path);
       expect(reply).toMatchObject({ status: 200, index: 8 });
       expect(reply.body).toEqual(expected);
     });
 
-    test("404 when there is nothing below", async () => {
+    test("?keys returns 404 if the prefix has no keys", async () => {
       expect(await problem("/c?keys")).toMatchObject({ status: 404, code: "key-not-found" });
     });
 
-    test("the empty prefix is always there, as in Consul", async () => {
+    test("?keys returns [] for the empty prefix of an empty store, as Consul does", async () => {
       await kv.delete("/?recurse");
       expect(await kv.get("/?keys")).toMatchObject({ status: 200, text: "[]" });
     });
@@ -215,8 +215,8 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
     });
   });
 
-  describe("how a read is asked for", () => {
-    test("linearizable unless it says otherwise, through any node", async () => {
+  describe("read consistency", () => {
+    test("a read is linearizable and may be forwarded by default", async () => {
       await kv.get("/x");
       await kv.get("/?recurse&timeout=2s");
       expect(kv.solo.api.asked).toEqual([
@@ -225,12 +225,12 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       ]);
     });
 
-    test("raft-forward: never is for /v1/kv too", async () => {
+    test("a read of /v1/kv honours raft-forward: never", async () => {
       await kv.face.call("GET", "/v1/kv/x", null, { "raft-forward": "never" });
       expect(kv.solo.api.asked).toEqual([{ what: "read", options: { timeoutMs: 5000, forward: false } }]);
     });
 
-    test("what the store holds after the read point counts, not before it", async () => {
+    test("a linearizable read fetches the value only after the read is confirmed", async () => {
       kv.solo.beforeRead = () => void kv.solo.bench.command("SET x=new");
       expect((await kv.get("/x")).body).toMatchObject([{ Value: btoa("new"), ModifyIndex: 2 }]);
     });
@@ -248,7 +248,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
     });
   });
 
-  test("a read that no leader confirms is an error with an outcome", async () => {
+  test("a read without a leader gets 503 with the outcome none", async () => {
     const read = () =>
       Promise.reject(
         new RaftLiteError("no-leader", "no leader", { status: 503, details: { outcome: "none" } }),
@@ -285,20 +285,20 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       ["wait=banana", "wait"],
       ["timeout=0", "timeout"],
       ["timeout=61s", "timeout"],
-    ])("?%s", async (query, parameter) => {
+    ])("a read with ?%s gets 400 bad-parameter", async (query, parameter) => {
       expect(await problem(`/x?${query}`)).toMatchObject({ status: 400, code: "bad-parameter", parameter });
       expect(kv.solo.api.asked).toEqual([]);
     });
 
     test.each(["separator=%", "separator=%zz", "separator=%ff", "index=1%"])(
-      "?%s: malformed encoding",
+      "a read with the malformed query ?%s gets 400 bad-query",
       async (query) => {
         const { status, code } = await problem(`/x?keys&${query}`);
         expect([status, code]).toEqual([400, "bad-query"]);
       },
     );
 
-    test.each(["", "/"])("GET /v1/kv%s has no key", async (path) => {
+    test.each(["", "/"])("GET /v1/kv%s gets 400 missing-key", async (path) => {
       expect(await problem(path)).toMatchObject({ status: 400, code: "missing-key" });
       expect(await problem(`${path}?raw`)).toMatchObject({ status: 400, code: "missing-key" });
     });

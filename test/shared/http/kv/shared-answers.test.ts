@@ -59,7 +59,7 @@ describe("watchers of one prefix share one scan", () => {
     ["recurse", 400],
     ["recurse", 3000],
     ["keys", 12_000],
-  ])("?%s of %i keys", async (form, count) => {
+  ])("watchers of one prefix share one scan for ?%s of %i keys", async (form, count) => {
     const { bench, get, untilWaiting, read } = nodeWith(count, 100);
     const replies = Array.from({ length: 30 }, () => get(`p/?${form}&index=${bench.last}`));
     await untilWaiting(30);
@@ -73,7 +73,7 @@ describe("watchers of one prefix share one scan", () => {
     if (count > 400) expect(new Set(bodies.flat()).size).toBe(bodies[0]!.length);
   });
 
-  test("in several forms at once, while the prefix keeps changing", async () => {
+  test("watchers share one scan per prefix and format while the prefix keeps changing", async () => {
     const { bench, get, untilWaiting } = nodeWith(1500, 100);
     const paths = ["p/?recurse", "p/?keys", "p?recurse"];
     const replies = Array.from({ length: 150 }, (_, at) => get(`${paths[at % 3]}&index=${bench.last}`));
@@ -92,7 +92,7 @@ describe("watchers of one prefix share one scan", () => {
     expect(opened).toHaveBeenCalledTimes(3);
   });
 
-  test("with different tokens, of which one has no right", async () => {
+  test("watchers with different tokens share one scan, and a token without access is refused", async () => {
     const tokens = { all: "a".repeat(30), narrow: "n".repeat(30), other: "o".repeat(30) };
     const token = `all ${tokens.all} all\nnarrow ${tokens.narrow} read:p/\nother ${tokens.other} read:q/\n`;
     const { bench, get, untilWaiting } = nodeWith(1500, 100, { token });
@@ -108,7 +108,7 @@ describe("watchers of one prefix share one scan", () => {
   });
 
   test.each([2, 40])(
-    "and none is refused by a host with little memory, with %i different lists",
+    "a host with little memory refuses no watcher of %i different shared lists",
     async (lists) => {
       const { bench, handler, untilWaiting } = nodeWith(0, 0, { host: nodeHttpHost });
       const prefixes = Array.from({ length: lists }, (_, at) => `${at}/`);
@@ -127,7 +127,7 @@ describe("watchers of one prefix share one scan", () => {
     },
   );
 
-  test("and a host counts their pieces once, so it refuses no other list meanwhile", async () => {
+  test("a shared list counts once towards the memory limit, so other lists are still served", async () => {
     const { get } = nodeWith(1500, 100, { host: nodeHttpHost });
     const unread = new UnreadAnswers({ maxBytes: 2 << 20 });
     const [other, ...replies] = await Promise.all(Array.from({ length: 40 }, () => get("p/?recurse")));
@@ -139,7 +139,7 @@ describe("watchers of one prefix share one scan", () => {
   });
 });
 
-test("watchers of one key share its bytes while other keys change", async () => {
+test("watchers of one key share one encoded response while other keys change", async () => {
   const { bench, get, untilWaiting } = nodeWith(0, 0);
   bench.operations([put("x", "old")]);
   const replies = Array.from({ length: 60 }, () => get(`x?index=${bench.last}`));
@@ -160,7 +160,7 @@ test("a read that begins after a change never joins a list from before it", asyn
   expect([parsed(await piecesOf(old)).length, parsed(await piecesOf(newer)).length]).toEqual([1500, 1501]);
 });
 
-test("slow readers hold up no other and keep no more than the limit, and then get the same list together", async () => {
+test("slow readers of a shared list delay no other reader, use bounded memory, and still get the same list", async () => {
   const { bench, keys, get, read } = nodeWith(1600, 10_000, {}, 1);
   const [fast, ...slow] = await Promise.all([get("p/?recurse"), get("p/?recurse"), get("p/?recurse")]);
   const whole = await piecesOf(fast);
@@ -191,7 +191,7 @@ test("a list is closed when its last reader has ended, or has gone away", async 
   expect(close).toHaveBeenCalledTimes(3);
 });
 
-test("a list whose store is replaced breaks off for all its readers, and the next one is whole", async () => {
+test("replacing the store aborts an open list for all its readers, and the next list is complete", async () => {
   const { bench, get } = nodeWith(3000, 100);
   const replies = await Promise.all([get("p/?recurse"), get("p/?recurse")]);
   bench.store.open(bench.storage, bench.last);
@@ -199,7 +199,7 @@ test("a list whose store is replaced breaks off for all its readers, and the nex
   expect(parsed(await piecesOf(await get("p/?recurse")))).toHaveLength(3000);
 });
 
-test("names have the index of the last change below them, also of a key that the list seeks past", async () => {
+test("?keys reports the index of the last change under the prefix, even of a key that the scan skips", async () => {
   const { bench, get, read } = nodeWith(4000, 0);
   bench.operations([del(`p/${hashedIds(4000)[2000]}`)]);
   const deletedAt = bench.last;
@@ -216,7 +216,7 @@ describe("a turn of the event loop reads a few megabytes at most", () => {
     ["a list", () => ["p/?recurse"]],
     ["reads of single keys", (keys: readonly string[]) => keys.slice(0, 40)],
     ["lists of one key each", (keys: readonly string[]) => keys.slice(0, 40).map((key) => `${key}?recurse`)],
-  ])("for %s", async (_what, pathsOf) => {
+  ])("one event loop turn reads at most a few megabytes for %s", async (_what, pathsOf) => {
     const { keys, get, read } = nodeWith(400, 45_000, {}, 20);
     let maxBytes = 0;
     const endTurn = () => {

@@ -28,7 +28,7 @@ describe.each(FACES)("?stale right after a start, over %s", (_name, open) => {
 
   const statusOf = async (path: string) => (await kv.get(path)).status;
 
-  test("a write that may have been acknowledged is never reported as absent", async () => {
+  test("a stale read after a restart never reports a possibly acknowledged write as missing", async () => {
     const reply = await kv.call<Problem>("GET", "/new/a?stale");
     expect(reply).toMatchObject({ status: 503, body: { code: "commit-unknown", outcome: "none" } });
     for (const path of ["/new/a?stale&raw", "/new/?stale&recurse", "/?stale&keys", "/new/a?stale&index=2"]) {
@@ -36,13 +36,13 @@ describe.each(FACES)("?stale right after a start, over %s", (_name, open) => {
     }
   });
 
-  test("a key that no undecided command may change is answered", async () => {
+  test("a stale read after a restart is served if no possibly committed command affects its key", async () => {
     expect(await statusOf("/old/a?stale")).toBe(200);
     expect(await statusOf("/old/?stale&recurse")).toBe(200);
     expect(await statusOf("/other?stale")).toBe(404);
   });
 
-  test("each key is answered as soon as its own commands are applied", async () => {
+  test("a stale read after a restart is served once the commands for its key are applied", async () => {
     expect(await statusOf("/new/a?stale")).toBe(503);
     undecided!.appliedIndex = 6;
     expect(await statusOf("/new/a?stale")).toBe(404);
@@ -51,7 +51,7 @@ describe.each(FACES)("?stale right after a start, over %s", (_name, open) => {
     expect(await statusOf("/new/b?stale")).toBe(404);
   });
 
-  test("a linearizable read asks the others, and is answered", async () => {
+  test("a linearizable read after a restart is served even if a stale read would be refused", async () => {
     expect(await statusOf("/new/a")).toBe(404);
   });
 });

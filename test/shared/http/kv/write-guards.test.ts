@@ -44,7 +44,7 @@ describe.each(FACES)("over %s", (_name, open) => {
     ["POST", "/v1/kv", { ops: [{ delete: "a", CAS: 1 }] }],
     ["POST", "/command?cas=0", { cmd: SET }],
     ["POST", "/command", { cmd: SET, CAS: 0 }],
-  ])("%s %s %j is refused, and writes nothing", async (method, path, content) => {
+  ])("%s %s %j is rejected, because its condition would be ignored", async (method, path, content) => {
     const { status, text, log } = await send(method, path, content);
     expect([status, log]).toEqual([400, []]);
     expect(text).toContain("guards nothing here");
@@ -58,7 +58,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       { note: 1, Atomic: false, ops: [{ ...put, cas: 0, ModifyIndex: 0, Session: null, indexes: 2 }] },
     ],
     ["POST", "/command?index=3", { cmd: "GET a", cas: 0 }],
-  ])("%s %s %j loses no guard, and is served", async (method, path, content) => {
+  ])("%s %s %j is accepted, because no condition would be ignored", async (method, path, content) => {
     expect((await send(method, path, content)).status).toBe(200);
   });
 
@@ -73,7 +73,7 @@ describe.each(FACES)("over %s", (_name, open) => {
   );
 });
 
-test("transactions and sessions refuse guards that they would not keep", async () => {
+test("transactions and sessions reject conditions that they would ignore", async () => {
   const api = await Caller.open("A");
   const set = { Verb: "set", Key: "a" };
   const steps = [

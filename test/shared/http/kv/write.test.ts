@@ -27,7 +27,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
   }
 
   describe("PUT", () => {
-    test("stores the body and says true, with the index of the write", async () => {
+    test("PUT stores the body, and returns true and the index of the write", async () => {
       const reply = await kv.put("/x", "hello");
       expect(reply).toMatchObject({ status: 200, text: "true", index: 2 });
       expect(reply.headers.get("content-type")).toBe("application/json");
@@ -40,7 +40,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       expect(kv.solo.log).toEqual(["PUT x (256 bytes)", "PUT y (1 bytes)"]);
     });
 
-    test("exactly the largest value goes in, one byte more is refused", async () => {
+    test("PUT accepts a value of the maximum size, and one byte more gets 413", async () => {
       expect((await kv.put("/big", new Uint8Array(LIMIT))).body).toBe(true);
       const problem = await refused("PUT", "/big", new Uint8Array(LIMIT + 1));
       expect(problem).toMatchObject({ status: 413, code: "body-too-large" });
@@ -49,7 +49,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
     test.each([
       ["?cas=0", true],
       ["?cas=1", false],
-    ])("an absent key with %s: %s", async (query, expected) => {
+    ])("PUT with %s on a missing key returns %s", async (query, expected) => {
       expect(await kv.put(`/x${query}`)).toMatchObject({
         status: 200,
         text: String(expected),
@@ -61,7 +61,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       ["?cas=0", false],
       ["?cas=2", true],
       ["?cas=3", false],
-    ])("a key of index 2 with %s: %s", async (query, expected) => {
+    ])("PUT with %s on a key with index 2 returns %s", async (query, expected) => {
       await kv.put("/x", "old");
       await kv.put("/other");
       expect((await kv.put(`/x${query}`, "new")).body).toBe(expected);
@@ -79,7 +79,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/x")).body[0]?.Flags).toBe(0);
     });
 
-    test("the largest value under the longest key with the largest numbers fits an entry", async () => {
+    test("a put with the largest value, key and flags fits in one log entry", async () => {
       const path = `/${"k".repeat(512)}?flags=9007199254740991&cas=0`;
       expect((await kv.put(path, new Uint8Array(LIMIT))).body).toBe(true);
     });
@@ -98,16 +98,16 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       ["flags=0x10", "flags"],
       ["flags=18446744073709551616", "flags"],
       ["timeout=soon", "timeout"],
-    ])("?%s is refused", async (query, parameter) => {
+    ])("PUT with ?%s gets 400 bad-parameter", async (query, parameter) => {
       const problem = await refused("PUT", `/x?${query}`, "v");
       expect(problem).toMatchObject({ status: 400, code: "bad-parameter", parameter });
     });
 
-    test.each(["", "/", "?recurse", "/?cas=0"])("PUT /v1/kv%s has no key", async (path) => {
+    test.each(["", "/", "?recurse", "/?cas=0"])("PUT /v1/kv%s gets 400 missing-key", async (path) => {
       expect(await refused("PUT", path, "v")).toMatchObject({ status: 400, code: "missing-key" });
     });
 
-    test("raft-forward: never is for /v1/kv too", async () => {
+    test("a write to /v1/kv honours raft-forward: never", async () => {
       await kv.face.call("PUT", "/v1/kv/x", "v", { "raft-forward": "never" });
       expect(kv.solo.api.asked).toMatchObject([{ options: { forward: false } }]);
     });
@@ -118,13 +118,13 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       for (const key of ["a", "a/1", "a/2", "b"]) await kv.put(`/${key}`, key);
     });
 
-    test("takes one key away", async () => {
+    test("DELETE removes only the given key", async () => {
       expect(await kv.delete("/a")).toMatchObject({ status: 200, text: "true", index: 6 });
       expect(Object.keys(kv.contents)).toEqual(["a/1", "a/2", "b"]);
       expect(kv.solo.log.at(-1)).toBe("DELETE a");
     });
 
-    test("of nothing is true and changes nothing, as in Consul", async () => {
+    test("DELETE of a missing key returns true and changes nothing, as in Consul", async () => {
       expect(await kv.delete("/none")).toMatchObject({ text: "true", index: 5 });
       expect(await kv.delete("/none?cas=7")).toMatchObject({ text: "true", index: 5 });
     });
@@ -133,7 +133,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       ["?cas=2", true],
       ["?cas=3", false],
       ["?cas=0", false],
-    ])("%s of a key of index 2: %s", async (query, expected) => {
+    ])("DELETE with %s on a key with index 2 returns %s", async (query, expected) => {
       expect((await kv.delete(`/a${query}`)).body).toBe(expected);
       expect("a" in kv.contents).toBe(!expected);
     });
@@ -146,7 +146,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       ["/none?recurse", ["a", "a/1", "a/2", "b"]],
       ["/a?recurse=False", ["a/1", "a/2", "b"]],
       ["/a?recurse=no", ["a/1", "a/2", "b"]],
-    ])("%s leaves %j", async (path, left) => {
+    ])("DELETE %s leaves the keys %j", async (path, left) => {
       expect((await kv.delete(path)).text).toBe("true");
       expect(Object.keys(kv.contents)).toEqual(left);
     });
@@ -155,13 +155,16 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       ["/a?cas=2&recurse", "cas"],
       ["/a?recurse&recurse", "recurse"],
       ["/a?cas=x", "cas"],
-    ])("%s is refused", async (path, parameter) => {
+    ])("DELETE %s gets 400 bad-parameter", async (path, parameter) => {
       expect(await refused("DELETE", path)).toMatchObject({ status: 400, code: "bad-parameter", parameter });
     });
 
-    test.each(["", "/", "/?cas=0", "/?recurse=false"])("DELETE /v1/kv%s has no key", async (path) => {
-      expect(await refused("DELETE", path)).toMatchObject({ status: 400, code: "missing-key" });
-    });
+    test.each(["", "/", "/?cas=0", "/?recurse=false"])(
+      "DELETE /v1/kv%s gets 400 missing-key",
+      async (path) => {
+        expect(await refused("DELETE", path)).toMatchObject({ status: 400, code: "missing-key" });
+      },
+    );
   });
 
   describe("the outcome of a write that failed", () => {
@@ -171,7 +174,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       ["PUT", "/x"],
       ["DELETE", "/x"],
       ["POST", ""],
-    ])("%s: the outcome that the node states takes precedence", async (method, path) => {
+    ])("a failed %s carries the outcome that the node reports", async (method, path) => {
       const error = new RaftLiteError("timeout", "late", { status: 503, details: { outcome: "none" } });
       const face = await failing(error);
       const reply = await face.call(
@@ -183,7 +186,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       await face.close();
     });
 
-    test("an unexpected error leaves it unknown", async () => {
+    test("a write that fails with an unexpected error has the outcome unknown", async () => {
       const face = await failing(new TypeError("a bug"));
       expect(await face.put("/x")).toMatchObject({
         status: 500,
@@ -192,13 +195,13 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       await face.close();
     });
 
-    test("an error before the command was handed over does not", async () => {
+    test("a write that fails validation gets 400 without an outcome", async () => {
       const reply = await kv.call<Problem>("PUT", "/x?cas=x", "v");
       expect(reply.body.outcome).toBeUndefined();
       expect(reply.status).toBe(400);
     });
 
-    test("at a follower that may not forward: 403 with the leader", async () => {
+    test("a follower that may not forward a write returns 403 and names the leader", async () => {
       const details = { leader: "B", leaderUrl: "http://b.example" };
       const face = await failing(new RaftLiteError("not-leader", "Not leader", { status: 403, details }));
       expect(await face.put("/x")).toMatchObject({
@@ -226,7 +229,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
     ["POST", "//", "GET, HEAD, PUT, DELETE, OPTIONS"],
     ["PATCH", "", "GET, HEAD, PUT, DELETE, POST, OPTIONS"],
     ["PATCH", "/", "GET, HEAD, PUT, DELETE, POST, OPTIONS"],
-  ])("%s /v1/kv%s: 405 with Allow", async (method, path, allow) => {
+  ])("%s /v1/kv%s gets 405 with an Allow header", async (method, path, allow) => {
     const reply = await kv.call(method, path);
     expect(reply).toMatchObject({ status: 405, body: { code: "method-not-allowed" } });
     expect(reply.headers.get("allow")).toBe(allow);
@@ -234,21 +237,24 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
   });
 });
 
-test.each(FACES)("a token guards all of /v1/kv over %s, before anything is read", async (_name, open) => {
-  const kv = await Kv.open(open, new SoloNode(), { token: "t0ken" });
-  for (const [method, path] of [
-    ["GET", "/x"],
-    ["HEAD", "/x"],
-    ["GET", "/x?index=zz"],
-    ["PUT", "/x?cas=zz"],
-    ["DELETE", "/%zz"],
-    ["POST", ""],
-  ] as const) {
-    const body = method === "PUT" || method === "POST" ? "{" : null;
-    expect((await kv.call(method, path, body)).status, `${method} ${path}`).toBe(401);
-  }
-  const authorization = "Bearer t0ken";
-  expect((await kv.face.call("PUT", "/v1/kv/x", "v", { authorization })).status).toBe(200);
-  expect((await kv.face.call("GET", "/v1/kv/x", null, { authorization })).status).toBe(200);
-  await kv.close();
-});
+test.each(FACES)(
+  "every /v1/kv route checks the token before it parses the request, over %s",
+  async (_name, open) => {
+    const kv = await Kv.open(open, new SoloNode(), { token: "t0ken" });
+    for (const [method, path] of [
+      ["GET", "/x"],
+      ["HEAD", "/x"],
+      ["GET", "/x?index=zz"],
+      ["PUT", "/x?cas=zz"],
+      ["DELETE", "/%zz"],
+      ["POST", ""],
+    ] as const) {
+      const body = method === "PUT" || method === "POST" ? "{" : null;
+      expect((await kv.call(method, path, body)).status, `${method} ${path}`).toBe(401);
+    }
+    const authorization = "Bearer t0ken";
+    expect((await kv.face.call("PUT", "/v1/kv/x", "v", { authorization })).status).toBe(200);
+    expect((await kv.face.call("GET", "/v1/kv/x", null, { authorization })).status).toBe(200);
+    await kv.close();
+  },
+);

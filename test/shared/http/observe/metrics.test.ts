@@ -7,7 +7,7 @@ import { SyncTimes } from "../../../../shared/node/observe/sync-times.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { fakeNode } from "../support.ts";
 
-test("a bucket counts the syncs up to its bound, in seconds", () => {
+test("each bucket of the sync histogram counts the syncs up to its bound in seconds", () => {
   const times = new SyncTimes();
   for (const ms of [1, 4, 19_995]) times.add(ms);
   const text = expositionText([times.histogram()]);
@@ -15,7 +15,7 @@ test("a bucket counts the syncs up to its bound, in seconds", () => {
     expect(text).toContain(`${end}\n`);
 });
 
-test("odd codes, and those beyond a hundred, count as other", () => {
+test("the refusal metric counts malformed error codes, and codes beyond the first hundred, as other", () => {
   const counts = new RefusalCounts();
   counts.add("no such user: Ann");
   for (let at = 0; at < 200; at++) counts.add(`code-${at}`);
@@ -41,7 +41,7 @@ test.each([
   [15, false],
   [13, true],
   [-1, true],
-])("/health with %i days of the certificate left names its end: %s", async (days, isNamed) => {
+])("/health warns of a certificate that expires in %i days: %s", async (days, isNamed) => {
   const end = new Date(Date.now() + days * 86_400_000);
   const handler = createHandler(fakeNode(), null, { certificateEndsAt: () => end.getTime() });
   expect(await (await handler(new Request("http://h/health"))).json()).toEqual({
@@ -51,7 +51,7 @@ test.each([
   });
 });
 
-test("checkPeer guards the nodes' routes alone", async () => {
+test("checkPeer applies only to the peer routes", async () => {
   const handler = createHandler(fakeNode(), null, {
     checkPeer() {
       throw httpError(403, "stranger", "not a peer");

@@ -21,11 +21,14 @@ test.each([
   ["a listed process", { peers: [{ id: null, address: "http://b" }] }, null, false],
   ["a process in the log", {}, withMember("C", "http://c"), false],
   ["a member that the list names as an object", {}, withMember("B", "http://b"), true],
-])("whether a node hibernates: %s", (_name, options, configuration, hibernates) => {
-  expect(lifecycleOf({ ...OBJECT, ...options }, configuration).hibernates).toBe(hibernates);
-});
+])(
+  "options and members decide whether a node hibernates: %s",
+  (_name, options, configuration, hibernates) => {
+    expect(lifecycleOf({ ...OBJECT, ...options }, configuration).hibernates).toBe(hibernates);
+  },
+);
 
-test("after a process has joined, a node is resident until its next start", () => {
+test("once a Node process has joined, a Durable Object does not hibernate until its next start", () => {
   const joined = lifecycleOf(OBJECT, withMember("C", "http://c"), lifecycleOf(OBJECT, null));
   expect(joined.hibernates).toBe(false);
   expect(lifecycleOf(OBJECT, null, joined).hibernates).toBe(false);

@@ -6,7 +6,7 @@ import { StateWriter } from "../../../../shared/util/state-writer.ts";
 
 const outcome = (result: unknown) => ({ index: 3, ordinal: 1, term: 2, schema: 2, result });
 
-test("a put's outcome is written without the general writer, within the same limit", () => {
+test("a put's result is serialised without StateWriter, under the same size limit", () => {
   const write = vi.spyOn(StateWriter.prototype, "write");
   onTestFinished(() => write.mockRestore());
   const put = outcome({ ok: true, results: [{ ok: true, ModifyIndex: 3 }] });
@@ -15,7 +15,7 @@ test("a put's outcome is written without the general writer, within the same lim
   expect(write).not.toHaveBeenCalled();
 });
 
-test("every outcome has the text that the general writer gives it", () => {
+test("outcomeToText produces the same text as StateWriter for any result", () => {
   const twice = {};
   const odd = [-0, Number.NaN, [undefined], [twice, twice], { $date: 1 }, JSON.parse('{"__proto__":1}')];
   const results = fc.anything({ withBigInt: true, withDate: true, withMap: true, withNullPrototype: true });
@@ -30,6 +30,6 @@ test.each([
   ["a named item", Object.assign([1], { a: 1 })],
   ["a hole", Object.assign(new Array(1), { a: 1 })],
   ["a class", new Error("a")],
-])("a result with %s is not kept", (_what, result) => {
+])("a result with %s is not stored for retries", (_what, result) => {
   expect(outcomeToText(outcome(result), 256)).toBeNull();
 });

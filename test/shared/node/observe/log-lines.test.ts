@@ -48,7 +48,7 @@ const applied = (ordinal: number, cmd = `SET x=${ordinal}`): NodeEvent["trace"] 
   cmd,
 });
 
-describe("the lab's lines, to the letter", () => {
+describe("the exact log lines of the lab", () => {
   test.each<[string, string, NodeEvent["trace"]]>([
     [
       "[Node B] Resumes from data/B (term 3, 1 entry)",
@@ -86,13 +86,13 @@ describe("the lab's lines, to the letter", () => {
         ],
       },
     ],
-  ])("%s", (line, id, trace) => {
+  ])("an event is logged as: %s", (line, id, trace) => {
     const log = logOf(id);
     log.report(0, trace);
     expect(log.lines).toEqual([line]);
   });
 
-  test("a candidacy has its line for every cause", () => {
+  test("the Candidate line is logged whatever caused the election", () => {
     const log = logOf("B");
     for (const cause of ["timeout", "peer-lost", "transfer"] as const) {
       log.report(0, { type: "candidate", term: 4, cause });
@@ -116,7 +116,7 @@ describe("the lab's lines, to the letter", () => {
     expect(verbose.lines.join("\n")).not.toMatch(/Candidate|Vote received|Timeout|Leader/);
   });
 
-  test("a follower's commit is its Apply line", () => {
+  test("a follower logs no separate line for a commit", () => {
     const log = logOf("A");
     log.report(0, committed(0, false));
     expect(log.lines).toEqual([]);
@@ -147,7 +147,7 @@ test("control characters are escaped, in text and in JSON", () => {
   expect(JSON.parse(json.lines[0]!)).toMatchObject({ event: "entry-applied", cmd });
 });
 
-test("a very long command does not make a very long line", () => {
+test("a very long command is truncated in the log line", () => {
   const log = logOf("A");
   log.report(0, applied(0, `SET x=${"y".repeat(1_000_000)}`));
   expect(log.lines[0]!.length).toBeLessThan(1100);
@@ -155,7 +155,7 @@ test("a very long command does not make a very long line", () => {
 });
 
 describe("--log json", () => {
-  test("one object a line: the event, its cause, its time and the line that text would have", () => {
+  test("--log json prints one object per line, with the event, cause, time and text", () => {
     const log = logOf("B", { format: "json" });
     log.report(5, { type: "candidate", term: 4, cause: "peer-lost" }, committed(7));
     expect(log.lines.map((line) => JSON.parse(line))).toEqual([
@@ -179,7 +179,7 @@ describe("--log json", () => {
     ]);
   });
 
-  test("a summary too", () => {
+  test("--log json also prints entry summaries as JSON", () => {
     const log = logOf("A", { format: "json" });
     for (let i = 0; i < 100; i++) log.report(i, applied(i));
     log.poll(1100);
@@ -188,13 +188,13 @@ describe("--log json", () => {
 });
 
 describe("lines of entries", () => {
-  test("are all shown while people can read them", () => {
+  test("every entry is logged while the rate is low", () => {
     const log = logOf("A");
     for (let i = 0; i < 200; i++) log.report(i * 51, appended(i, false), applied(i));
     expect(log.lines).toHaveLength(400);
   });
 
-  test("become one line a second when they come too fast, and come back", () => {
+  test("entry lines are summarised once a second at a high rate, and return when the rate drops", () => {
     const log = logOf("B");
     let ordinal = 0;
     const busyUntil = 5000;
@@ -215,7 +215,7 @@ describe("lines of entries", () => {
     expect(log.lines.at(-1)).toBe("[Leader B] Append log entry SET y=1");
   });
 
-  test("are counted to the last one when the node stops", () => {
+  test("a stopping node logs the summary of its remaining entries", () => {
     const log = logOf("A");
     for (let i = 0; i < 50; i++) log.report(10, applied(i));
     log.report(20, { type: "stopped" });
@@ -225,20 +225,20 @@ describe("lines of entries", () => {
     ]);
   });
 
-  test("never hold back other lines", () => {
+  test("summarising entry lines does not delay other log lines", () => {
     const log = logOf("A");
     for (let i = 0; i < 50; i++) log.report(0, applied(i));
     log.report(1, { type: "follows", term: 3, leader: "B" });
     expect(log.lines.at(-1)).toBe("[Node A] Follows B (term 3)");
   });
 
-  test("are all shown with --verbose", () => {
+  test("--verbose logs every entry at any rate", () => {
     const log = logOf("A", { verbose: true });
     for (let i = 0; i < 1000; i++) log.report(0, applied(i));
     expect(log.lines).toHaveLength(1000);
   });
 
-  test("are not even described while they are not shown", () => {
+  test("the text of a command is not computed if its log line is suppressed", () => {
     const log = logOf("A");
     let described = 0;
     for (let i = 0; i < 1000; i++) {
@@ -255,7 +255,7 @@ describe("lines of entries", () => {
   });
 });
 
-test("a refusal is said once a minute for each peer and reason, with --verbose always", () => {
+test("a rejected peer is logged once a minute per reason, or every time with --verbose", () => {
   const refused = (peer: string): NodeEvent["trace"] => ({
     type: "refused",
     peer,
@@ -277,7 +277,7 @@ function total(lines: readonly string[], what: string): number {
   return lines.reduce((sum, line) => sum + Number(new RegExp(`(\\d+) ${what}`).exec(line)?.[1] ?? 0), 0);
 }
 
-test("commands that are counted many at once make the lines that they make one by one", () => {
+test("counting commands in bulk produces the same log lines as reporting them one by one", () => {
   const group = fc.record({
     step: fc.constantFrom<EntryStep>("appended", "committed", "applied"),
     size: fc.integer({ min: 1, max: 60 }),
@@ -312,7 +312,7 @@ test("commands that are counted many at once make the lines that they make one b
   );
 });
 
-test("commands are counted at once as soon as they are too many to be read, and not before", () => {
+test("commands are counted in bulk only while entry lines are being summarised", () => {
   const log = logOf("B");
   expect(log.count("applied", 1, 0, false, 0)).toBe(false);
   log.report(0, ...Array.from({ length: 30 }, (_, at) => applied(at)));
@@ -324,7 +324,7 @@ test("commands are counted at once as soon as they are too many to be read, and 
 describe("late wake-ups", () => {
   const late = (lateMs: number): NodeEvent["trace"] => ({ type: "late-wake", lateMs });
 
-  test("get one line a minute, and their own line again after a minute without any", () => {
+  test("repeated late wake-ups are summarised once a minute, until a minute passes without one", () => {
     const log = logOf("A");
     for (let second = 0; second < 70; second++) log.report(1000 * second, late(300 - second));
     log.poll(120_000);
@@ -341,7 +341,7 @@ describe("late wake-ups", () => {
   test.each([
     [false, ["late-wake", "late-wakes", "stopped"]],
     [true, ["late-wake", "late-wake", "late-wake", "stopped"]],
-  ])("are not lost at a stop (verbose: %s)", (verbose, events) => {
+  ])("pending late wake-ups are logged when the node stops (verbose: %s)", (verbose, events) => {
     const log = logOf("A", { format: "json", verbose });
     log.report(0, late(200), late(200), late(200), { type: "stopped" });
     expect(log.lines.map((line) => JSON.parse(line).event)).toEqual(events);

@@ -3,7 +3,7 @@ import type { NodeEvent } from "../../../../shared/node/observe/events.ts";
 import { NodeReporter } from "../../../../shared/node/observe/node-reporter.ts";
 import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
 
-/** Who wants each command as an event gets it, and who only counts them is asked, whether or not the other is there. */
+/** The event listener and the entry counter each get committed commands, whether or not the other is configured. */
 
 const clock = { now: () => 7, wallTime: () => 0 };
 const entries = () => [
@@ -23,7 +23,7 @@ describe("a committed command", () => {
     ["is only counted, when the counter wants no more", true, true, 1, 0],
     ["is counted when there is no event listener", false, false, 1, 0],
     ["is an event when there is no counter", true, null, 0, 1],
-  ])("%s", (_name, listens, answer, asked, told) => {
+  ])("a committed command %s", (_name, listens, answer, asked, told) => {
     const counted: unknown[] = [];
     const events: NodeEvent[] = [];
     const reporter = new NodeReporter(

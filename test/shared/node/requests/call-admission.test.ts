@@ -21,12 +21,12 @@ function withCalls(untils: readonly number[]): AppliedCalls {
 const codeOf = (until: number, calls: Parameters<typeof callRefusal>[1], current = NOW) =>
   callRefusal({ id: "new", until }, calls, { applied: NOW, current })?.code;
 
-test("only the applied log's time makes a call expire without an entry", () => {
+test("a call is rejected as expired before it is appended only by the applied log's time, not the wall clock", () => {
   expect(codeOf(NOW - 1, withCalls([]))).toBe("call-expired");
   expect(codeOf(NOW, withCalls([]), NOW + DAY_MS)).toBeUndefined();
 });
 
-test("calls that are dated far ahead are bounded, and never crowd others out", () => {
+test("calls with a far-future expiry are limited in number, and never crowd out other calls", () => {
   expect(codeOf(NOW + DAY_MS, withCalls(Array(999).fill(NOW + DAY_MS)))).toBeUndefined();
   const crowded = withCalls(Array(1000).fill(NOW + DAY_MS));
   expect([codeOf(NOW + DAY_MS, crowded), codeOf(NOW + 15_000, crowded)]).toEqual([
@@ -35,13 +35,13 @@ test("calls that are dated far ahead are bounded, and never crowd others out", (
   ]);
 });
 
-test("a call that is dated far ahead keeps no other id alive", () => {
+test("a call with a far-future expiry does not delay the expiry of other call ids", () => {
   const calls = withCalls([NOW + 1, NOW + DAY_MS, NOW + 2]);
   calls.takeChanges(NOW + 3, 0);
   expect(["0", "1", "2"].map((id) => calls.indexOf(id))).toEqual([undefined, 1, undefined]);
 });
 
-test("a full table refuses calls until its ids have expired, also if no entry has been applied since", () => {
+test("a full table of call ids rejects calls until its ids expire, even if no entry is applied meanwhile", () => {
   const full = { size: 500_000, countBeyond: (time: number) => (time <= NOW ? 500_000 : 0) };
   expect([codeOf(NOW + 9000, full), codeOf(NOW + 9000, full, NOW + 1)]).toEqual(["overloaded", undefined]);
 });

@@ -5,12 +5,12 @@ import { SequenceMap } from "../../../../shared/node/requests/sequence-map.ts";
 
 // The loops use node:assert, because half a million calls of `expect` take seconds.
 
-/** What of it can be seen. */
+/** Returns the observable state of the map. */
 function shown<Value>(map: SequenceMap<Value>): unknown {
   return { size: map.size, lowest: map.lowest, values: map.select(() => true) };
 }
 
-test("holds what a Map would hold", () => {
+test("SequenceMap behaves like a Map under random operations", () => {
   // A few numbers that share their low bits with others, beside numbers in a row.
   const sequence = fc.oneof(
     fc.integer({ min: 0, max: 200 }),
@@ -74,11 +74,11 @@ test("after bursts of 10,000 sequences are added and taken, a new one is found",
   expect(shown(map)).toEqual({ size: 1, lowest: 7, values: [1] });
 });
 
-test("refuses numbers that are not sequences", () => {
+test("SequenceMap rejects negative sequence numbers", () => {
   expect(() => new SequenceMap().set(-1, 0)).toThrow("sequences are not negative");
 });
 
-test("taking the first of many consecutive sequences looks at few others", () => {
+test("taking the lowest of many consecutive sequence numbers probes only a few slots", () => {
   const looks = vi.spyOn(Math, "imul");
   const map = new SequenceMap<number>();
   for (let sequence = 0; sequence < 16_000; sequence++) map.set(sequence, sequence);

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { UnappliedCommands } from "../../../../shared/node/requests/unapplied-commands.ts";
 
-test("a command is found by all of its origin until it is applied", () => {
+test("an unapplied command is found by its node, boot and sequence number until it is applied", () => {
   const unapplied = new UnappliedCommands();
   unapplied.add({ node: "A", boot: 1, sequence: 1 }, 10);
   unapplied.add({ node: "B", boot: 1, sequence: 1 }, 11);
@@ -19,7 +19,7 @@ test("a command is found by all of its origin until it is applied", () => {
   expect(unapplied.indexOf({ node: "A", boot: 1, sequence: 2 })).toBe(13);
 });
 
-test("boots come and go, and what waits of each is still found", () => {
+test("unapplied commands are still found while many boots come and go", () => {
   const unapplied = new UnappliedCommands();
   for (let boot = 1; boot <= 100; boot++) {
     unapplied.add({ node: "A", boot, sequence: 7 }, boot);

@@ -10,15 +10,18 @@ function sizes(size: PartSize, bytesPerMs: number, roundTripMs: number): number[
   });
 }
 
-test.each([1, 200])("on a fast link with a round trip of %i ms the fifth part is full", (roundTripMs) => {
-  expect(sizes(new PartSize(), 100_000, roundTripMs).indexOf(MAX_PART_BYTES)).toBe(4);
-});
+test.each([1, 200])(
+  "on a fast link with a round trip of %i ms, the fifth snapshot part has the maximum size",
+  (roundTripMs) => {
+    expect(sizes(new PartSize(), 100_000, roundTripMs).indexOf(MAX_PART_BYTES)).toBe(4);
+  },
+);
 
-test("at 2 Mbit/s no part holds a heartbeat up for long", () => {
+test("at 2 Mbit/s, snapshot parts stay small enough not to delay heartbeats for long", () => {
   expect(Math.max(...sizes(new PartSize(), 250, 1))).toBe(32 << 10);
 });
 
-test("the size follows a link that becomes slow, and one whose round trip grows", () => {
+test("the snapshot part size adapts when the link slows down or its round trip grows", () => {
   const size = new PartSize();
   sizes(size, 100_000, 1);
   expect(sizes(size, 250, 1).at(-1)).toBeLessThanOrEqual(32 << 10);

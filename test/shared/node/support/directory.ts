@@ -6,7 +6,7 @@ import { AUTOMATIC_LEVEL, FIRST_LEVEL } from "../../../../shared/raft/level.ts";
 import type { Configuration } from "../../../../shared/raft/types.ts";
 import { addressOf } from "./machine.ts";
 
-/** Node N's view of who is who. */
+/** Overrides for node N's peer directory. */
 
 export type Overrides = Partial<Omit<DirectoryOptions, "peers">>;
 
@@ -28,7 +28,7 @@ export function directoryOf(peers: readonly ListedPeer[], overrides: Overrides =
   });
 }
 
-/** How a node introduces itself, in no cluster and with nothing to say of its list. */
+/** Returns the introduction of a node that has no cluster and announces no cluster size. */
 export function introduction(id: string, rest: Partial<Introduction> = {}): Introduction {
   return { version: FIRST_LEVEL, level: AUTOMATIC_LEVEL, clusterId: null, id, storeId: storeOf(id), ...rest };
 }

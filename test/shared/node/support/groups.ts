@@ -26,7 +26,7 @@ export class Group extends World {
     this.registers = registers;
   }
 
-  /** All have written their first entry, and nothing else. */
+  /** Starts a group whose members have written only their first entry. */
   static async start(registers: Registers, options: Partial<NodeOptions> = {}): Promise<Group> {
     const group = new Group(registers);
     for (const machine of group.machines) {
@@ -80,7 +80,7 @@ export class Group extends World {
     return this.registers.before((await this.execute(this.registers.swap(key, value), at, call)).result);
   }
 
-  /** Waits until all that run have applied all, and are quiet. */
+  /** Waits until all running members have applied every entry and are quiet. */
   async settle(): Promise<void> {
     for (const machine of this.machines) if (machine.isUp) await this.answer(machine.read());
     await rest(this);

@@ -36,24 +36,24 @@ export interface Surroundings {
   post(rpc: Rpc, settle: (end: End) => void): void;
 }
 
-/** What a turn of the node loop takes: that it is not nothing keeps a loop that never rests from hanging a test. */
+/** The virtual duration of a loop turn. It is above zero so that a busy loop cannot hang a test. */
 const turnMs = 0.01;
 
 /** A computer with one node on it, whose disk outlives its crashes. */
 export class Machine {
   readonly id: string;
-  /** Changed while it is down: the machine moves. */
+  /** Change it while the machine is down to move the machine. */
   address: string;
-  /** Where its next start says that it is; null: at its address. */
+  /** The addresses that the node announces after its next start; null for `address`. */
   announced: readonly string[] | null = null;
-  /** What its next start takes for its address before a peer has called; null: its address. */
+  /** The address that the node assumes for itself until a peer has called; null for `address`. */
   guessed: string | null = null;
-  /** Whom its next start lists. */
+  /** The peer list for the next start. */
   peers: readonly string[];
   /** Whether its list of peers names their ids too. */
   listsIds = false;
   readonly timings: Timings;
-  /** Of its next start. */
+  /** Takes effect at the next start. */
   maxWaitingBytes: number | undefined;
   limits: Partial<RaftLimits> = {};
   /** As on Node. */
@@ -63,22 +63,22 @@ export class Machine {
   /** Makes the state machine of its next start; null: the key-value store. */
   program: (() => StateMachine) | null = null;
   compaction: Partial<CompactionLimits> | undefined;
-  /** Of its next start: it is to come into the cluster of its peers. */
+  /** If set, the node joins the cluster of its peers at its next start. */
   joins: JoinOptions | undefined;
   /** Further options of its next start. */
   options: Partial<NodeOptions> = {};
-  /** The last one that it has reported. */
+  /** The last alarm reason that the node has reported. */
   alarmReason: AlarmReason | null = null;
   /** What happened since the test last cleared it. */
   events: Trace[] = [];
-  /** What it was asked to count, and whether it does, instead of hearing of each. */
+  /** The calls of the entry counter. If `countsEntries` is true, they replace the events of single entries. */
   counted: { step: EntryStep; count: number; ordinal: number; leader: boolean }[] = [];
   countsEntries = false;
-  /** Why the node has given up; null while it has not. */
+  /** The node's fatal error, or null. */
   fatal: unknown = null;
   turns = 0;
   syncMs = 0.5;
-  /** What turns have taken beyond that, by this machine's clock: a test adds to it in the midst of one. */
+  /** Extra time on this machine's clock. A test increases it during a turn to simulate slow work. */
   workedMs = 0;
   /** The clock on the wall moves by so much whenever it is read. */
   wallStepMs = 0;
@@ -90,7 +90,7 @@ export class Machine {
   readonly #world: Surroundings;
   #node: RaftNode | null = null;
   #store = new KeyValueStore();
-  /** Of the process: what an earlier one still had under way does nothing any more. */
+  /** Identifies the current process, so that pending callbacks of an earlier process do nothing. */
   #boot = 0;
   #timer = 0;
   #opening = false;
@@ -205,13 +205,13 @@ export class Machine {
     for (const run of stopped?.due ?? []) run();
   }
 
-  /** Something comes in from outside, at once or when this machine runs again. */
+  /** Runs `take` for an incoming event at once, or when the paused machine resumes. */
   arrive(take: () => void): void {
     if (this.#stopped) this.#stopped.arrived.push(take);
     else take();
   }
 
-  /** One exchange of a peer; no answer to a call that a crash has overtaken. */
+  /** Handles a peer's RPC. Resolves with null if the machine crashed meanwhile. */
   async receive(body: string): Promise<TransportReply | null> {
     const boot = this.#boot;
     const reply = await this.node.exchange(body);
@@ -309,7 +309,7 @@ export class Machine {
     );
   }
 
-  /** Every member has a name, in the configuration that governs here. */
+  /** True if the node has a cluster and its current configuration has no open slot. */
   get knowsAll(): boolean {
     return this.raft.clusterId !== null && this.raft.peers.every(({ id }) => id !== null);
   }

@@ -4,7 +4,7 @@ import { cluster } from "./world.ts";
 
 export const isQuiet = (machine: Machine): boolean => machine.isUp && machine.node.isQuiet;
 
-/** Machines that fell silent a minute ago. */
+/** Returns a cluster that went quiet a minute ago. */
 export async function quietCluster(ids?: readonly string[], options: WorldOptions = {}): Promise<World> {
   const world = await cluster(ids, { ...options, limits: { quiesceAfterMs: 2000 } });
   await world.until(() => world.machines.every(isQuiet));

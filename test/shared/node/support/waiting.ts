@@ -26,7 +26,7 @@ export class Waiting<Value> {
     return this.#settled.value;
   }
 
-  /** Throws unless it was rejected with one of ours. */
+  /** Returns the rejection. Throws unless the promise was rejected with a RaftLiteError. */
   get error(): RaftLiteError {
     if (this.#settled === null) throw new Error("still pending");
     if (!("error" in this.#settled)) throw new Error(`not refused: ${JSON.stringify(this.#settled.value)}`);
@@ -39,7 +39,7 @@ export class Waiting<Value> {
   }
 }
 
-/** Everything that needs no time has happened. */
+/** Resolves when all pending promise callbacks have run. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

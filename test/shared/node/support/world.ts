@@ -25,7 +25,7 @@ export interface WorldOptions {
   readonly seed?: number;
   /** By id; where there are none, the defaults. */
   readonly timings?: Partial<Record<string, Timings>> | undefined;
-  /** Of all. */
+  /** Applies to all machines. */
   readonly limits?: Partial<RaftLimits>;
   readonly compaction?: Partial<CompactionLimits>;
 }
@@ -100,7 +100,7 @@ export class World implements Surroundings {
     }
   }
 
-  /** Waits for an answer; throws the error that it is. */
+  /** Advances virtual time until `waiting` settles. Returns its value or throws its error. */
   async answer<Value>(waiting: Waiting<Value>, limitMs = generousMs): Promise<Value> {
     await this.until(() => !waiting.isPending, limitMs);
     return waiting.value;
@@ -152,7 +152,7 @@ export class World implements Surroundings {
       return;
     }
     const delayMs = latencyMs + (fate === "arrives" ? 0 : fate.afterMs);
-    // Of a call that was given up the end never arrives.
+    // An RPC that is slower than its timeout never arrives.
     if (delayMs > timeoutMs) return;
     this.scheduler.after(delayMs, () => {
       if (to === undefined || !to.isUp) return fail("refused");

@@ -26,7 +26,7 @@ const MESSAGES: readonly NodeMessage[] = [
 ];
 
 test.each([{}, { time: 0 }, { time: 9, checksum: 2 ** 32 - 1 }])(
-  "a fingerprint with %j arrives in both encodings",
+  "a fingerprint with %j round-trips in both wire encodings",
   (known) => {
     const messages = MESSAGES.map((message) => ({
       ...message,

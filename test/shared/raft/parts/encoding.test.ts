@@ -46,7 +46,7 @@ const events: RaftEvent[] = [
 ];
 
 describe.each(Object.entries(makers))("a %s", (_role, make) => {
-  test.each(events)("and its clone are independent, and react alike: $type", (event) => {
+  test.each(events)("a core and its clone are independent, and handle a $type event identically", (event) => {
     const node = make();
     const copy = node.core.clone();
     const before = node.core.encode();
@@ -61,7 +61,7 @@ describe.each(Object.entries(makers))("a %s", (_role, make) => {
     expect(node.core.hash()).toBe(copy.hash());
   });
 
-  test("is the same text at any other time, and another text after another history", () => {
+  test("cores with the same history have the same encoding, and a different history changes it", () => {
     const [one, other] = [make(), make()];
     expect(one.core.encode()).toBe(other.core.encode());
     other.core.step({ type: "unreachable", peer: "nobody" }, other.now + 1);
@@ -69,7 +69,7 @@ describe.each(Object.entries(makers))("a %s", (_role, make) => {
   });
 });
 
-test("two runs with the same events are equal to the byte, work included", () => {
+test("two cores that get the same events produce byte-identical state and work", () => {
   const run = () => {
     const node = new Solo({ seed: 5 });
     const texts: string[] = [];
@@ -93,7 +93,7 @@ test("times are encoded relative to now", () => {
   expect(at(12_345)).toBe(at(0));
 });
 
-test("the order in which votes came in makes no difference", () => {
+test("the order in which votes arrived does not affect the encoded state", () => {
   const after = (...ids: string[]) => {
     const node = new Solo({ peers: ["A", "B", "C", "D", "E", "F"] });
     node.timeout();
@@ -103,7 +103,7 @@ test("the order in which votes came in makes no difference", () => {
   expect(after("A", "B")).toBe(after("B", "A"));
 });
 
-test("a hash has 53 bits, and texts that differ little differ in it", () => {
+test("hashText returns 53-bit hashes that differ for similar texts", () => {
   const hashes = new Set<number>();
   for (let i = 0; i < 20_000; i++) {
     const hash = hashText(`{"term":${i},"vote":${i % 3}}`);

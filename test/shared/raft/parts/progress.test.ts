@@ -25,7 +25,7 @@ const replicate = (matchIndex = 9): Progress => {
 };
 
 describe("while probing", () => {
-  test("one message is out at a time", () => {
+  test("in probe state, only one message is in flight", () => {
     const progress = probe();
     expect(windowIsOpen(progress, window)).toBe(true);
     recordSent(progress, 12, 5, 1);
@@ -44,16 +44,19 @@ describe("while probing", () => {
     [10, 0, 8, 3, null],
     [10, 0, 12, 3, null],
     [10, 9, 9, 3, null],
-  ])("next %i, match %i: a refusal of %i with hint %i", (next, match, rejected, hint, expected) => {
-    const progress = probe(next, match);
-    progress.paused = true;
-    expect(recordRejected(progress, rejected, hint)).toBe(expected !== null);
-    expect(progress).toMatchObject({
-      nextIndex: expected ?? next,
-      paused: expected === null,
-      state: "probe",
-    });
-  });
+  ])(
+    "a probe backtracks on a rejection unless it is stale (next %i, match %i, rejected %i, hint %i)",
+    (next, match, rejected, hint, expected) => {
+      const progress = probe(next, match);
+      progress.paused = true;
+      expect(recordRejected(progress, rejected, hint)).toBe(expected !== null);
+      expect(progress).toMatchObject({
+        nextIndex: expected ?? next,
+        paused: expected === null,
+        state: "probe",
+      });
+    },
+  );
 
   test.each([
     [10, 0, 12, "replicate", 13],
@@ -62,15 +65,18 @@ describe("while probing", () => {
     [10, 4, 4, "probe", 10],
     [10, 9, 9, "replicate", 10],
     [10, 4, 2, "probe", 10],
-  ])("next %i, match %i: an acknowledgement of %i leads to %s", (next, match, acked, state, expected) => {
-    const progress = probe(next, match);
-    acknowledged(progress, acked, 1);
-    expect(progress).toMatchObject({ state, nextIndex: expected });
-  });
+  ])(
+    "a probe at next %i, match %i that gets an acknowledgement of %i ends in state %s",
+    (next, match, acked, state, expected) => {
+      const progress = probe(next, match);
+      acknowledged(progress, acked, 1);
+      expect(progress).toMatchObject({ state, nextIndex: expected });
+    },
+  );
 });
 
 describe("while replicating", () => {
-  test("messages go ahead until the window is full", () => {
+  test("in replicate state, messages are sent until the in-flight window is full", () => {
     const progress = replicate();
     for (const last of [10, 11, 12]) {
       expect(windowIsOpen(progress, window)).toBe(true);
@@ -82,13 +88,13 @@ describe("while replicating", () => {
     expect(progress).toMatchObject({ nextIndex: 13, matchIndex: 10 });
   });
 
-  test("a pipelined follower's window has sixteen times the messages", () => {
+  test("a pipelined follower's in-flight window holds sixteen times as many messages", () => {
     const progress = replicate();
     while (windowIsOpen(progress, window, true)) recordSent(progress, progress.nextIndex, 1, 1);
     expect(progress.inflight).toHaveLength(16 * window.maxInflightMessages);
   });
 
-  test("a window of bytes closes when it is filled or overfilled", () => {
+  test("the in-flight window closes when its byte limit is reached or exceeded", () => {
     const progress = replicate();
     recordSent(progress, 10, 99, 1);
     expect(windowIsOpen(progress, window)).toBe(true);
@@ -98,7 +104,7 @@ describe("while replicating", () => {
     expect(windowIsOpen(progress, window)).toBe(true);
   });
 
-  test("the window's bytes are halved by a loss, as those of a message are", () => {
+  test("a loss halves the byte limit of the in-flight window", () => {
     const progress = replicate();
     recordLost(progress);
     acknowledged(progress, 9, 1);
@@ -109,7 +115,7 @@ describe("while replicating", () => {
   });
 
   test.each([0, Number.POSITIVE_INFINITY])(
-    "the window is whole with messages of at most %d bytes",
+    "the in-flight window keeps its full size if messages are configured to at most %d bytes",
     (maxBytes) => {
       const progress = { ...replicate(), maxBytes };
       recordSent(progress, 10, 99, 1);
@@ -117,7 +123,7 @@ describe("while replicating", () => {
     },
   );
 
-  test("a message of unknown size is alone, and its acknowledgement says where to go on", () => {
+  test("a message of unknown size is sent alone, and its acknowledgement sets nextIndex", () => {
     const progress = replicate();
     recordSent(progress, 50, undefined, 1);
     expect(windowIsOpen(progress, window)).toBe(false);
@@ -128,13 +134,13 @@ describe("while replicating", () => {
     expect(progress.nextIndex).toBe(21);
   });
 
-  test("an acknowledgement beyond what was sent moves on from there", () => {
+  test("an acknowledgement beyond the sent entries advances matchIndex and nextIndex", () => {
     const progress = replicate();
     acknowledged(progress, 30, 1);
     expect(progress).toMatchObject({ matchIndex: 30, nextIndex: 31 });
   });
 
-  test("one rejection returns it to probing, after the match index", () => {
+  test("one rejection returns a follower to probe state, above its match index", () => {
     const progress = replicate();
     recordSent(progress, 20, 1, 1);
     recordSent(progress, 30, 1, 1);
@@ -155,7 +161,7 @@ describe("while replicating", () => {
   });
 });
 
-test("a message for a slow link is halved with every loss, down to a floor, and grows again with what arrives", () => {
+test("the message size limit halves with each loss, down to a minimum, and grows again with acknowledgements", () => {
   const progress = replicate();
   const sizes = Array.from({ length: 8 }, () => {
     recordSent(progress, progress.nextIndex, 1, 1);
@@ -170,7 +176,7 @@ test("a message for a slow link is halved with every loss, down to a floor, and 
   expect(grown).toEqual([32, 64, 128, 256, 512, 1024, 1024, 1024]);
 });
 
-test("a loss makes no message larger, however small the limit", () => {
+test("a loss never raises a message size limit that is already below the minimum", () => {
   const progress = createProgress("A", 1, 0, 100);
   recordLost(progress);
   expect(progress.maxBytes).toBe(100);
@@ -195,7 +201,7 @@ test("the time without progress is counted from the first message and from every
 });
 
 /** A follower that holds what the leader's messages brought, over a network that loses, repeats and reorders. */
-test("with lost and reordered messages, progress never passes the follower, and reaches it once they get through", () => {
+test("progress never overestimates the follower under loss and reordering, and converges once messages arrive", () => {
   const event = fc.record({
     kind: fc.constantFrom("send", "send", "deliver", "deliver", "answer", "answer", "lose", "lost", "beat"),
     pick: fc.nat(5),

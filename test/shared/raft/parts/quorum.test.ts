@@ -29,7 +29,7 @@ test.each([
   [5, 3],
   [6, 4],
   [7, 4],
-])("of %i nodes %i must agree", (size, quorum) => {
+])("the quorum of %i nodes is %i", (size, quorum) => {
   const ids = names.slice(0, size);
   const result = (agreed: number) =>
     voteResult(configurationOf(ids), { granted: ids.slice(0, agreed), refused: [] });
@@ -57,11 +57,11 @@ describe("an election", () => {
     ["the same one twice", ["A", "A"], [], "pending"],
     ["non-members", ["A", "X", "Y"], [], "pending"],
     ["refusals of non-members", ["A"], ["X", "Y"], "pending"],
-  ] as const)("with %s", (_how, granted, refused, result) => {
+  ] as const)("votes among three nodes are tallied correctly: %s", (_how, granted, refused, result) => {
     expect(voteResult(configurationOf(["A", "B", "C"]), { granted, refused })).toBe(result);
   });
 
-  test("is won, lost or open exactly as counting every outcome says", () => {
+  test("voteResult agrees with a direct count for any set of votes", () => {
     fc.assert(
       fc.property(
         sizes,
@@ -91,7 +91,7 @@ test.each([
   [[9, 7], 1, 7],
   [[9, 7], 2, 0],
   [[9], 1, 0],
-])("members that hold up to %j and %i open slots commit up to %i", (held, open, committed) => {
+])("match indexes %j with %i open slots give the commit index %i", (held, open, committed) => {
   const configuration = configurationOf(names.slice(0, held.length), names.slice(0, open));
   expect(quorumValue(configuration, (id) => held[names.indexOf(id)] ?? 0, 0)).toBe(committed);
 });
@@ -109,7 +109,7 @@ test("the committed index is the highest that a quorum holds", () => {
   );
 });
 
-test("an open slot counts for what the caller says", () => {
+test("quorumValue uses the caller's default value for open slots", () => {
   const configuration = configurationOf(["A"], ["b", "c"]);
   expect(quorumValue(configuration, () => 7, 0)).toBe(0);
   expect(quorumValue(configuration, () => 7, Number.POSITIVE_INFINITY)).toBe(Number.POSITIVE_INFINITY);

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { draw, seedRandom } from "../../../../shared/raft/random.ts";
 
 test.each([0, 1, -1, 2 ** 31, 2 ** 32, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER])(
-  "a seed of %i runs on",
+  "the seed %i produces a usable sequence of numbers in [0, 1)",
   (seed) => {
     let state = seedRandom(seed);
     const seen = new Set<number>();
@@ -17,13 +17,13 @@ test.each([0, 1, -1, 2 ** 31, 2 ** 32, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER])(
   },
 );
 
-test("the same state gives the same number, and nothing else does", () => {
+test("the same generator state gives the same number, and the next state a different one", () => {
   const state = seedRandom(7);
   expect(draw(state)).toEqual(draw(state));
   expect(draw(draw(state).state).value).not.toBe(draw(state).value);
 });
 
-test("numbers are spread evenly", () => {
+test("random numbers are uniformly distributed", () => {
   const counts = new Array<number>(10).fill(0);
   let state = seedRandom(42);
   for (let i = 0; i < 100_000; i++) {

@@ -31,7 +31,7 @@ const change = fc.oneof(
   { weight: 1, arbitrary: fc.record({ cut: fc.nat(5) }) },
 );
 
-test("appending and cutting leave what a list would hold", () => {
+test("TermLog matches a plain list under random appends and truncations", () => {
   fc.assert(
     fc.property(risingTerms, fc.array(change, { maxLength: 30 }), (start, changes) => {
       // Restored: the sizes of these are not known.
@@ -61,19 +61,19 @@ test("appending and cutting leave what a list would hold", () => {
   );
 });
 
-test("there is a term before the first entry and none past the last", () => {
+test("termAt returns 0 for index 0, and undefined outside the log", () => {
   const log = logOf([1, 1, 3]);
   expect([0, 1, 2, 3, 4, -1].map((index) => termAt(log, index))).toEqual([0, 1, 1, 3, undefined, undefined]);
 });
 
-test("the log is contiguous and its terms never fall", () => {
+test("appendEntry rejects a gap or a decreasing term", () => {
   const log = logOf([1, 3]);
   const entry = { kind: "command", size: 1 } as const;
   expect(() => appendEntry(log, { ...entry, index: 4, term: 3 })).toThrow("log is contiguous");
   expect(() => appendEntry(log, { ...entry, index: 3, term: 2 })).toThrow("terms never fall along the log");
 });
 
-test("what is cut off is not durable any more", () => {
+test("truncating the log lowers its durable index", () => {
   const log = createTermLog([{ term: 1, first: 1 }], 0, 5);
   expect(log.durableIndex).toBe(5);
   truncateFrom(log, 3);
@@ -82,7 +82,7 @@ test("what is cut off is not durable any more", () => {
   expect(log.durableIndex).toBe(2);
 });
 
-test("sizes are kept for the newest entries, far more than a window holds", () => {
+test("entry sizes are kept only for the newest entries, but for far more than an in-flight window", () => {
   const log = createTermLog([], 0, 0);
   const entries = 50_000;
   for (let index = 1; index <= entries; index++)
@@ -96,7 +96,7 @@ test("sizes are kept for the newest entries, far more than a window holds", () =
   expect(bytesOf(log, { first: 10, last: 10 })).toBe(7);
 });
 
-describe("the place where logs may still agree", () => {
+describe("findConflictByTerm", () => {
   test.each([
     // own terms, asked index and term, answer
     [[1, 1, 4, 4, 5, 5, 6, 6, 6], 9, 6, 9],
@@ -107,11 +107,14 @@ describe("the place where logs may still agree", () => {
     [[2, 2], 2, 1, 0],
     [[], 5, 3, 0],
     [[1], 0, 0, 0],
-  ] as const)("in %j for %i@%i is %i", (terms, index, term, agreed) => {
-    expect(findConflictByTerm(logOf(terms), index, term)).toBe(agreed);
-  });
+  ] as const)(
+    "findConflictByTerm in the log %j for index %i and term %i returns %i",
+    (terms, index, term, agreed) => {
+      expect(findConflictByTerm(logOf(terms), index, term)).toBe(agreed);
+    },
+  );
 
-  test("is the last one at or before the index whose term is not above the other's", () => {
+  test("findConflictByTerm returns the last index, up to the given one, whose term is not above the given term", () => {
     fc.assert(
       fc.property(risingTerms, fc.nat(15), fc.nat(15), (terms, index, term) => {
         let expected = Math.min(index, terms.length);
@@ -121,7 +124,7 @@ describe("the place where logs may still agree", () => {
     );
   });
 
-  test("is never behind the last entry that two logs share", () => {
+  test("findConflictByTerm never goes back past the last entry that two logs share", () => {
     fc.assert(
       fc.property(risingTerms, risingTerms, risingTerms, (common, mine, theirs) => {
         const base = common.at(-1) ?? 0;
@@ -143,6 +146,9 @@ test.each([
   [[1, 2], 1, 9, false],
   [[1, 2], 3, 1, true],
   [[], 0, 0, true],
-] as const)("log %j finds last entry term %i index %i up to date: %s", (terms, term, index, upToDate) => {
-  expect(isUpToDate(logOf(terms), term, index)).toBe(upToDate);
-});
+] as const)(
+  "against the log %j, a last entry of term %i and index %i is up to date: %s",
+  (terms, term, index, upToDate) => {
+    expect(isUpToDate(logOf(terms), term, index)).toBe(upToDate);
+  },
+);

@@ -54,7 +54,7 @@ test("an empty node votes for its listed peers, and for no unknown node", () => 
   }
 });
 
-test("an empty node votes for an unknown node that has a log: that log says who votes", () => {
+test("a node with an empty log votes for an unknown candidate that has a log, since that log defines the voters", () => {
   const work = empty(null).receive(requestVote("A", 1, [1, 1]));
   expect(held(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: true }]);
 });
@@ -67,7 +67,7 @@ const founded = (clusterId: string, term: number): Entry => ({
   configuration: { ...configurationOf(["N", "A", "B"]), clusterId },
 });
 
-test("a log with a client's entry is replaced by no other founding: the leader said that its first entry is committed", () => {
+test("a log with a client's entry and a committed first entry is not replaced by a rival cluster's log", () => {
   const node = new Solo({ log: [] });
   const work = node.receive(append("A", 1, [0, 0], [founded("mine", 1), entry(2, 1)], { leaderCommit: 1 }));
   expect(work.commit).toEqual({ first: 1, last: 1 });
@@ -76,7 +76,7 @@ test("a log with a client's entry is replaced by no other founding: the leader s
   expect(node.view).toMatchObject({ lastIndex: 2, configuration: { clusterId: "mine" } });
 });
 
-test("another founding of the same term is replaced as a whole while nothing is committed", () => {
+test("an uncommitted log is replaced entirely by a rival founding entry, even one of the same term", () => {
   const node = new Solo({ log: [] });
   node.receive(append("A", 1, [0, 0], [founded("mine", 1), entry(2, 1, "noop"), entry(3, 1, "noop")]));
   const refused = node.receive(append("B", 2, [1, 1], [], { logClusterId: "theirs" }));
@@ -87,7 +87,7 @@ test("another founding of the same term is replaced as a whole while nothing is 
   expect(node.view).toMatchObject({ lastIndex: 1, configuration: { clusterId: "theirs" } });
 });
 
-test("a founding that is committed is never replaced", () => {
+test("a committed founding entry is never replaced", () => {
   const node = new Solo({ log: [] });
   node.receive(append("A", 1, [0, 0], [founded("mine", 1)], { leaderCommit: 1 }));
   const before = node.core.encode();
@@ -103,13 +103,13 @@ test("the first leader's first entry names the cluster and its members", () => {
   expect(names(node)).toEqual(["N", "A", null]);
 });
 
-test("what was discovered counts only while the log has no configuration", () => {
+test("a discovered configuration is ignored once the log has a configuration", () => {
   const node = founder(["b"]);
   node.step({ type: "discovered", configuration: configurationOf(["N", "X", "Y"]) });
   expect(names(node)).toEqual(["N", "A", null]);
 });
 
-test("an open slot counts in the size and never agrees", () => {
+test("an open slot counts towards the cluster size, but never towards a majority", () => {
   const node = empty(configurationOf(["N", "A", "B"], ["c", "d"]));
   node.timeout();
   node.receive(preVoteReply("A", 1, true));
@@ -127,17 +127,20 @@ test("an open slot counts in the size and never agrees", () => {
 test.each([
   [0, "Candidate"],
   [1, "Leader"],
-])("with commit index %i, two votes of three members and two open slots make a %s", (leaderCommit, role) => {
-  const node = empty(null);
-  const first = configurationEntry(1, 1, configurationOf(["N", "A", "B"], ["c", "d"]));
-  node.receive(append("A", 1, [0, 0], [first], { leaderCommit }));
-  node.persist();
-  node.timeout();
-  node.receive(preVoteReply("A", 2, true), preVoteReply("B", 2, true));
-  node.persist();
-  node.receive(voteReply("B", 2, true));
-  expect(node.view.role).toBe(role);
-});
+])(
+  "with commit index %i, a node with two votes among three members and two open slots is a %s",
+  (leaderCommit, role) => {
+    const node = empty(null);
+    const first = configurationEntry(1, 1, configurationOf(["N", "A", "B"], ["c", "d"]));
+    node.receive(append("A", 1, [0, 0], [first], { leaderCommit }));
+    node.persist();
+    node.timeout();
+    node.receive(preVoteReply("A", 2, true), preVoteReply("B", 2, true));
+    node.persist();
+    node.receive(voteReply("B", 2, true));
+    expect(node.view.role).toBe(role);
+  },
+);
 
 test("a claim fills the slot listed under the member's address, or the first open one", () => {
   const node = founder(["http://B", "http://C"].map((url) => url.replace("http://", "")));
@@ -163,7 +166,7 @@ function leaderOf(node: Solo): Solo {
   return node;
 }
 
-test("the claimed member is sent entries at once and counts at once", () => {
+test("a member that claims an open slot gets entries and counts towards commits at once", () => {
   const node = founder(["B"]);
   const work = node.step(claim("B"));
   expect(sent(work, "AppendEntries").map(({ to }) => to)).toEqual(["A", "B"]);
@@ -171,7 +174,7 @@ test("the claimed member is sent entries at once and counts at once", () => {
   expect(node.receive(ack("B", 1, 2)).commit).toEqual({ first: 2, last: 2 });
 });
 
-test("no claim before an entry of the own term is committed, though the configuration long is (rule 7)", () => {
+test("a leader fills no open slot before it has committed an entry of its own term (rule 7)", () => {
   const node = founder(["B"]);
   for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();
   node.timeout();
@@ -192,7 +195,7 @@ test.each([
   ["of the leader itself", () => founder(["B"]), "N"],
   ["when no slot is open", () => leader(), "C"],
   ["at a follower", () => new Solo(), "B"],
-])("no claim %s", (_when, make, id) => {
+])("a leader rejects a slot claim %s", (_when, make, id) => {
   const node = make();
   const { lastIndex } = node.view;
   node.step(claim(id));
@@ -200,7 +203,7 @@ test.each([
   expect(node.view.lastIndex).toBe(lastIndex);
 });
 
-test("one change at a time (rule 8)", () => {
+test("a leader makes only one membership change at a time (rule 8)", () => {
   const node = founder(["B", "C"].slice(0, 1));
   node.step(claim("B"));
   node.step(claim("C"));
@@ -225,7 +228,7 @@ test("a configuration is in effect on append, and is rolled back with its entry"
   expect(node.view.configurationIndex).toBe(1);
 });
 
-test("when the whole log is replaced, its configuration goes and the discovered one applies again", () => {
+test("when the whole log is replaced, the discovered configuration applies again", () => {
   const node = empty(configurationOf(["N", "A"]));
   const mine = {
     index: 1,

@@ -3,7 +3,7 @@ import { ack } from "../support/messages.ts";
 import type { Solo } from "../support/solo.ts";
 import { leader, sent, spans } from "../support/solo.ts";
 
-/** How followers learn that entries are committed (paper 5.3), where the news may wait for entries to ride on. */
+/** Tests how followers learn the commit index (paper 5.3), when the leader may delay it to send it with the next entries. */
 
 const noticeMs = 2;
 const delayingLeader = () => leader({ settings: { commitNoticeMs: noticeMs } });
@@ -27,14 +27,14 @@ describe("with a delay for commit notices", () => {
     const node = delayingLeader();
     node.timeout();
     commitOne(node);
-    // Later than a heartbeat after the news was due, and not a heartbeat after the next heartbeat was.
+    // More than a heartbeat interval after the notice was due, but less than one after the next heartbeat was due.
     node.sleep(noticeMs + 101);
     const work = node.step({ type: "deadline" });
     expect(work.trace.filter(({ type }) => type === "late-wake")).toEqual([]);
     expect(appends(work, "A")).toHaveLength(1);
   });
 
-  test("a commit is announced with the next entries", () => {
+  test("a delayed commit index is sent with the next entries", () => {
     const node = delayingLeader();
     node.timeout();
     expect(commitOne(node).send).toEqual([]);
@@ -57,7 +57,7 @@ describe("with a delay for commit notices", () => {
     expect(node.step({ type: "deadline" }).send).toEqual([]);
   });
 
-  test("each follower gets the commit index when it holds the entry, within the same time", () => {
+  test("a follower that acknowledges later gets the commit index within the same delay", () => {
     const node = delayingLeader();
     node.timeout();
     commitOne(node);
@@ -70,7 +70,7 @@ describe("with a delay for commit notices", () => {
     expect(appends(work, "B")).toHaveLength(1);
   });
 
-  test("a heartbeat carries it, and no further notice follows", () => {
+  test("a heartbeat carries the delayed commit index, and no separate notice follows", () => {
     const node = leader({ settings: { commitNoticeMs: 1000 } });
     node.timeout();
     commitOne(node);
@@ -94,7 +94,7 @@ describe("with a delay for commit notices", () => {
     expect(commitOne(node).send).toEqual([]);
   });
 
-  test("a follower that reads is notified at once of what its read must see", () => {
+  test("a follower with a pending read gets the commit index without delay", () => {
     const node = delayingLeader();
     node.timeout();
     // A does not hold the entry yet when it asks.

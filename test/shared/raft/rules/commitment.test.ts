@@ -7,28 +7,31 @@ import { leader, sent } from "../support/solo.ts";
 const others = (size: number) => ["A", "B", "C", "D", "E", "F"].slice(0, size - 1);
 
 describe.each([1, 2, 3, 4, 5, 6, 7])("of %i nodes", (size) => {
-  test.each(Array.from({ length: size }, (_, i) => i))("%i acknowledgements commit by majority", (acks) => {
-    const node = leader({ peers: others(size) });
-    const { commitIndex } = node.view;
-    node.propose();
-    node.persist();
-    for (const id of others(size).slice(0, acks)) node.receive(ack(id, 2, 3));
-    const committed = acks + 1 >= Math.floor(size / 2) + 1;
-    expect(node.view.commitIndex).toBe(committed ? 3 : commitIndex);
-  });
+  test.each(Array.from({ length: size }, (_, i) => i))(
+    "with %i follower acknowledgements, an entry commits only if they make a majority",
+    (acks) => {
+      const node = leader({ peers: others(size) });
+      const { commitIndex } = node.view;
+      node.propose();
+      node.persist();
+      for (const id of others(size).slice(0, acks)) node.receive(ack(id, 2, 3));
+      const committed = acks + 1 >= Math.floor(size / 2) + 1;
+      expect(node.view.commitIndex).toBe(committed ? 3 : commitIndex);
+    },
+  );
 });
 
-test("the leader counts itself only as far as its own disk is (rule 5)", () => {
+test("the leader counts itself towards a commit only for entries that are on its disk (rule 5)", () => {
   const node = leader();
   node.propose();
   expect(node.receive(ack("A", 2, 3)).commit).toBeNull();
   expect(node.persist().commit).toEqual({ first: 3, last: 3 });
-  // The others may be the majority without it.
+  // The followers alone can form the majority.
   node.propose();
   expect(node.receive(ack("A", 2, 4), ack("B", 2, 4)).commit).toEqual({ first: 4, last: 4 });
 });
 
-test("a write that was overtaken does not count for what came after it (rule 6)", () => {
+test("a completed write does not make the entries of a later write count as durable (rule 6)", () => {
   const node = leader();
   const first = node.propose().persist?.number ?? 0;
   node.propose();
@@ -36,14 +39,14 @@ test("a write that was overtaken does not count for what came after it (rule 6)"
   expect(node.step({ type: "persisted", number: first }).commit).toEqual({ first: 3, last: 3 });
 });
 
-test("entries of earlier terms are not committed by counting (rule 1), and follow with the own term's", () => {
+test("entries of earlier terms commit only together with an entry of the leader's own term (rule 1)", () => {
   const node = leader({ log: [1, 1, 2, 2], term: 2 }, false);
   node.receive(ack("A", 3, 4), ack("B", 3, 4));
   expect(node.view.commitIndex).toBe(0);
   expect(node.receive(ack("A", 3, 5)).commit).toEqual({ first: 1, last: 5 });
 });
 
-test("a commit is returned once, in order, and sent to the followers that hold it", () => {
+test("a committed range is reported once, and its index is sent to the followers that hold the entries", () => {
   const node = leader();
   node.propose(2);
   node.persist();
@@ -55,7 +58,7 @@ test("a commit is returned once, in order, and sent to the followers that hold i
   expect(sent(node.receive(ack("B", 2, 4)), "AppendEntries")).toMatchObject([{ to: "B", leaderCommit: 4 }]);
 });
 
-test("one node's acknowledgements count once", () => {
+test("duplicate acknowledgements and those of non-members do not count towards a commit", () => {
   const node = leader({ peers: others(5) });
   node.propose();
   node.persist();

@@ -3,17 +3,17 @@ import { ack, append } from "../support/messages.ts";
 import { entriesOf } from "../support/settings.ts";
 import { held, leader, Solo, sent } from "../support/solo.ts";
 
-/** What must be on disk before what is said: paper Figure 2, thesis 10.2.1, rules 2, 3, 5 and 6. */
+/** Tests what must be durable before a message is sent: paper Figure 2, thesis 10.2.1, rules 2, 3, 5 and 6. */
 
 describe("an acknowledgement", () => {
-  test("of new entries waits for their write", () => {
+  test("a follower acknowledges new entries only after they are durable", () => {
     const node = new Solo();
     const work = node.receive(append("A", 1, [1, 1], entriesOf([1], 2)));
     expect(sent(work, "AppendEntriesResponse")).toEqual([]);
     expect(held(work, "AppendEntriesResponse")).toMatchObject([{ success: true, matchIndex: 2 }]);
   });
 
-  test("of entries whose write is still under way waits for that", () => {
+  test("a follower acknowledges resent entries only after their pending write completes", () => {
     const node = new Solo();
     node.receive(append("A", 1, [1, 1], entriesOf([1], 2)));
     const again = node.receive(append("A", 1, [1, 1], entriesOf([1], 2)));
@@ -24,14 +24,14 @@ describe("an acknowledgement", () => {
     expect(sent(later, "AppendEntriesResponse")).toMatchObject([{ matchIndex: 2 }]);
   });
 
-  test("of a heartbeat does not wait, and promises no more than is durable", () => {
+  test("a follower answers a heartbeat at once, and acknowledges only durable entries", () => {
     const node = new Solo();
     node.receive(append("A", 1, [1, 1], entriesOf([1, 1], 2)));
     const work = node.receive(append("A", 1, [3, 1]));
     expect(sent(work, "AppendEntriesResponse")).toMatchObject([{ success: true, matchIndex: 1 }]);
   });
 
-  test("of entries that are known to be committed waits all the same", () => {
+  test("a follower waits for its disk even before it acknowledges committed entries", () => {
     const node = new Solo();
     node.receive(append("A", 1, [1, 1], entriesOf([1, 1], 2), { leaderCommit: 3 }));
     const work = node.receive(append("A", 1, [1, 1], entriesOf([1], 2)));
@@ -42,7 +42,7 @@ describe("an acknowledgement", () => {
 });
 
 describe("a write", () => {
-  test("holds term and vote beside the entries, so that neither is on disk without the other (rule 3)", () => {
+  test("term and vote are written in the same write as the entries (rule 3)", () => {
     const { persist } = new Solo().receive(append("A", 5, [1, 1], entriesOf([5], 2)));
     expect(persist).toMatchObject({
       number: 1,
@@ -51,7 +51,7 @@ describe("a write", () => {
     });
   });
 
-  test("is numbered, holds a turn's entries, and names term and vote only when they changed", () => {
+  test("writes are numbered in sequence, and include term and vote only when these changed", () => {
     const node = leader();
     const first = node.propose(2).persist;
     const second = node.propose().persist;
@@ -60,7 +60,7 @@ describe("a write", () => {
     expect(node.persist().persist).toBeNull();
   });
 
-  test("replaces what the log held from its first entry on, what was never handed out included", () => {
+  test("a write omits entries that were appended and replaced within the same turn", () => {
     const node = new Solo();
     const work = node.step(
       { type: "message", message: append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)) },
@@ -69,7 +69,7 @@ describe("a write", () => {
     expect(work.persist?.entries.map(({ index, term }) => `${index}@${term}`)).toEqual(["2@2", "3@3"]);
   });
 
-  test("that is overtaken does not make durable what replaces its entries (rule 6)", () => {
+  test("a completed write does not mark entries as durable that have since replaced its own (rule 6)", () => {
     const node = new Solo();
     const numbers = [
       append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)),
@@ -83,7 +83,7 @@ describe("a write", () => {
     expect(durable).toEqual([1, 1, 2]);
   });
 
-  test("that is overtaken in the very turn in which it completes does not count either", () => {
+  test("a write does not count for entries that are replaced in the turn in which it completes", () => {
     const node = new Solo();
     const { persist } = node.receive(append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)));
     node.step(
@@ -95,7 +95,7 @@ describe("a write", () => {
     expect(node.view.durableIndex).toBe(4);
   });
 
-  test("of several at once counts as far as the last one went", () => {
+  test("when several writes complete together, the last one sets the durable index", () => {
     const node = new Solo();
     node.receive(append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)));
     const { persist } = node.receive(append("B", 3, [2, 2], entriesOf([3], 3)));
@@ -103,13 +103,13 @@ describe("a write", () => {
     expect(node.view).toMatchObject({ durableIndex: 3, lastIndex: 3 });
   });
 
-  test("of an earlier boot, or one never handed out, moves nothing beyond the log", () => {
+  test("the completion of an unknown write does not move the durable index beyond the log", () => {
     const node = new Solo();
     node.step({ type: "persisted", number: 99 });
     expect(node.view.durableIndex).toBe(1);
   });
 
-  test("never names an entry again in the term of a leader that could not write it (rule 5)", () => {
+  test("a leader whose disk has stalled rejects proposals, so it never reuses an index in its term (rule 5)", () => {
     const node = leader();
     const first = node.propose();
     node.step({ type: "storage-stalled" });
@@ -132,12 +132,12 @@ test("a core starts from what was restored: term, vote, log, configuration and c
   expect(node.work.commit).toBeNull();
 });
 
-test("applied entries are committed, and a log that ends before them is refused (rule 2)", () => {
+test("the core rejects a restored state whose log conflicts with its commit index or term (rule 2)", () => {
   expect(() => new Solo({ log: [1], commit: 2 })).toThrow("restored state is consistent");
   expect(() => new Solo({ log: [1, 5], term: 4 })).toThrow("restored state is consistent");
 });
 
-test("an acknowledgement of the term before does not commit in this one", () => {
+test("an acknowledgement from the previous term does not commit an entry", () => {
   const node = leader({ log: [1, 1], term: 1 }, false);
   node.receive(ack("A", 1, 3));
   expect(node.view.commitIndex).toBe(0);

@@ -16,7 +16,7 @@ function discovered(configuration: Configuration, options: SoloOptions = {}): So
   return node;
 }
 
-test("the lowest id asks for pre-votes at once, and names the cause", () => {
+test("at bootstrap, the node with the lowest id requests pre-votes at once, with the cause `founding`", () => {
   const node = discovered(N_FIRST);
   expect(sent(node.timeout(), "RequestVote")).toMatchObject([{ preVote: true }, { preVote: true }]);
   expect([node.now, node.view.term]).toEqual([0, 0]);
@@ -24,7 +24,7 @@ test("the lowest id asks for pre-votes at once, and names the cause", () => {
   expect(trace).toContainEqual({ type: "candidate", term: 1, cause: "founding" });
 });
 
-test("the other ids follow in their order, within the shortest election timeout", () => {
+test("at bootstrap, the other nodes campaign in id order, all within the minimum election timeout", () => {
   const lists = [
     ["N", "A", "X", "Y"],
     ["N", "A", "B", "Y"],
@@ -38,13 +38,13 @@ test.each<[string, Configuration, SoloOptions]>([
   ["an election has begun", N_FIRST, { term: 1 }],
   ["it has low priority", N_FIRST, { settings: { electionPriority: "low" } }],
   ["its settings say so", N_FIRST, { settings: { waitsToFound: true } }],
-])("a node waits for its timeout if %s", (_why, configuration, options) => {
+])("at bootstrap, a node waits for a full election timeout if %s", (_why, configuration, options) => {
   const node = discovered(configuration, options);
   expect(node.timeout().trace).toMatchObject([{ type: "pre-candidate", cause: "timeout" }]);
   expect(node.now).toBeGreaterThanOrEqual(electionTimeoutMinMs);
 });
 
-test("a refused node asks again soon, and after an election timeout at the usual pace", () => {
+test("at bootstrap, a rejected pre-vote is retried quickly for one election timeout, and then at the normal pace", () => {
   const node = discovered(N_FIRST);
   node.timeout();
   node.receive(preVoteReply("X", 1, false), preVoteReply("Y", 1, false));

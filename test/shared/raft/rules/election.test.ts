@@ -21,7 +21,7 @@ test("after a time-out a node raises the term, votes for itself and asks all oth
   expect(asked[0]).toMatchObject({ term: 3, lastLogIndex: 2, lastLogTerm: 2, preVote: false });
 });
 
-test("a candidate that hears nothing asks again, for the next term", () => {
+test("a candidate that gets no votes starts a new election in the next term", () => {
   const node = candidate();
   node.timeout();
   node.receive(preVoteReply("A", 3, true));
@@ -31,14 +31,17 @@ test("a candidate that hears nothing asks again, for the next term", () => {
 describe.each([1, 2, 3, 4, 5, 6, 7])("of %i nodes", (size) => {
   const quorum = Math.floor(size / 2) + 1;
 
-  test.each(Array.from({ length: size }, (_, i) => i))("%i votes of others decide by majority", (granted) => {
-    const node = candidate({ peers: others(size) });
-    for (const id of others(size).slice(0, granted)) node.receive(voteReply(id, 2, true));
-    expect(node.view.role).toBe(1 + granted >= quorum ? "Leader" : "Candidate");
-  });
+  test.each(Array.from({ length: size }, (_, i) => i))(
+    "with %i votes from other nodes, a candidate wins only if they make a majority",
+    (granted) => {
+      const node = candidate({ peers: others(size) });
+      for (const id of others(size).slice(0, granted)) node.receive(voteReply(id, 2, true));
+      expect(node.view.role).toBe(1 + granted >= quorum ? "Leader" : "Candidate");
+    },
+  );
 
   test.each(Array.from({ length: size }, (_, i) => i))(
-    "%i refusals end it when no majority is left",
+    "with %i rejected votes, a candidate steps down only if a majority is no longer possible",
     (refused) => {
       const node = candidate({ peers: others(size) });
       for (const id of others(size).slice(0, refused)) node.receive(voteReply(id, 2, false));
@@ -48,7 +51,7 @@ describe.each([1, 2, 3, 4, 5, 6, 7])("of %i nodes", (size) => {
   );
 });
 
-test("one voter counts once, and a non-member not at all", () => {
+test("duplicate votes and votes of non-members do not count", () => {
   const node = candidate({ peers: others(5) });
   for (let i = 0; i < 3; i++) node.receive(voteReply("A", 2, true));
   node.receive(voteReply("X", 2, true), voteReply("Y", 2, true));
@@ -57,16 +60,19 @@ test("one voter counts once, and a non-member not at all", () => {
   expect(node.view.role).toBe("Leader");
 });
 
-test.each(["constructor", "__proto__", "toString"])("a member may be called %s", (id) => {
-  const node = candidate({ peers: [id, "B"] });
-  expect(node.view.role).toBe("Candidate");
-  node.receive(voteReply(id, 2, false));
-  expect(node.view.role).toBe("Candidate");
-  node.receive(voteReply(id, 2, true));
-  expect(node.view.role).toBe("Leader");
-});
+test.each(["constructor", "__proto__", "toString"])(
+  "votes are counted correctly for a member with the id %s",
+  (id) => {
+    const node = candidate({ peers: [id, "B"] });
+    expect(node.view.role).toBe("Candidate");
+    node.receive(voteReply(id, 2, false));
+    expect(node.view.role).toBe("Candidate");
+    node.receive(voteReply(id, 2, true));
+    expect(node.view.role).toBe("Leader");
+  },
+);
 
-test("the own vote counts when it is durable, however many others are in (rule 2)", () => {
+test("a candidate becomes leader only after its own vote is durable (rule 2)", () => {
   const node = new Solo({ peers: others(5) });
   node.timeout();
   node.receive(preVoteReply("A", 2, true), preVoteReply("B", 2, true));
@@ -76,7 +82,7 @@ test("the own vote counts when it is durable, however many others are in (rule 2
   expect(node.view.role).toBe("Leader");
 });
 
-test("a write that completes before the vote's own does not count for it", () => {
+test("the completion of an earlier write does not make a candidate's own vote durable", () => {
   const node = new Solo();
   const first = node.receive(append("A", 1, [1, 1], [{ index: 2, term: 1, kind: "command", size: 1 }]));
   node.now = first.deadline;
@@ -94,7 +100,7 @@ describe("a voter", () => {
     ["no candidate yet", null, true],
     ["the same candidate", "A", true],
     ["another", "B", false],
-  ])("that has voted for %s", (_whom, votedFor, granted) => {
+  ])("a voter grants at most one vote per term (already voted for: %s)", (_whom, votedFor, granted) => {
     const node = new Solo({ term: 3, ...(votedFor === null ? {} : { votedFor }) });
     const work = node.receive(requestVote("A", 3, [1, 1]));
     const answers = [...sent(work, "RequestVoteResponse"), ...held(work, "RequestVoteResponse")];
@@ -103,21 +109,21 @@ describe("a voter", () => {
     expect(work.persist === null).toBe(votedFor !== null);
   });
 
-  test("writes its vote before it sends it", () => {
+  test("a voter persists its vote before it sends it", () => {
     const work = new Solo().receive(requestVote("A", 5, [1, 1]));
     expect(work.persist?.hardState).toEqual({ term: 5, votedFor: "A" });
     expect(work.send).toEqual([]);
     expect(held(work, "RequestVoteResponse")).toHaveLength(1);
   });
 
-  test("votes once even before its vote is durable: the second candidate is refused", () => {
+  test("a voter rejects a second candidate even before its first vote is durable", () => {
     const node = new Solo();
     node.receive(requestVote("A", 2, [1, 1]));
     const work = node.receive(requestVote("B", 2, [1, 1]));
     expect(held(work, "RequestVoteResponse")).toMatchObject([{ to: "B", voteGranted: false }]);
   });
 
-  test("resets its election timer when it grants, and not when it refuses in its own term", () => {
+  test("a voter resets its election timer when it grants a vote, but not when it rejects one in its own term", () => {
     const node = new Solo({ log: [1, 1], term: 1 });
     const { deadline } = node.work;
     node.sleep(100);
@@ -134,32 +140,35 @@ describe("a voter", () => {
     [[1, 2], [9, 1], false],
     [[1, 2], [2, 2], true],
     [[1, 1, 2], [2, 2], false],
-  ] as const)("with log %j answers a candidate with last entry %j", (log, last, granted) => {
-    for (const preVote of [false, true]) {
-      const node = new Solo({ log, term: 3 });
-      const work = node.receive(requestVote("A", 4, last, { preVote }));
-      const [answer] = [...sent(work, "RequestVoteResponse"), ...held(work, "RequestVoteResponse")];
-      expect(answer?.voteGranted).toBe(granted);
-    }
-  });
+  ] as const)(
+    "a voter grants its vote only to an up-to-date candidate (own log %j, candidate's last entry %j)",
+    (log, last, granted) => {
+      for (const preVote of [false, true]) {
+        const node = new Solo({ log, term: 3 });
+        const work = node.receive(requestVote("A", 4, last, { preVote }));
+        const [answer] = [...sent(work, "RequestVoteResponse"), ...held(work, "RequestVoteResponse")];
+        expect(answer?.voteGranted).toBe(granted);
+      }
+    },
+  );
 
-  test("votes for a candidate that its own configuration does not know (rule 9)", () => {
+  test("a voter grants its vote to a candidate that is not in its own configuration (rule 9)", () => {
     const work = new Solo().receive(requestVote("X", 2, [1, 1]));
     expect(held(work, "RequestVoteResponse")).toMatchObject([{ to: "X", voteGranted: true }]);
   });
 });
 
-test.each([2, 3])("an append of term %i ends a candidacy for term 2", (term) => {
+test.each([2, 3])("an AppendEntries of term %i makes a candidate of term 2 a follower", (term) => {
   const node = candidate();
   node.receive(append("A", term, [1, 1]));
   expect(node.view).toMatchObject({ role: "Follower", term, leader: "A" });
 });
 
-test("a vote is asked for with a log that a crash cannot shorten", () => {
+test("a candidate requests real votes only after its log is durable", () => {
   const node = new Solo();
   const { persist } = node.receive(append("A", 1, [1, 1], [{ index: 2, term: 1, kind: "command", size: 1 }]));
   node.timeout();
-  // The question whether one could win promises nothing, and is not kept waiting.
+  // A pre-vote promises nothing, so it does not wait for the disk.
   expect(sent(node.work, "RequestVote")).toMatchObject([{ preVote: true, lastLogIndex: 2 }, { to: "B" }]);
   const work = node.receive(preVoteReply("B", 2, true));
   expect(sent(work, "RequestVote")).toEqual([]);
@@ -167,7 +176,7 @@ test("a vote is asked for with a log that a crash cannot shorten", () => {
   expect(persist?.number).toBeLessThan(work.persist?.number ?? 0);
 });
 
-test("a node that its configuration does not name, or names with another directory, does not campaign", () => {
+test("a node does not campaign if its configuration omits it or lists it with another store id", () => {
   for (const id of ["A", "N"]) {
     const node = new Solo({ peers: ["A"] });
     const slots = [{ id, storeId: "another", address: "" }];

@@ -30,14 +30,14 @@ const answersOf = (node: Solo) => [
 ];
 
 describe("a log that begins with another founding of the same term", () => {
-  test("does not match after its first entry: the leader is sent back to the beginning", () => {
+  test("a follower with a rival founding entry rejects AppendEntries, and sends the leader back to index 0", () => {
     const node = follower([1, 1, 1]);
     node.receive(fromA([1, 1], []));
     expect(answersOf(node)).toMatchObject([{ success: false, conflictIndex: 0, conflictTerm: 0 }]);
     expect(node.view.lastIndex).toBe(3);
   });
 
-  test("is replaced as a whole", () => {
+  test("a follower's whole uncommitted log is replaced by the leader's rival founding entry", () => {
     const node = follower([1, 1, 1]);
     node.receive(fromA([0, 0], [founding(theirs)]));
     expect(node.view).toMatchObject({ lastIndex: 1, configurationIndex: 1 });
@@ -47,14 +47,14 @@ describe("a log that begins with another founding of the same term", () => {
     expect(held(node.work, "AppendEntriesResponse")).toMatchObject([{ success: true, matchIndex: 1 }]);
   });
 
-  test("stays for a heartbeat that brings nothing in its place", () => {
+  test("a heartbeat from a rival cluster's leader does not truncate the follower's log", () => {
     const node = follower([1, 1]);
     node.receive(fromA([0, 0], []));
     expect(node.view.lastIndex).toBe(2);
     expect(answersOf(node)).toMatchObject([{ success: true, matchIndex: 0 }]);
   });
 
-  test("ignores the leader's commit index until it has been replaced", () => {
+  test("a follower with a rival founding entry ignores the leader's commit index until its log is replaced", () => {
     const node = follower([1, 1]);
     node.receive(fromA([1, 1], [], { leaderCommit: 1 }));
     node.receive(fromA([0, 0], [], { leaderCommit: 1 }));
@@ -62,11 +62,11 @@ describe("a log that begins with another founding of the same term", () => {
   });
 });
 
-describe("a log stays", () => {
+describe("a log that is not replaced", () => {
   test.each<[string, Partial<AppendEntries>]>([
     ["of the same cluster", { logClusterId: own }],
     ["of a leader that does not say which, as one by hand", {}],
-  ])("for a leader %s", (_what, rest) => {
+  ])("a follower keeps its log on an AppendEntries %s", (_what, rest) => {
     const node = follower([1, 1]);
     node.receive(append("A", 1, [1, 1], entriesOf([1], 2), rest));
     expect(node.view.lastIndex).toBe(2);
@@ -74,7 +74,7 @@ describe("a log stays", () => {
     expect(answersOf(node)).toMatchObject([{ success: true, matchIndex: 2 }]);
   });
 
-  test("once anything of it is committed", () => {
+  test("a rival founding entry does not replace a log that has a committed entry", () => {
     const node = follower([1, 1], 1);
     node.receive(fromA([0, 0], [founding(theirs)]));
     expect(node.view).toMatchObject({ lastIndex: 2, commitIndex: 1, leader: null });
@@ -89,7 +89,7 @@ test("an empty log accepts any founding entry", () => {
   expect(clusterIdOf(node)).toBe(theirs);
 });
 
-test("a leader says which cluster its log founds, with entries and without", () => {
+test("every AppendEntries carries the cluster id of the leader's log", () => {
   const node = leader({ log: [1] }, false);
   node.receive(reject("A", 2, 1, [0, 0]));
   const appends = sent(node.work, "AppendEntries");

@@ -14,7 +14,7 @@ const quietOnes = ({ machines }: Cluster) =>
   [...machines.values()].flatMap(({ id, core }) => (core?.quiet ? [id] : [])).join("");
 
 describe("an idle cluster", () => {
-  test("becomes quiet by a deadline of its own, before the next heartbeat", () => {
+  test("an idle hibernating cluster goes quiet at its idle deadline, before the next heartbeat", () => {
     const cluster = evicted("ABC");
     cluster.step("A", command);
     cluster.run(29);
@@ -24,7 +24,7 @@ describe("an idle cluster", () => {
     expect(cluster.core("A").isAnyBehind).toBe(false);
   });
 
-  test("learns the commit index from the request to become quiet", () => {
+  test("followers learn the commit index from the leader's request to go quiet", () => {
     const cluster = evicted("ABC", "ABC", { A: { commitNoticeMs: 50 } });
     cluster.step("A", command);
     cluster.run(29);
@@ -33,7 +33,7 @@ describe("an idle cluster", () => {
     expect(cluster.core("B").view()).toMatchObject({ commitIndex: 2, quiet: true });
   });
 
-  test("of one member becomes quiet too", () => {
+  test("an idle single-member cluster also goes quiet", () => {
     const cluster = evicted("A");
     cluster.step("A", command);
     cluster.run(30);
@@ -46,21 +46,21 @@ describe("an idle cluster", () => {
     ["a follower lacks an entry", (node) => [node.propose(), node.persist(), node.receive(ack("A", 2, 3))]],
     ["a read is not confirmed", (node) => node.step({ type: "read", readId: 7 })],
     ["it hands over", (node) => node.step({ type: "transfer" })],
-  ])("has no deadline before its leader's next heartbeat while %s", (_what, disturb) => {
+  ])("a leader sets no idle deadline before its next heartbeat while %s", (_what, disturb) => {
     const node = leader({ settings: hibernating });
     expect(node.work.deadline).toBe(node.now + 30);
     disturb(node);
     expect(node.work.deadline).toBe(node.now + 100);
   });
 
-  test("is asked again after the idle time if a follower refuses", () => {
+  test("a leader repeats its request to go quiet after the idle time if a follower refuses", () => {
     const node = leader({ settings: hibernating });
     const [asked] = sent(node.timeout(), "AppendEntries");
     expect(asked?.quiesce).toBe(true);
     expect(node.receive(ack("A", 2, 2, { round: asked?.round ?? 0 })).deadline).toBe(node.now + 30);
   });
 
-  test("is handed over by a leader of low priority before it sleeps", () => {
+  test("a low-priority leader transfers leadership before the cluster goes quiet", () => {
     const cluster = evicted("ABC", "ABC", { A: { electionPriority: "low" } });
     cluster.step("A", command);
     cluster.run(60);
@@ -70,7 +70,7 @@ describe("an idle cluster", () => {
 });
 
 describe("a silent member", () => {
-  test("is away after one election timeout, counted from the wake", () => {
+  test("a cluster goes quiet without an unresponsive member one election timeout after it woke", () => {
     const cluster = evicted("ABC", "AB");
     cluster.run(60_000);
     cluster.step("A", command);
@@ -81,7 +81,7 @@ describe("a silent member", () => {
     expect(cluster.core("A").isAnyBehind).toBe(true);
   });
 
-  test("is not waited for at the next wake, and catches up when it answers", () => {
+  test("a leader does not wait again for an unresponsive member at the next wake, and catches it up when it returns", () => {
     const cluster = evicted("ABC", "AB");
     cluster.step("A", command);
     cluster.run(60_000);
@@ -115,21 +115,21 @@ describe("a silent member", () => {
   test.each<[RaftEvent, object]>([
     [level, { level: 2 }],
     [{ type: "state-machine-version", version: 3, knownBy: ["A", "B"] }, { stateMachineVersion: 3 }],
-  ])("delays $type by one election timeout", (event, raised) => {
+  ])("an unresponsive member delays a $type change by one election timeout", (event, raised) => {
     const cluster = evicted("ABC", "AB");
     cluster.run(60_000);
     expect(raisedAfterMs(cluster, event)).toBe(500);
     expect(cluster.core("A").configuration).toMatchObject(raised);
   });
 
-  test("that is away already does not let the cluster sleep before the level has risen", () => {
+  test("a cluster with an unresponsive member stays awake until its level has risen", () => {
     const cluster = evicted("ABC", "AB");
     cluster.step("A", command);
     cluster.run(60_000);
     expect(raisedAfterMs(cluster, level)).toBe(500);
   });
 
-  test("that has no slot yet counts as behind, and delays the level as long", () => {
+  test("an open slot counts as a lagging member, and delays a level change by one election timeout", () => {
     const cluster = evicted("AB", "");
     const log = [configurationEntry(1, 1, configurationOf(["A", "B"], ["C"]))];
     for (const { disk } of cluster.machines.values()) disk.image = { ...disk.image, log };
@@ -150,7 +150,7 @@ describe("a member without a leader", () => {
     return node.now;
   }
 
-  test("gives up after 10 s, and looks for as long after each wake", () => {
+  test("a member without a leader goes quiet after 10 s, and searches for another 10 s after each wake", () => {
     const node = leaderless();
     expect(givesUpAt(node)).toBe(10_000);
     expect(node.work).toMatchObject({ trace: [{ type: "gave-up" }], deadline: Number.POSITIVE_INFINITY });
@@ -161,18 +161,18 @@ describe("a member without a leader", () => {
     expect(givesUpAt(node)).toBe(25_000);
   });
 
-  test("has not given up if it started quiet", () => {
+  test("a member that started quiet does not count as having given up on finding a leader", () => {
     expect(leaderless({ quiet: true }).core.hasGivenUp).toBe(false);
   });
 
-  test("counts the time again while a client waits", () => {
+  test("a waiting client restarts a member's 10 s search for a leader", () => {
     const node = leaderless();
     node.sleep(400);
     node.step({ type: "stay-awake" });
     expect(givesUpAt(node)).toBe(10_400);
   });
 
-  test("counts the time from the loss of its last leader", () => {
+  test("a member's 10 s search for a leader starts when it loses its leader", () => {
     const node = leaderless();
     node.sleep(400);
     node.receive(append("A", 1, [2, 1]));
@@ -181,7 +181,7 @@ describe("a member without a leader", () => {
     expect(givesUpAt(node)).toBe(lostAt + 10_000);
   });
 
-  test("never gives up in a cluster that does not hibernate", () => {
+  test("a member of a non-hibernating cluster never stops searching for a leader", () => {
     expect(givesUpAt(leaderless({ settings: {} }))).toBeGreaterThanOrEqual(60_000);
   });
 
@@ -190,26 +190,29 @@ describe("a member without a leader", () => {
     ["wakes for a candidate with a shorter log", {}, 1, false],
     ["wakes if it knows a leader", { leader: { id: "B", starts: 1 } }, 2, false],
     ["wakes in a cluster that does not hibernate", { settings: {} }, 2, false],
-  ])("%s", (_what, options, lastIndex, quiet) => {
+  ])("on a pre-vote request, a quiet member %s", (_what, options, lastIndex, quiet) => {
     const node = leaderless({ quiet: true, ...options });
     const work = node.receive(requestVote("A", 2, [lastIndex, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toHaveLength(1);
     expect(node.core.quiet).toBe(quiet);
   });
 
-  test.each(["AB", "BC"])("the minority %s of five falls silent, whenever its members wake", (minority) => {
-    for (const first of minority) {
-      for (const laterMs of [0, 5000, 10_500, 12_000]) {
-        const cluster = evicted("ABCDE", minority);
-        if (minority.includes("A")) cluster.step("A", command);
-        cluster.step(first, { type: "wake" });
-        cluster.run(laterMs);
-        cluster.step(minority.replace(first, ""), { type: "wake" });
-        cluster.run(25_000);
-        expect(quietOnes(cluster)).toBe(minority);
+  test.each(["AB", "BC"])(
+    "the minority %s of five members goes quiet again, whenever each of them wakes",
+    (minority) => {
+      for (const first of minority) {
+        for (const laterMs of [0, 5000, 10_500, 12_000]) {
+          const cluster = evicted("ABCDE", minority);
+          if (minority.includes("A")) cluster.step("A", command);
+          cluster.step(first, { type: "wake" });
+          cluster.run(laterMs);
+          cluster.step(minority.replace(first, ""), { type: "wake" });
+          cluster.run(25_000);
+          expect(quietOnes(cluster)).toBe(minority);
+        }
       }
-    }
-  });
+    },
+  );
 
   test("a minority with different logs becomes quiet too", () => {
     const cluster = evicted("ABCDE", "ABC");
@@ -238,7 +241,7 @@ describe("a quiet follower", () => {
     });
   const repeated = append("A", 2, [1, 1], entriesOf([2], 2));
 
-  test("acknowledges repeated entries and stays quiet", () => {
+  test("a quiet follower acknowledges duplicate entries without waking", () => {
     const node = follower();
     expect(node.receive(repeated).send).toMatchObject([{ success: true, matchIndex: 3 }]);
     expect(node.core.quiet).toBe(true);
@@ -250,7 +253,7 @@ describe("a quiet follower", () => {
     ["entries that it does not know to be committed", repeated, { commit: 1 }],
     ["repeated entries of a later term", { ...repeated, term: 3 }, {}],
     ["repeated entries in a cluster that does not hibernate", repeated, { settings: {} }],
-  ])("wakes for %s", (_what, message, options) => {
+  ])("a quiet follower wakes for %s", (_what, message, options) => {
     const node = follower(options);
     node.receive(message);
     expect(node.core.quiet).toBe(false);
@@ -269,7 +272,7 @@ describe("a member that wakes and finds its leader gone", () => {
   test.each([
     ["in a hibernating cluster does not wait", hibernating, 3],
     ["in any other cluster waits", {}, 2],
-  ])("%s for the pre-vote of a member whose call has failed", (_what, settings, term) => {
+  ])("a woken pre-candidate %s for the pre-vote of an unreachable member", (_what, settings, term) => {
     const node = preCandidate(settings);
     node.receive(voteReply("B", 3, true, preVote));
     expect(node.core.term).toBe(2);
@@ -277,7 +280,7 @@ describe("a member that wakes and finds its leader gone", () => {
     expect(node.core.term).toBe(term);
   });
 
-  test("asks again at once when a member that refused it campaigns and cannot win", () => {
+  test("a woken pre-candidate retries at once if a member that rejected it campaigns with a shorter log", () => {
     const node = preCandidate();
     const behind = requestVote("B", 3, [2, 2], { preVote: true });
     expect(node.receive(behind).deadline).toBeGreaterThan(node.now);
@@ -296,13 +299,13 @@ describe.each([
     return node;
   };
 
-  test(`${isQuick ? "gives up" : "keeps"} a leader that a call cannot reach`, () => {
+  test(`an awake follower ${isQuick ? "gives up" : "keeps"} its leader after a failed RPC to it`, () => {
     const node = follower();
     node.step({ type: "unreachable", peer: "A" });
     expect(node.core.leader).toBe(isQuick ? null : "A");
   });
 
-  test(`${isQuick ? "probes" : "trusts"} its leader when another member campaigns`, () => {
+  test(`an awake follower ${isQuick ? "probes" : "trusts"} its leader when another member campaigns`, () => {
     const node = follower();
     const ask = () => node.receive(requestVote("B", 3, [3, 2], { preVote: true }));
     const work = ask();

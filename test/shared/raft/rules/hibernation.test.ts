@@ -19,8 +19,8 @@ function restarted(options: SoloOptions = {}): Solo {
 const appendsTo = (id: string, { work }: Solo) => spans(sent(work, "AppendEntries", id));
 const roundOf = ({ work }: Solo) => sent(work, "AppendEntries")[0]?.round ?? 0;
 
-describe("the leader of a term is stored", () => {
-  test("by the winner with its first entry, and not before", () => {
+describe("persisting the leader's id", () => {
+  test("a hibernating leader persists its own id as leader with its first entry, and not earlier", () => {
     const node = new Solo({ settings });
     node.timeout();
     const standing = node.receive(voteReply("A", 1, true, { requestTerm: 2, preVote: true }));
@@ -33,7 +33,7 @@ describe("the leader of a term is stored", () => {
     expect(node.propose().persist).not.toHaveProperty("leader");
   });
 
-  test("by a follower once in each term, also without entries", () => {
+  test("a hibernating follower persists the leader's id once per term, even without entries", () => {
     const node = new Solo({ settings });
     expect(node.receive(append("A", 1, [1, 1])).persist).toMatchObject({ leader: "A", entries: [] });
     expect(node.receive(append("A", 1, [1, 1])).persist).toBeNull();
@@ -43,26 +43,26 @@ describe("the leader of a term is stored", () => {
     });
   });
 
-  test("not again after a start", () => {
+  test("the stored leader id is not written again after a restart", () => {
     expect(restarted().work.persist).toBeNull();
     const follower = restarted({ leader: { id: "A", starts: 1 } });
     expect(follower.view).toMatchObject({ role: "Follower", leader: "A" });
     expect(follower.receive(append("A", 2, [3, 2])).persist).toBeNull();
   });
 
-  test("not in a cluster that does not hibernate", () => {
+  test("a non-hibernating node does not persist the leader's id", () => {
     expect(new Solo().receive(append("A", 1, [1, 1])).persist).toBeNull();
   });
 });
 
 describe("a leader that starts again", () => {
-  test("resumes its term without a new entry, and probes its followers at the end of its log", () => {
+  test("a restarted leader resumes its term without a new entry, and probes its followers at its last index", () => {
     const node = restarted();
     expect(node.view).toMatchObject({ role: "Leader", term: 2, lastIndex: 3 });
     expect(appendsTo("A", node)).toEqual(["3"]);
   });
 
-  test("sends nothing while it is quiet", () => {
+  test("a leader that restarts quiet sends nothing", () => {
     const node = restarted({ quiet: true });
     expect(node.view.role).toBe("Leader");
     expect(node.work).toMatchObject({ send: [], deadline: Number.POSITIVE_INFINITY });
@@ -77,19 +77,19 @@ describe("a leader that starts again", () => {
       "it is no voter",
       { settings: { ...settings, id: "X" } as typeof settings, leader: { id: "X", starts: 1 } },
     ],
-  ])("does not resume if %s", (_why, options) => {
+  ])("a restarted leader does not resume its term if %s", (_why, options) => {
     expect(restarted(options).view).toMatchObject({ role: "Follower", leader: null });
   });
 
-  test("does not resume by its own vote", () => {
+  test("a stored vote for itself is not enough for a node to resume as leader", () => {
     expect(new Solo({ log: [1, 2], commit: 2, votedFor: self, settings }).view.role).toBe("Follower");
   });
 
-  test("commits its log at once if it is the only voter", () => {
+  test("a resumed leader that is the only voter commits its log at once", () => {
     expect(restarted({ peers: [], commit: 1 }).work.commit).toEqual({ first: 2, last: 3 });
   });
 
-  test("assumes nothing of its followers: one that lacks entries gets them", () => {
+  test("a resumed leader assumes no match indexes, and sends a follower the entries that it lacks", () => {
     const node = restarted({ commit: 1 });
     expect(node.view.commitIndex).toBe(1);
     const work = node.receive({ ...reject("A", 2, 3, [1, 1]), round: roundOf(node) });
@@ -97,7 +97,7 @@ describe("a leader that starts again", () => {
     expect(appendsTo("A", node)).toEqual(["1: 2..3"]);
   });
 
-  test("serves reads only when its whole log is committed", () => {
+  test("a resumed leader serves reads only once its whole log is committed", () => {
     const node = restarted({ commit: 1 });
     expect(node.core.leadsFrom).toBe(3);
     node.step({ type: "read", readId: 7 });
@@ -109,7 +109,7 @@ describe("a leader that starts again", () => {
     ]);
   });
 
-  test("takes no response to an earlier start for a confirmation", () => {
+  test("a resumed leader does not confirm a read with a response from before its restart", () => {
     const node = restarted({ leader: { id: self, starts: 2 } });
     node.step({ type: "read", readId: 7 });
     const round = roundOf(node);
@@ -117,7 +117,7 @@ describe("a leader that starts again", () => {
     expect(node.receive(ack("A", 2, 3, { round })).reads).toEqual([{ readId: 7, readIndex: 3 }]);
   });
 
-  test("steps down before its rounds reach those of its next start", () => {
+  test("a resumed leader steps down before its round numbers reach those reserved for its next start", () => {
     // A fraction of a start stands for a billion rounds.
     const node = restarted({ leader: { id: self, starts: 2 - (2 ** 20 + 2) / roundsPerStart } });
     node.timeout();
@@ -126,7 +126,7 @@ describe("a leader that starts again", () => {
     expect(node.view).toMatchObject({ role: "Follower", term: 2, leader: null });
   });
 
-  test("a leader that cannot resume has no such limit", () => {
+  test("a non-hibernating leader has no limit on its round numbers", () => {
     expect(hasUsedUpRounds({ settings: {} } as Core, { round: roundsPerStart - 1 } as LeaderState)).toBe(
       false,
     );
@@ -134,7 +134,7 @@ describe("a leader that starts again", () => {
 });
 
 describe("entries that are not durable at the leader", () => {
-  test("are neither sent nor named", () => {
+  test("a hibernating leader neither sends nor references entries before they are durable", () => {
     const node = candidate({ settings });
     node.receive(voteReply("A", 2, true));
     expect(appendsTo("A", node)).toEqual(["1"]);
@@ -142,7 +142,7 @@ describe("entries that are not durable at the leader", () => {
     expect(appendsTo("A", node)).toEqual(["1: 2..2"]);
   });
 
-  test("are not named to a new member", () => {
+  test("a hibernating leader does not reference non-durable entries when it probes a new member", () => {
     const node = leader({ settings, level: 2 });
     node.propose(2);
     node.step({ type: "join", learner: { id: "L", storeId: "store-L", address: "http://l" } });
@@ -150,14 +150,14 @@ describe("entries that are not durable at the leader", () => {
     expect(appendsTo("L", node)).toEqual(["2"]);
   });
 
-  test("are not committed by acknowledgements, which are meant for a later instance", () => {
+  test("a hibernating leader ignores acknowledgements of non-durable entries, which are meant for a later instance", () => {
     const node = restarted();
     node.propose();
     node.receive(ack("A", 2, 4), ack("B", 2, 4));
     expect(node.view.commitIndex).toBe(3);
   });
 
-  test("wake the followers when they are durable, without a heartbeat before them", () => {
+  test("a quiet leader wakes its followers with the new entries once durable, without a heartbeat first", () => {
     const node = restarted({ quiet: true });
     node.sleep(5000);
     expect(node.propose().send).toEqual([]);
@@ -165,7 +165,7 @@ describe("entries that are not durable at the leader", () => {
     expect(appendsTo("A", node)).toEqual(["3: 4..4"]);
   });
 
-  test("do not hold back the heartbeat of a leader that is awake", () => {
+  test("non-durable entries do not delay the heartbeat of a leader that is awake", () => {
     const node = restarted();
     node.sleep(100);
     node.step({ type: "deadline" }, { type: "propose", proposals: [{ size: 1 }] });
@@ -183,13 +183,13 @@ describe("a follower's request for a read index", () => {
   });
   const answers = ({ work }: Solo) => sent(work, "ReadIndexResponse").map(({ readIndex }) => readIndex);
 
-  test("confirms the leader of three, without a round", () => {
+  test("among three hibernating nodes, a follower's ReadIndex confirms the leader without a heartbeat round", () => {
     const node = restarted();
     node.receive(request("A"));
     expect(node.work.send).toMatchObject([{ type: "ReadIndexResponse", readIndex: 3 }]);
   });
 
-  test("still waits until the leader's whole log is committed", () => {
+  test("a follower's ReadIndex waits until the resumed leader's whole log is committed", () => {
     const node = restarted({ commit: 1 });
     node.receive(request("A"));
     expect(answers(node)).toEqual([]);
@@ -197,7 +197,7 @@ describe("a follower's request for a read index", () => {
     expect(answers(node)).toEqual([3]);
   });
 
-  test("does not confirm the leader's own read", () => {
+  test("a follower's ReadIndex does not confirm the leader's own read", () => {
     const node = restarted();
     node.step({ type: "read", readId: 8 }, { type: "message", message: request("A") });
     expect(answers(node)).toEqual([3]);
@@ -209,7 +209,7 @@ describe("a follower's request for a read index", () => {
     ["of another term, a later one", {}, request("A", 3)],
     ["of a node without a vote", {}, request("L")],
     ["among five voters", { peers: four }, request("A")],
-  ])("%s needs a round", (_which, options, message) => {
+  ])("a ReadIndex request %s needs a heartbeat round", (_which, options, message) => {
     const node = restarted(options);
     node.receive(message);
     expect(answers(node)).toEqual([]);
@@ -218,7 +218,7 @@ describe("a follower's request for a read index", () => {
     expect(answers(node)).toEqual([3]);
   });
 
-  test("needs a round if the follower has lost data, because it may have lost a later term too", () => {
+  test("a ReadIndex from a follower that lost data needs a heartbeat round, since it may have lost a later term too", () => {
     const node = restarted();
     node.receive(ack("A", 2, 3));
     node.timeout();
@@ -230,7 +230,7 @@ describe("a follower's request for a read index", () => {
     expect(answers(node)).toEqual([3]);
   });
 
-  test("needs a round in a cluster that does not hibernate", () => {
+  test("a follower's ReadIndex needs a heartbeat round in a non-hibernating cluster", () => {
     const node = leader();
     node.receive(request("A"));
     expect(answers(node)).toEqual([]);

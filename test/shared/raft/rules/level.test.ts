@@ -11,7 +11,7 @@ const raise = (node: Solo, ...knownBy: readonly string[]) =>
 const asksForQuiet = ({ work }: Solo) => sent(work, "AppendEntries").some(({ quiesce }) => quiesce);
 const levelOf = ({ view }: Solo) => view.configuration?.level;
 
-/** Heartbeats go on for this long, and these answer. */
+/** Runs heartbeats for `ms`. The nodes in `alive` acknowledge each. */
 function beat(node: Solo, ms: number, ...alive: readonly string[]): void {
   for (const end = node.now + ms; node.now < end; ) {
     const { term, lastIndex } = node.view;
@@ -20,7 +20,7 @@ function beat(node: Solo, ms: number, ...alive: readonly string[]): void {
   }
 }
 
-test("the level rises once all members know it", () => {
+test("the cluster level rises once all members support it", () => {
   const node = leader();
   raise(node, "A");
   expect(levelOf(node)).toBe(undefined);
@@ -54,7 +54,7 @@ test("the level does not rise before the leader's first commit, or during a hand
   expect(levelOf(node)).toBe(undefined);
 });
 
-test("a member that is long dead does not keep the level down; one that was heard lately does", () => {
+test("an unresponsive member blocks a level change for ten minutes, and no longer", () => {
   const node = leader();
   beat(node, timeoutMs - 1000, "A");
   raise(node, "A");
@@ -64,7 +64,7 @@ test("a member that is long dead does not keep the level down; one that was hear
   expect(levelOf(node)).toBe(2);
 });
 
-test("a minority never raises it, however long the others are away", () => {
+test("a minority never raises the cluster level, however long the other members are unreachable", () => {
   const node = leader({ peers: ["A", "B", "C", "D"] });
   beat(node, 2 * timeoutMs, "A", "B");
   raise(node, "A");
@@ -73,7 +73,7 @@ test("a minority never raises it, however long the others are away", () => {
   expect(levelOf(node)).toBe(2);
 });
 
-test("the cluster stays awake while it waits for a dead member, since each wake starts the wait again", () => {
+test("a cluster stays awake while a level change waits for a dead member, since each wake restarts the wait", () => {
   const node = leader({ settings: { quiesceAfterMs: 10_000 } });
   while (levelOf(node) === undefined && node.now < 2 * timeoutMs) {
     beat(node, 1, "A");
@@ -86,7 +86,7 @@ test("the cluster stays awake while it waits for a dead member, since each wake 
 test.each([
   ["a member of an older release answers", ["A", "B", "C"], ["A", "B"]],
   ["no majority knows the level", ["A", "B"], ["A"]],
-])("it does not stay awake when %s", (_when, alive, knownBy) => {
+])("a pending level change does not keep the cluster awake when %s", (_when, alive, knownBy) => {
   const node = leader({ peers: ["A", "B", "C", "D"], settings: { quiesceAfterMs: 10_000 } });
   do {
     raise(node, ...knownBy);
@@ -95,7 +95,7 @@ test.each([
   expect(asksForQuiet(node)).toBe(true);
 });
 
-test("the level waits for a learner too, which an older release may run", () => {
+test("a level change also waits for learners, which may run an older release", () => {
   const node = leader();
   raise(node, "A", "B");
   node.persist();

@@ -6,8 +6,8 @@ import { leader, sent, spans } from "../support/solo.ts";
 
 const appends = (work: Parameters<typeof sent>[0], to = "A") => spans(sent(work, "AppendEntries", to));
 
-describe("the window", () => {
-  test("closes at the limit of messages, reopens with acknowledgements", () => {
+describe("the in-flight window", () => {
+  test("the in-flight window closes at its message limit, and reopens with acknowledgements", () => {
     const node = leader({ settings: { maxInflightMessages: 2 } });
     expect(appends(node.propose())).toEqual(["2: 3..3"]);
     expect(appends(node.propose())).toEqual(["3: 4..4"]);
@@ -18,14 +18,14 @@ describe("the window", () => {
     expect(appends(node.receive(ack("A", 2, 3)))).toEqual([]);
   });
 
-  test("closes at the limit of bytes", () => {
+  test("the in-flight window closes at its byte limit", () => {
     const node = leader({
       settings: { maxMessageEntries: 1, maxInflightMessages: 99, maxInflightBytes: 250 },
     });
     expect(appends(node.propose(5))).toEqual(["2: 3..3", "3: 4..4", "4: 5..5"]);
   });
 
-  test("lets heartbeats and commit indexes through", () => {
+  test("heartbeats and commit indexes are sent even when the in-flight window is full", () => {
     const node = leader({ settings: { maxInflightMessages: 1 } });
     node.propose();
     node.propose();
@@ -35,7 +35,7 @@ describe("the window", () => {
     expect(sent(node.timeout(), "AppendEntries", "A")).toMatchObject([{ prevLogIndex: 2, leaderCommit: 2 }]);
   });
 
-  test("is one message while the point where the logs agree is sought", () => {
+  test("only one message is in flight while the leader probes for the matching index", () => {
     const node = leader({ commit: 1, settings: { maxMessageEntries: 1 } }, false);
     expect(appends(node.propose(3))).toEqual([]);
     expect(appends(node.receive(reject("A", 2, 1, [0, 0])))).toEqual(["0: 1..1"]);
@@ -44,12 +44,12 @@ describe("the window", () => {
 });
 
 describe("a message", () => {
-  test("holds at most maxMessageEntries entries", () => {
+  test("an AppendEntries holds at most maxMessageEntries entries", () => {
     const node = leader({ settings: { maxMessageEntries: 2 } });
     expect(appends(node.propose(5))).toEqual(["2: 3..4", "4: 5..6", "6: 7..7"]);
   });
 
-  test("holds at most maxMessageBytes beyond its first entry", () => {
+  test("an AppendEntries exceeds maxMessageBytes only if it holds a single entry", () => {
     // 36 bytes and a header of 64 each.
     for (const [maxMessageBytes, spans] of [
       [1, ["2: 3..3", "3: 4..4", "4: 5..5"]],
@@ -61,7 +61,7 @@ describe("a message", () => {
     }
   });
 
-  test("of entries whose sizes are not known may be cut short by its sender", () => {
+  test("an AppendEntries whose entry sizes are unknown may be shortened by the sender", () => {
     const node = leader({ log: [1, 1, 1, 1], term: 1, commit: 1 }, false);
     node.propose();
     const [message] = sent(node.receive(reject("A", 2, 4, [1, 1])), "AppendEntries", "A");
@@ -71,28 +71,28 @@ describe("a message", () => {
       upTo: true,
       leaderCommit: 1,
     });
-    // Only that one, until it is known how far it went.
+    // No further message is sent until the acknowledgement shows how many entries arrived.
     expect(appends(node.propose())).toEqual([]);
     expect(appends(node.receive(ack("A", 2, 3)))).toEqual(["3: 4..4"]);
     expect(appends(node.receive(ack("A", 2, 4)))).toEqual(["4: 5..7"]);
   });
 
-  test("that brings the first entry tells that it is committed, however short it is cut", () => {
+  test("an AppendEntries with the first entry marks that entry as committed, however much it is shortened", () => {
     const node = leader({ log: [1, 1, 1, 1], term: 1, commit: 1 }, false);
     const [message] = sent(node.receive(reject("A", 2, 4, [0, 0])), "AppendEntries", "A");
     expect(message).toMatchObject({ prevLogIndex: 0, upTo: true, leaderCommit: 1 });
   });
 });
 
-describe("what is lost", () => {
-  test("is sent again when a later message is refused", () => {
+describe("lost entries", () => {
+  test("lost entries are resent when the follower rejects a later message", () => {
     const node = leader();
     node.propose();
     node.propose();
     expect(appends(node.receive(reject("A", 2, 3, [2, 2])))).toEqual(["2: 3..4"]);
   });
 
-  test("is sent again when the call failed: once, then after a sign of life", () => {
+  test("entries are resent once after a failed RPC, and then only after the follower responds", () => {
     const node = leader();
     node.propose();
     expect(appends(node.step({ type: "unreachable", peer: "A" }))).toEqual(["2: 3..3"]);
@@ -100,7 +100,7 @@ describe("what is lost", () => {
     expect(appends(node.receive(ack("A", 2, 2)))).toEqual(["2: 3..3"]);
   });
 
-  test("is sent again after two election timeouts without progress", () => {
+  test("entries are resent after two election timeouts without progress", () => {
     const node = leader();
     node.propose();
     const since = node.now;
@@ -113,7 +113,7 @@ describe("what is lost", () => {
     expect(node.now - since).toBeLessThanOrEqual(1100);
   });
 
-  test("does not include entries that a slow follower is still acknowledging", () => {
+  test("entries are not resent while a slow follower keeps acknowledging", () => {
     const node = leader({ settings: { maxInflightMessages: 99 } });
     for (let i = 0; i < 40; i++) node.propose();
     for (let i = 0; i < 30; i++) {
@@ -129,7 +129,7 @@ describe("proposals", () => {
   const settings = { maxUncommittedBytes: 1000, maxInflightMessages: 9999 };
   const overloaded = { accepted: false, reason: "overloaded" };
 
-  test("are refused while too much is uncommitted, and taken again when it is not", () => {
+  test("proposals are rejected while the uncommitted bytes exceed the limit, and accepted again afterwards", () => {
     const node = leader({ settings });
     node.propose(10);
     node.propose();
@@ -141,7 +141,7 @@ describe("proposals", () => {
     expect(node.result.accepted).toBe(true);
   });
 
-  test("of this term count toward the limit; entries of an earlier term do not change the count", () => {
+  test("committing entries of an earlier term does not reduce the count of uncommitted bytes", () => {
     const node = leader({ log: Array.from({ length: 40 }, () => 1), term: 1, commit: 1, settings }, false);
     node.propose(11);
     node.receive(ack("A", 2, 41));
@@ -150,7 +150,7 @@ describe("proposals", () => {
     expect(node.result).toEqual(overloaded);
   });
 
-  test("stay bounded when so many small ones wait that their sizes are no longer known", () => {
+  test("uncommitted bytes stay bounded even with so many small proposals that their sizes are not tracked", () => {
     const node = leader({ settings: { ...settings, maxUncommittedBytes: 2_000_000 } });
     const fill = () => {
       let taken = 0;
@@ -168,7 +168,7 @@ describe("proposals", () => {
     expect(fill()).toBe(21_000);
   });
 
-  test("are taken once the cluster's first entry is committed", () => {
+  test("proposals are accepted only once the cluster's first entry is committed", () => {
     const node = leader({ log: [1] }, false);
     node.propose();
     expect(node.result).toEqual({ accepted: false, reason: "founding" });
@@ -177,7 +177,7 @@ describe("proposals", () => {
     expect(node.result).toMatchObject({ accepted: true, first: 3 });
   });
 
-  test("are refused by a node that is not the leader", () => {
+  test("a node that is not the leader rejects proposals", () => {
     const node = leader();
     for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();
     node.propose();

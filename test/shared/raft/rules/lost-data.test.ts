@@ -7,7 +7,7 @@ import { leader, Solo } from "../support/solo.ts";
 const lossOf = (work: ReturnType<Solo["receive"]>) =>
   work.trace.filter(({ type }) => type === "follower-lost-entries");
 
-test("a follower that refuses what it had acknowledged does not count any more", () => {
+test("a follower that rejects an entry that it had acknowledged no longer counts towards commits", () => {
   const node = leader();
   node.propose(2);
   node.persist();
@@ -30,7 +30,7 @@ test("a follower counts again when it shows that it has the entry that it had lo
   node.receive(ack("A", 2, 3, { round: 1 }));
   node.timeout();
   node.receive({ ...reject("A", 2, 3, [2, 1]), round: 2 });
-  // These left before it was found out, or show too little.
+  // These acknowledgements were sent before the loss was detected, or cover too few entries.
   node.receive(ack("A", 2, 4, { round: 2 }));
   const [heartbeat] = node.timeout().send.filter(({ to }) => to === "A");
   expect(heartbeat).toMatchObject({ type: "AppendEntries", prevLogIndex: 3 });
@@ -42,7 +42,7 @@ test("a follower counts again when it shows that it has the entry that it had lo
   expect(node.view.commitIndex).toBe(4);
 });
 
-test("a refusal that left before the acknowledgement, or answers a later round than any, proves no loss", () => {
+test("a rejection is not taken for data loss if it predates the acknowledgement or names an unsent round", () => {
   const node = leader();
   node.propose(2);
   node.receive(ack("A", 2, 3, { round: 1 }));
@@ -54,14 +54,17 @@ test("a refusal that left before the acknowledgement, or answers a later round t
 test.each([
   ["the last committed entry", [3, 2]],
   ["an earlier one", [2, 2]],
-] as const)("a leader that contradicts %s is named until another is heard", (_which, prev) => {
-  const node = new Solo({ log: [1, 1, 1], term: 1, commit: 3 });
-  const other = append("A", 2, prev);
-  expect(node.receive(other).trace).toEqual([{ type: "committed-contradicted", leader: "A", term: 2 }]);
-  const again = node.receive(other);
-  expect(again.trace).toEqual([]);
-  expect([...again.send, ...again.sendAfter]).toEqual([]);
-  expect(node.view).toMatchObject({ contradictedBy: "A", leader: null, lastIndex: 3 });
-  node.receive(append("B", 3, [3, 1]));
-  expect(node.view).toMatchObject({ contradictedBy: null, leader: "B" });
-});
+] as const)(
+  "a follower reports a leader that contradicts %s, until it hears from another leader",
+  (_which, prev) => {
+    const node = new Solo({ log: [1, 1, 1], term: 1, commit: 3 });
+    const other = append("A", 2, prev);
+    expect(node.receive(other).trace).toEqual([{ type: "committed-contradicted", leader: "A", term: 2 }]);
+    const again = node.receive(other);
+    expect(again.trace).toEqual([]);
+    expect([...again.send, ...again.sendAfter]).toEqual([]);
+    expect(node.view).toMatchObject({ contradictedBy: "A", leader: null, lastIndex: 3 });
+    node.receive(append("B", 3, [3, 1]));
+    expect(node.view).toMatchObject({ contradictedBy: null, leader: "B" });
+  },
+);

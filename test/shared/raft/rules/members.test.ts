@@ -47,13 +47,13 @@ test("a new leader changes no member before an entry of its own term is committe
   expect(node.view.configuration?.learners).toMatchObject([{ id: "D" }]);
 });
 
-test("a node gets its vote before the one that it replaces loses its own", () => {
+test("in a replacement, a node gets its vote before the one that it replaces is removed", () => {
   const node = leaderOfTwo();
   node.step(join({ replaces: "A" }));
   expect(beat(node, "A", "B", "D")).toEqual(["N A B", "N A B D", "N B D"]);
 });
 
-test("a node gets its vote after the one that it replaces, where that one is away", () => {
+test("in a replacement, an unreachable old voter is removed before the new node is promoted", () => {
   const node = leaderOfTwo();
   for (let i = 0; i < 3; i++) beat(node, "B");
   node.step(join({ replaces: "A" }));
@@ -73,7 +73,7 @@ test("a replacement that dies before the old node has gone can itself be replace
   expect(beat(node, "A", "E")).toEqual(["N A D", "N A", "N A E"]);
 });
 
-test("a voter goes only once a majority of the others has answered a message that was sent since", () => {
+test("a voter is removed only after a majority of the remaining voters has responded since the request", () => {
   const node = leaderOfTwo();
   const remove = () => node.step({ type: "remove", id: "A" });
   remove();
@@ -91,7 +91,7 @@ test("a voter goes only once a majority of the others has answered a message tha
   expect(votersOf(node)).toBe("N B");
 });
 
-test("a node that reads a snapshot votes by the log that it has", () => {
+test("a node that is receiving a snapshot votes by the log that it has so far", () => {
   const node = new Solo({ level: 2, log: [1, 1, 1] });
   node.receive(append("A", 1, [3, 1], [], { snapshot: true }));
   expect(node.core.snapshotFrom).toBe("A");

@@ -4,7 +4,7 @@ import { candidate, leader, Solo, sent } from "../support/solo.ts";
 
 /** Pre-vote and stickiness: thesis 9.6 and 4.2.3, rules 11 to 13. */
 
-test("asking changes neither term nor vote, here and at the voter (rule 12)", () => {
+test("a pre-vote changes neither term nor vote, at the pre-candidate or the voter (rule 12)", () => {
   const asker = new Solo();
   expect(asker.timeout().persist).toBeNull();
   expect(asker.view).toMatchObject({ role: "Follower", term: 1, leader: null });
@@ -13,7 +13,7 @@ test("asking changes neither term nor vote, here and at the voter (rule 12)", ()
   expect(work.persist).toBeNull();
   expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: true, term: 1, requestTerm: 2 }]);
   expect(voter.view.term).toBe(1);
-  // It may grant as many as ask.
+  // A voter may grant pre-votes to several nodes.
   expect(
     sent(voter.receive(requestVote("B", 2, [1, 1], { preVote: true })), "RequestVoteResponse"),
   ).toMatchObject([{ to: "B", voteGranted: true }]);
@@ -26,7 +26,7 @@ test("a pre-vote does not reset the voter's election timer", () => {
   expect(voter.receive(requestVote("A", 2, [1, 1], { preVote: true })).deadline).toBe(deadline);
 });
 
-test("a refusal for an old term carries the voter's own, and the asker learns it", () => {
+test("a pre-vote for an old term is rejected with the voter's term, which the pre-candidate adopts", () => {
   const voter = new Solo({ term: 7 });
   const work = voter.receive(requestVote("A", 2, [9, 9], { preVote: true }));
   expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: false, term: 7, requestTerm: 2 }]);
@@ -40,20 +40,20 @@ test.each([
   ["grants for another term", voteReply("A", 1, true, { requestTerm: 3, preVote: true })],
   ["votes", voteReply("A", 1, true, { requestTerm: 2 })],
   ["grants of a non-member", preVoteReply("X", 2, true)],
-])("%s do not carry a pre-candidate further", (_what, message) => {
+])("%s do not make a pre-candidate a candidate", (_what, message) => {
   const node = new Solo({ term: 1 });
   node.timeout();
   node.receive(message);
   expect(node.view).toMatchObject({ role: "Follower", term: 1 });
 });
 
-test("grants of a pre-vote do not elect a candidate", () => {
+test("granted pre-votes do not count as a candidate's votes", () => {
   const node = candidate();
   node.receive(preVoteReply("A", 2, true), preVoteReply("B", 2, true));
   expect(node.view.role).toBe("Candidate");
 });
 
-test("a pre-candidate is a follower still: it grants votes and follows a leader of its term", () => {
+test("a pre-candidate still grants votes and follows a leader of its term", () => {
   const node = new Solo();
   node.timeout();
   node.receive(requestVote("A", 1, [1, 1]));
@@ -73,7 +73,7 @@ test("a leader refuses pre-votes and votes, even for a later term", () => {
 });
 
 test.each([false, true])(
-  "a follower sticks to a leader it heard within the least timeout (pre-vote: %s)",
+  "a follower rejects candidates if it heard its leader within the minimum election timeout (pre-vote: %s)",
   (preVote) => {
     for (const [silence, sticks] of [
       [0, true],
@@ -98,7 +98,7 @@ test("a candidate of a leadership transfer gets a vote at once (thesis 3.10)", (
   expect(node.work.trace).toContainEqual({ type: "vote-granted", term: 2, to: "B", preVote: false });
 });
 
-test("refusals of an earlier try do not stand against grants of a later one", () => {
+test("a granted pre-vote overrides the same voter's rejection of an earlier attempt", () => {
   const node = new Solo();
   node.timeout();
   node.receive(preVoteReply("A", 2, false), preVoteReply("B", 2, false));
@@ -106,7 +106,7 @@ test("refusals of an earlier try do not stand against grants of a later one", ()
   expect(node.view).toMatchObject({ role: "Candidate", term: 2 });
 });
 
-test("after losing, the next try comes at the deadline that was drawn, not at once", () => {
+test("after a lost pre-vote, a node waits for its election timeout before it retries", () => {
   const node = new Solo();
   node.timeout();
   node.receive(preVoteReply("A", 2, false), preVoteReply("B", 2, false));

@@ -8,7 +8,7 @@ import { leader, Solo, sent } from "../support/solo.ts";
 
 const quiesceAfterMs = 1000;
 
-/** A leader whose followers hold everything, at the heartbeat that is the first to be able to ask for silence. */
+/** Returns a leader with up-to-date followers whose next heartbeat is the first that may ask them to go quiet. */
 function idleLeader(options: SoloOptions = {}): Solo {
   const node = leader({ ...options, settings: { quiesceAfterMs, ...options.settings } });
   beat(node, quiesceAfterMs - 100);
@@ -30,7 +30,7 @@ const appends = ({ send }: Solo["work"]): AppendEntriesRange[] =>
   send.filter((message) => message.type === "AppendEntries");
 const asks = (work: Solo["work"]) => appends(work).filter(({ quiesce }) => quiesce === true);
 
-/** What A and B answer to being asked. */
+/** Makes the followers `ids` accept the leader's request to go quiet. */
 function agree(node: Solo, asked: Solo["work"], ...ids: readonly string[]): void {
   for (const { to, round } of asks(asked)) {
     if (ids.includes(to)) node.receive(ack(to, node.view.term, node.view.lastIndex, { round, quiet: true }));
@@ -38,7 +38,7 @@ function agree(node: Solo, asked: Solo["work"], ...ids: readonly string[]): void
 }
 
 describe("a leader asks to go quiet", () => {
-  test("after quiesceAfterMs without a request, with a heartbeat", () => {
+  test("a leader asks its followers to go quiet with the first heartbeat after quiesceAfterMs of idleness", () => {
     const node = idleLeader();
     const work = node.timeout();
     expect(asks(work).map(({ to }) => to)).toEqual(["A", "B"]);
@@ -50,7 +50,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.work).toMatchObject({ send: [], deadline: Number.POSITIVE_INFINITY });
   });
 
-  test("never when that is not configured", () => {
+  test("a leader never goes quiet unless quiesceAfterMs is set", () => {
     const node = leader();
     beat(node, 3_600_000);
     expect(node.view.quiet).toBe(false);
@@ -61,7 +61,7 @@ describe("a leader asks to go quiet", () => {
     ["a command came", (node) => void commit(node)],
     ["a read came", (node) => void readOnce(node)],
     ["a follower's read came", (node) => void readOnce(node, "A")],
-  ])("not while %s less than that ago", (_what, disturb) => {
+  ])("a leader restarts its idle time if %s", (_what, disturb) => {
     const node = idleLeader();
     disturb(node);
     const since = node.now;
@@ -70,7 +70,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.now - since).toBeLessThanOrEqual(quiesceAfterMs + 100);
   });
 
-  test("not while a follower lacks entries, or has not answered the last heartbeat", () => {
+  test("a leader does not ask to go quiet while a follower lacks entries or has missed the last heartbeat", () => {
     const behind = leader({ settings: { quiesceAfterMs } });
     behind.propose();
     behind.persist();
@@ -83,7 +83,7 @@ describe("a leader asks to go quiet", () => {
     expect(asks(silent.timeout())).toEqual([]);
   });
 
-  test("not while something is uncommitted, or it hands over", () => {
+  test("a leader does not go quiet with uncommitted entries or during a leadership transfer", () => {
     const uncommitted = idleLeader();
     uncommitted.propose();
     beat(uncommitted, 5 * quiesceAfterMs, []);
@@ -93,7 +93,7 @@ describe("a leader asks to go quiet", () => {
     expect(asks(handing.timeout())).toEqual([]);
   });
 
-  test("what was refused is asked again after as long as before", () => {
+  test("a leader repeats a rejected request to go quiet after another idle period", () => {
     const node = idleLeader();
     const [asked] = asks(node.timeout());
     node.receive(ack("A", node.view.term, 2, { round: asked?.round ?? 0 }));
@@ -106,7 +106,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.now - since).toBeGreaterThanOrEqual(quiesceAfterMs - 100);
   });
 
-  test("for longer than a heartbeat if needed, because answers may take that long", () => {
+  test("a request to go quiet stays valid for longer than one heartbeat, so that slow responses count", () => {
     const node = idleLeader();
     const first = node.timeout();
     const second = node.timeout();
@@ -115,7 +115,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.view.quiet).toBe(true);
   });
 
-  test("for less than an election timeout: then it wakes the followers that agreed", () => {
+  test("a leader abandons a request to go quiet within an election timeout, and wakes the followers that agreed", () => {
     const node = idleLeader();
     const since = node.now;
     agree(node, node.timeout(), "A");
@@ -128,7 +128,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.view).toMatchObject({ role: "Leader", quiet: false });
   });
 
-  test("an agreement to an earlier request counts for nothing", () => {
+  test("a leader ignores an agreement to an earlier request to go quiet", () => {
     const node = idleLeader();
     const earlier = node.timeout();
     agree(node, earlier, "A");
@@ -177,7 +177,7 @@ describe("a follower goes quiet", () => {
   const request = (index: number, term: number) =>
     append("A", 2, [index, term], [], { leaderCommit: index, quiesce: true });
 
-  test("when it has all of the log, committed and durable", () => {
+  test("a follower goes quiet on request if its whole log is committed and durable", () => {
     const node = follower();
     const work = node.receive(request(2, 1));
     expect(sent(work, "AppendEntriesResponse")).toMatchObject([
@@ -193,7 +193,7 @@ describe("a follower goes quiet", () => {
     ["its log is not so long", () => undefined, [3, 2]],
     ["another leads a later term", (node) => laterLeader(node), [2, 1]],
     ["its disk does not answer", (node) => void node.step({ type: "storage-stalled" }), [2, 1]],
-  ])("not when %s", (_what, prepare, at) => {
+  ])("a follower does not go quiet when %s", (_what, prepare, at) => {
     const node = follower();
     prepare(node);
     const work = node.receive(request(...at));
@@ -202,7 +202,7 @@ describe("a follower goes quiet", () => {
     expect(sent(work, "AppendEntriesResponse")[0]?.quiet).toBeUndefined();
   });
 
-  test("not before its entries and its term are on disk", () => {
+  test("a follower does not go quiet before its entries and its term are durable", () => {
     const entries = follower();
     entries.receive(
       append("A", 2, [2, 1], [{ index: 3, term: 2, kind: "command", size: 1 }], { leaderCommit: 2 }),
@@ -224,7 +224,7 @@ describe("a follower goes quiet", () => {
     node.persist();
   }
 
-  test("and, once woken, grants a pre-vote only after its leader has failed to answer", () => {
+  test("a woken follower grants a pre-vote only after its leader has failed to respond", () => {
     const node = follower();
     node.receive(request(2, 1));
     node.sleep(10_000);
@@ -237,7 +237,7 @@ describe("a follower goes quiet", () => {
     expect(sent(second, "RequestVoteResponse")).toMatchObject([{ voteGranted: true }]);
   });
 
-  test("and grants a pre-vote at once when its own leader asks for it", () => {
+  test("a quiet follower grants a pre-vote at once if its own leader requests it", () => {
     const node = follower();
     node.receive(request(2, 1));
     const work = node.receive(requestVote("A", 3, [2, 1], { preVote: true }));
@@ -254,7 +254,7 @@ describe("a quiet leader", () => {
     return node;
   }
 
-  test("confirms its leadership before it answers a read", () => {
+  test("a quiet leader confirms its leadership before it serves a read", () => {
     const node = quietLeader();
     const work = node.step({ type: "read", readId: 5 });
     expect(work.reads).toEqual([]);
@@ -266,7 +266,7 @@ describe("a quiet leader", () => {
     expect(answered.reads).toMatchObject([{ readId: 5 }]);
   });
 
-  test("gives its followers an election timeout to answer, and steps down when none does", () => {
+  test("a woken leader steps down if no follower responds within an election timeout", () => {
     const node = quietLeader();
     node.step({ type: "wake" });
     const since = node.now;
@@ -274,19 +274,19 @@ describe("a quiet leader", () => {
     expect(node.now - since).toBe(500);
   });
 
-  test("is not woken by answers that it knows already", () => {
+  test("a duplicate acknowledgement does not wake a quiet leader", () => {
     const node = quietLeader();
     node.receive(ack("A", node.view.term, node.view.lastIndex, { round: 3 }));
     expect(node.view.quiet).toBe(true);
   });
 
-  test("is woken by a follower that lost what it had agreed to", () => {
+  test("a quiet leader wakes if a follower rejects entries that it had acknowledged", () => {
     const node = quietLeader();
     const refusal = ack("A", node.view.term, 0, { success: false, prevLogIndex: 2 });
     expect(node.receive(refusal).deadline).toBeLessThan(Number.POSITIVE_INFINITY);
   });
 
-  test("refuses a pre-vote, and sends heartbeats", () => {
+  test("a quiet leader rejects a pre-vote, and sends heartbeats", () => {
     const node = quietLeader();
     const work = node.receive(requestVote("A", node.view.term + 1, [2, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: false }]);

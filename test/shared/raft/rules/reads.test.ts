@@ -16,7 +16,7 @@ const read = (readId: number) => ({ type: "read", readId }) as const;
 
 const settledRound = 1;
 
-test("a read starts a round and is answered when a majority has acknowledged it", () => {
+test("a read starts a heartbeat round, and is confirmed when a majority has acknowledged that round", () => {
   const node = leader();
   const work = node.step(read(7));
   expect(sent(work, "AppendEntries")).toMatchObject([
@@ -48,14 +48,14 @@ test("acknowledgements of a round that was never started confirm nothing later",
   expect(node.step(read(7)).reads).toEqual([]);
 });
 
-test("a refused append confirms as well: it comes from a follower of this term", () => {
+test("a rejected AppendEntries also confirms a read, since it comes from a follower of this term", () => {
   const node = leader({ log: [1, 1, 1], term: 1 }, false);
   node.receive(ack("A", 2, 4));
   node.step(read(7));
   expect(node.receive({ ...reject("B", 2, 3, [0, 0]), round: 2 }).reads).toHaveLength(1);
 });
 
-test("reads of one turn share a round; the next one needs another", () => {
+test("reads of one turn share a heartbeat round, and a later read needs a new round", () => {
   const node = leader();
   expect(sent(node.step(read(1), read(2)), "AppendEntries", "A")).toHaveLength(1);
   node.step(read(3));
@@ -63,13 +63,13 @@ test("reads of one turn share a round; the next one needs another", () => {
   expect(node.receive(ack("B", 2, 2, { round: 3 })).reads.map(({ readId }) => readId)).toEqual([3]);
 });
 
-test("the round is sent with entries that are due anyway", () => {
+test("a read's heartbeat round is piggybacked on entries that are being sent anyway", () => {
   const node = leader();
   const work = node.step(read(1), { type: "propose", proposals: [{ size: 1 }] });
   expect(sent(work, "AppendEntries", "A")).toMatchObject([{ round: 2, range: { first: 3, last: 3 } }]);
 });
 
-test("the index is that of the moment the read came in, not of its confirmation", () => {
+test("the read index is the commit index at the read's arrival, not at its confirmation", () => {
   const node = leader();
   node.step(read(1));
   node.propose();
@@ -77,7 +77,7 @@ test("the index is that of the moment the read came in, not of its confirmation"
   expect(node.receive(ack("A", 2, 3, { round: 2 })).reads).toEqual([{ readId: 1, readIndex: 2 }]);
 });
 
-test("before the term's first entry is committed no read has an index (rule 7)", () => {
+test("a leader gives no read index before it has committed an entry of its term (rule 7)", () => {
   const node = leader({ log: [1, 1, 1], term: 1, commit: 1 }, false);
   node.step(read(1));
   expect(node.receive(ack("A", 2, 3, { round: 9 }), ack("B", 2, 3, { round: 9 })).reads).toEqual([]);
@@ -85,7 +85,7 @@ test("before the term's first entry is committed no read has an index (rule 7)",
   expect(node.receive(ack("A", 2, 4, { round: 2 })).reads).toEqual([{ readId: 1, readIndex: 4 }]);
 });
 
-test("of five, two others must confirm; non-members and the same one twice do not", () => {
+test("among five nodes, a read needs two distinct followers; duplicates and non-members do not count", () => {
   const node = leader({ peers: ["A", "B", "C", "D"] });
   node.step(read(1));
   node.receive(ack("A", 2, 2, { round: 2 }), ack("A", 2, 2, { round: 2 }), ack("X", 2, 2, { round: 2 }));
@@ -93,11 +93,11 @@ test("of five, two others must confirm; non-members and the same one twice do no
   expect(node.receive(ack("B", 2, 2, { round: 2 })).reads).toHaveLength(1);
 });
 
-test("a cluster of one answers at once", () => {
+test("a single-node cluster confirms a read at once", () => {
   expect(leader({ peers: [] }).step(read(1)).reads).toEqual([{ readId: 1, readIndex: 2 }]);
 });
 
-test("a deposed leader refuses what it had not confirmed, its followers' reads included", () => {
+test("a deposed leader rejects its unconfirmed reads, including those of its followers", () => {
   const node = leader();
   node.step(read(1));
   node.receive(request("B", 5));
@@ -113,7 +113,7 @@ test("a leader that lost its majority refuses the reads that it had not confirme
   expect(node.work.reads).toEqual([{ readId: 1, readIndex: null }]);
 });
 
-test("a follower asks its leader and takes its answer", () => {
+test("a follower sends a read to its leader as ReadIndex, and uses the returned index", () => {
   const node = new Solo();
   node.receive(append("A", 1, [1, 1]));
   expect(node.step(read(4)).send).toMatchObject([{ type: "ReadIndex", to: "A", readId: 4 }]);
@@ -129,7 +129,7 @@ test("a follower asks its leader and takes its answer", () => {
   expect(node.receive({ ...answer, readIndex: null }).reads).toEqual([{ readId: 4, readIndex: null }]);
 });
 
-test("a leader answers a follower's read when a round after it is confirmed", () => {
+test("a leader answers a follower's ReadIndex once a later heartbeat round is acknowledged", () => {
   const node = leader();
   expect(sent(node.receive(request("B", 5)), "AppendEntries")).toHaveLength(2);
   expect(sent(node.receive(ack("A", 2, 2, { round: 2 })), "ReadIndexResponse")).toMatchObject([
@@ -140,7 +140,7 @@ test("a leader answers a follower's read when a round after it is confirmed", ()
 test.each([
   ["a follower without a leader", () => new Solo()],
   ["a candidate", () => candidate()],
-])("%s refuses at once, its own reads and others'", (_who, make) => {
+])("%s rejects its own reads and ReadIndex requests at once", (_who, make) => {
   const node = make();
   expect(node.step(read(1)).reads).toEqual([{ readId: 1, readIndex: null }]);
   expect(sent(node.receive(request("B", 5)), "ReadIndexResponse")).toMatchObject([

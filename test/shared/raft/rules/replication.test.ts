@@ -6,12 +6,12 @@ import { held, leader, Solo, sent, spans } from "../support/solo.ts";
 /** Log replication, paper 5.3. */
 
 describe("a leader", () => {
-  test("begins its term with a new entry after its last one, sent at once to every follower", () => {
+  test("a new leader appends an entry at the start of its term", () => {
     const node = leader({ log: [1, 1], term: 1 }, false);
     expect(node.view).toMatchObject({ lastIndex: 3, role: "Leader", leader: "N" });
   });
 
-  test("sends a proposal while it writes it, with the previous entry's index and term and the commit index", () => {
+  test("a leader sends a proposal in parallel with its write, with prevLogIndex, prevLogTerm and leaderCommit", () => {
     const node = leader();
     const work = node.propose();
     expect(node.result).toEqual({ accepted: true, first: 3, term: 2 });
@@ -22,7 +22,7 @@ describe("a leader", () => {
     ]);
   });
 
-  test("sends an empty append to every follower with every heartbeat", () => {
+  test("a leader sends an empty AppendEntries to every follower at each heartbeat", () => {
     const node = leader();
     const at = node.now;
     const work = node.timeout();
@@ -30,7 +30,7 @@ describe("a leader", () => {
     expect(spans(sent(work, "AppendEntries"))).toEqual(["2", "2"]);
   });
 
-  test("never sends a higher commit index than the message itself proves (rule 14)", () => {
+  test("a leader never sends a commit index above the last index that the message verifies (rule 14)", () => {
     const node = leader({}, false);
     node.receive(ack("A", 2, 2));
     expect(node.view.commitIndex).toBe(2);
@@ -38,7 +38,7 @@ describe("a leader", () => {
     expect(sent(node.timeout(), "AppendEntries", "B")).toMatchObject([{ prevLogIndex: 1, leaderCommit: 1 }]);
   });
 
-  test("goes back by whole terms where logs differ, with both sides' knowledge (rule 16)", () => {
+  test("a leader backtracks by whole terms, using the follower's hint and its own log (rule 16)", () => {
     const node = leader({ log: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6], term: 6 }, false);
     // A: 1 1 1 2 2 2 3 3 3 3 3; its refusal of 10@6 names its last entry of a term not above that.
     const work = node.receive(reject("A", 7, 10, [10, 3]));
@@ -47,7 +47,7 @@ describe("a leader", () => {
     expect(spans(sent(node.receive(reject("B", 7, 10, [4, 4])), "AppendEntries", "B"))).toEqual(["4: 5..10"]);
   });
 
-  test("is not sent further back by refusals that later answers have overtaken", () => {
+  test("a leader does not backtrack on duplicate or stale rejections", () => {
     const node = leader({ log: [1, 1, 1, 1], term: 1 }, false);
     const first = node.receive(reject("A", 2, 4, [3, 1]));
     expect(spans(sent(first, "AppendEntries", "A"))).toEqual(["3: 4..4"]);
@@ -57,20 +57,20 @@ describe("a leader", () => {
     expect(node.view.peers[0]).toMatchObject({ matchIndex: 5, nextIndex: 6 });
   });
 
-  test("ignores a match index beyond its own log", () => {
+  test("a leader ignores a match index beyond its own log", () => {
     const node = leader({}, false);
     node.receive(ack("A", 2, 99), ack("B", 2, 99));
     expect(node.view).toMatchObject({ commitIndex: 0, role: "Leader" });
   });
 
-  test("does not lower a match for an answer that comes late", () => {
+  test("a late acknowledgement does not lower a follower's match index", () => {
     const node = leader();
     node.propose(3);
     node.receive(ack("A", 2, 5), ack("A", 2, 3));
     expect(node.view.peers[0]?.matchIndex).toBe(5);
   });
 
-  test("knows the index that all followers have reached; on other nodes it is the last index", () => {
+  test("replicatedIndex is the lowest match index at a leader, and the last index at other nodes", () => {
     const node = leader();
     node.propose(3);
     node.receive(ack("A", 2, 5));
@@ -80,7 +80,7 @@ describe("a leader", () => {
     expect(new Solo({ log: [1, 1, 1] }).core.replicatedIndex).toBe(3);
   });
 
-  test("gives a whole turn's proposals to each follower in one message", () => {
+  test("a leader sends all proposals of one turn to each follower in one message", () => {
     const node = leader();
     const proposals = [{ size: 1 }];
     const work = node.step({ type: "propose", proposals }, { type: "propose", proposals });
@@ -88,7 +88,7 @@ describe("a leader", () => {
     expect(work.persist?.entries).toHaveLength(2);
   });
 
-  test("does not answer an append or a match of its own term that it could not have caused", () => {
+  test("a leader ignores an AppendEntries of its own term, and an acknowledgement from a non-member", () => {
     const node = leader();
     const before = node.view;
     expect(node.receive(append("A", 2, [1, 1]), ack("X", 2, 2)).send).toEqual([]);
@@ -107,12 +107,15 @@ describe("a follower", () => {
     ["is far short", [9, 9], [3, 2]],
     ["differs", [3, 3], [3, 2]],
     ["differs, and skips its own later terms", [3, 1], [2, 1]],
-  ] as const)("whose log %s with what stands before the entries", (_how, prev, hint) => {
-    const work = follower().receive(append("A", 3, prev, []));
-    const [answer] = held(work, "AppendEntriesResponse");
-    expect(answer?.success).toBe(hint === null);
-    if (hint) expect([answer?.conflictIndex, answer?.conflictTerm]).toEqual(hint);
-  });
+  ] as const)(
+    "a follower checks prevLogIndex and prevLogTerm, and gives a hint on a mismatch (its log %s)",
+    (_how, prev, hint) => {
+      const work = follower().receive(append("A", 3, prev, []));
+      const [answer] = held(work, "AppendEntriesResponse");
+      expect(answer?.success).toBe(hint === null);
+      if (hint) expect([answer?.conflictIndex, answer?.conflictTerm]).toEqual(hint);
+    },
+  );
 
   test.each([
     ["new ones", [3, 2], [3], [4], 0],
@@ -121,17 +124,20 @@ describe("a follower", () => {
     ["a conflict", [2, 1], [3, 3], [3, 4], 3],
     ["a conflict at the end of known ones", [1, 1], [1, 3], [3], 3],
     ["fewer than it has", [1, 1], [1], [], 0],
-  ] as const)("accepts %s", (_what, prev, terms, written, truncated) => {
-    const node = follower();
-    const entries = entriesOf(terms, prev[0] + 1);
-    const work = node.receive(append("A", 3, prev, entries));
-    expect(work.persist?.entries.map(({ index }) => index)).toEqual(written);
-    const cut = work.trace.find((event) => event.type === "truncated");
-    expect(cut?.from ?? 0).toBe(truncated);
-    expect(held(work, "AppendEntriesResponse")).toMatchObject([
-      { success: true, matchIndex: prev[0] + terms.length },
-    ]);
-  });
+  ] as const)(
+    "a follower writes only missing entries, and truncates only on a conflict: %s",
+    (_what, prev, terms, written, truncated) => {
+      const node = follower();
+      const entries = entriesOf(terms, prev[0] + 1);
+      const work = node.receive(append("A", 3, prev, entries));
+      expect(work.persist?.entries.map(({ index }) => index)).toEqual(written);
+      const cut = work.trace.find((event) => event.type === "truncated");
+      expect(cut?.from ?? 0).toBe(truncated);
+      expect(held(work, "AppendEntriesResponse")).toMatchObject([
+        { success: true, matchIndex: prev[0] + terms.length },
+      ]);
+    },
+  );
 
   test.each([
     [0, [3, 2], 1, 1],
@@ -141,7 +147,7 @@ describe("a follower", () => {
     [9, [2, 1], 1, 3],
     [9, [3, 2], 2, 5],
   ] as const)(
-    "told commit %i with previous %j and %i entries commits to %i",
+    "a follower that gets leaderCommit %i, previous entry %j and %i entries commits up to %i",
     (leaderCommit, prev, more, to) => {
       const node = follower();
       const terms = prev[0] === 2 ? [2] : [3, 3];
@@ -152,17 +158,17 @@ describe("a follower", () => {
     },
   );
 
-  test("answers what lies below its commit index with that index (rule 15)", () => {
+  test("a follower answers an AppendEntries below its commit index with that commit index (rule 15)", () => {
     const node = new Solo({ log: [1, 1, 2, 2], term: 2, commit: 3 });
     const work = node.receive(append("A", 2, [1, 1], entriesOf([1], 2)));
     expect(sent(work, "AppendEntriesResponse")).toMatchObject([{ success: true, matchIndex: 3 }]);
     expect(node.view.lastIndex).toBe(4);
-    // And goes on behind it.
+    // Entries beyond the commit index are still appended.
     node.receive(append("A", 2, [1, 1], entriesOf([1, 2, 2, 2], 2)));
     expect(node.view.lastIndex).toBe(5);
   });
 
-  test("ignores a leader that contradicts committed entries (leader completeness, paper 5.4)", () => {
+  test("a follower ignores a leader that contradicts committed entries (leader completeness, paper 5.4)", () => {
     for (const message of [
       append("A", 3, [1, 1], entriesOf([7], 2)),
       append("A", 3, [2, 2], entriesOf([3], 3)),
@@ -177,7 +183,7 @@ describe("a follower", () => {
     }
   });
 
-  test("ignores a second leader of one term (paper 5.2: there is none)", () => {
+  test("a follower ignores a second leader in the same term (election safety, paper 5.2)", () => {
     const node = follower();
     node.receive(append("A", 3, [3, 2]));
     const before = node.core.encode();
@@ -185,7 +191,7 @@ describe("a follower", () => {
     expect(node.core.encode()).toBe(before);
   });
 
-  test("resets its election timer with every message of its leader, refused ones too", () => {
+  test("a follower resets its election timer on every message from its leader, even a rejected one", () => {
     const node = follower();
     node.sleep(400);
     expect(node.receive(append("A", 2, [9, 2])).deadline).toBeGreaterThanOrEqual(900);

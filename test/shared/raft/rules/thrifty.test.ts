@@ -44,14 +44,14 @@ test.each([
   expect(node.view.commitIndex).toBe(5);
 });
 
-test("nothing is deferred by default, or before the first entry of a window is committed", () => {
+test("no entries are deferred by default, or before the first entry of a deferral window commits", () => {
   const plain = leader();
   expect([put(plain, "AB"), put(plain, "AB")]).toEqual(["AB", "AB"]);
   const distant = thrifty();
   expect([put(distant, ""), put(distant, "")]).toEqual(["AB", "AB"]);
 });
 
-test("both followers are needed if the leader's disk is the slowest", () => {
+test("entries go to both followers if the leader's disk is the slowest", () => {
   const node = thrifty();
   node.propose();
   acks(node, "AB");
@@ -59,7 +59,7 @@ test("both followers are needed if the leader's disk is the slowest", () => {
   expect(put(node, "AB")).toBe("AB");
 });
 
-test("a spare follower gets its entries and the commit index in one message, at the end of the window", () => {
+test("a spare follower gets its deferred entries and the commit index in one message when the window ends", () => {
   const node = thrifty();
   const since = node.now;
   for (const ids of ["AB", "A", "A"]) put(node, ids);
@@ -70,20 +70,20 @@ test("a spare follower gets its entries and the commit index in one message, at 
   expect(spans(messages)).toEqual(["3: 4..5"]);
 });
 
-test("after a single put, all followers get the commit index as early as ever", () => {
+test("after a single put, the commit index reaches all followers without extra delay", () => {
   const node = thrifty();
   put(node, "AB");
   expect(sent(node.timeout(), "AppendEntries")).toMatchObject([{ leaderCommit: 3 }, { leaderCommit: 3 }]);
 });
 
-test("a sequential client begins the next window, without a timer", () => {
+test("a sequential client's put starts the next deferral window without a timer", () => {
   const node = thrifty();
   put(node, "AB");
   expect(Array.from({ length: 10 }, () => put(node, "A"))).toEqual([...Array(9).fill("A"), "AB"]);
   expect(put(node, "A")).toBe("A");
 });
 
-test("a needed follower that stalls delays one commit, until the end of the window", () => {
+test("if the quorum's follower stalls, one commit is delayed until the deferral window ends", () => {
   const node = thrifty();
   const since = node.now;
   put(node, "AB");
@@ -94,7 +94,7 @@ test("a needed follower that stalls delays one commit, until the end of the wind
   expect([put(node, "B"), put(node, "B")]).toEqual(["AB", "B"]);
 });
 
-test("reads are confirmed by all followers", () => {
+test("a read's heartbeat round goes to all followers, including spare ones", () => {
   const node = thrifty();
   put(node, "AB");
   put(node, "A");
@@ -110,7 +110,7 @@ test.each([
     "reads",
     (node: Solo) => node.receive({ type: "ReadIndex", from: "B", to: "N", term: node.view.term, readId: 1 }),
   ],
-])("a follower that %s is not spare for a second", (_what, ask) => {
+])("no entries are deferred for one second for a follower that %s", (_what, ask) => {
   const node = thrifty();
   put(node, "AB");
   put(node, "A");
@@ -136,7 +136,7 @@ test("large entries are not deferred", () => {
   expect([propose(), propose()]).toEqual(["A", "AB"]);
 });
 
-test("a follower that is behind keeps catching up within a window", () => {
+test("a lagging follower keeps catching up during a deferral window", () => {
   const node = thrifty({ settings: { maxMessageEntries: 1, maxInflightMessages: 1 } });
   for (let puts = 0; puts < 3; puts++) {
     node.sleep(thriftyMs);
@@ -146,7 +146,7 @@ test("a follower that is behind keeps catching up within a window", () => {
   expect(spans(sent(node.receive(ack("B", node.view.term, 3)), "AppendEntries", "B"))).toEqual(["3: 4..4"]);
 });
 
-test("a follower of low priority does not make one of normal priority spare", () => {
+test("entries are not deferred for a normal-priority follower because a low-priority one is faster", () => {
   const node = thrifty();
   node.propose();
   node.persist();
@@ -154,7 +154,7 @@ test("a follower of low priority does not make one of normal priority spare", ()
   expect(called(node.propose())).toBe("AB");
 });
 
-test("of two followers of low priority, one is spare", () => {
+test("if both followers have low priority, entries are deferred for one of them", () => {
   const node = thrifty();
   acks(node, "AB", { lowPriority: true });
   node.propose();
@@ -178,7 +178,7 @@ function campaignsForSpare(
 }
 
 test.each(["silence", "crash"] as const)(
-  "a spare follower that notices the leader's %s first starts the other's campaign",
+  "a spare follower that detects the leader's %s first makes the up-to-date follower campaign",
   (loss) => {
     const low = { settings: { electionPriority: "low" } } as const;
     expect(campaignsForSpare(loss)).toBe(true);
@@ -188,6 +188,6 @@ test.each(["silence", "crash"] as const)(
   },
 );
 
-test("a spare follower starts no campaign at a follower that hears its leader", () => {
+test("a spare follower's pre-vote does not make a follower with a live leader campaign", () => {
   expect(campaignsForSpare("none")).toBe(false);
 });

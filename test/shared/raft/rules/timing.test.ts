@@ -14,7 +14,7 @@ describe("an election timeout", () => {
   test.each([
     ["a follower", followerDraw],
     ["a candidate", candidateDraw],
-  ])("of %s is spread between its minimum and maximum", (_who, drawn) => {
+  ])("the election timeout of %s is spread between its minimum and maximum", (_who, drawn) => {
     const tenths = new Set<number>();
     for (let seed = 1; seed < 400; seed++) {
       const ms = drawn(seed * 0x9e3779b9);
@@ -25,7 +25,7 @@ describe("an election timeout", () => {
     expect(tenths.size).toBe(10);
   });
 
-  test("of five nodes rarely meets another's: the first leads by a round trip in most rounds", () => {
+  test("the two earliest election timeouts of five nodes are usually at least 10 ms apart", () => {
     let close = 0;
     for (let round = 0; round < 1000; round++) {
       const [one = 0, two = 0] = Array.from({ length: 5 }, (_, i) =>
@@ -36,14 +36,14 @@ describe("an election timeout", () => {
     expect(close).toBeLessThan(300);
   });
 
-  test("is drawn again every time", () => {
+  test("the election timeout is randomised again at every reset", () => {
     const node = new Solo();
     const draws = Array.from({ length: 20 }, () => node.receive(append("A", 1, [1, 1])).deadline);
     expect(new Set(draws).size).toBe(20);
   });
 });
 
-test("a deadline that is served early does nothing", () => {
+test("a deadline event that arrives early changes nothing", () => {
   const node = new Solo();
   node.now = node.work.deadline - 1;
   node.step({ type: "unreachable", peer: "A" });
@@ -61,25 +61,28 @@ describe("the leader's announced heartbeat", () => {
     [166, 500],
     [200, 600],
     [1000, 3000],
-  ])("of %i ms makes followers wait for at least %i ms", (heartbeatMs, least) => {
-    const node = new Solo();
-    for (let i = 0; i < 50; i++) {
-      const { deadline } = node.receive(append("A", 1, [1, 1], [], { heartbeatMs }));
-      expect(deadline).toBeGreaterThanOrEqual(least);
-      expect(deadline).toBeLessThan(2 * least);
-    }
-    expect(node.core.electionTimeoutMs()).toBe(least);
-  });
+  ])(
+    "an announced heartbeat interval of %i ms gives followers an election timeout of at least %i ms",
+    (heartbeatMs, least) => {
+      const node = new Solo();
+      for (let i = 0; i < 50; i++) {
+        const { deadline } = node.receive(append("A", 1, [1, 1], [], { heartbeatMs }));
+        expect(deadline).toBeGreaterThanOrEqual(least);
+        expect(deadline).toBeLessThan(2 * least);
+      }
+      expect(node.core.electionTimeoutMs()).toBe(least);
+    },
+  );
 
-  test("is sent by the leader, and sets the leader's own election timeout", () => {
+  test("a leader announces its heartbeat interval, and derives its own election timeout from it", () => {
     const node = leader({ settings: { heartbeatMs: 400 } });
     expect(sent(node.timeout(), "AppendEntries")[0]).toMatchObject({ heartbeatMs: 400 });
     expect(node.core.electionTimeoutMs()).toBe(1200);
   });
 });
 
-describe("a leader that hears", () => {
-  test("no follower steps down after the minimum election timeout, no sooner", () => {
+describe("check-quorum", () => {
+  test("a leader that hears from no follower steps down after exactly the minimum election timeout", () => {
     const node = leader();
     const since = node.now;
     for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();
@@ -87,7 +90,7 @@ describe("a leader that hears", () => {
     expect(node.work.trace).toContainEqual({ type: "stepped-down", term: 2, cause: "no-quorum" });
   });
 
-  test("one of two followers stays leader, even if that follower acknowledges nothing", () => {
+  test("a leader that hears from one of two followers stays leader, even if no entry is acknowledged", () => {
     const node = leader();
     for (let i = 0; i < 30; i++) {
       node.timeout();
@@ -96,7 +99,7 @@ describe("a leader that hears", () => {
     expect(node.view.role).toBe("Leader");
   });
 
-  test("one of four followers steps down", () => {
+  test("a leader that hears from only one of four followers steps down", () => {
     const node = leader({ peers: ["A", "B", "C", "D"] });
     for (let i = 0; i < 6; i++) {
       node.receive(ack("A", 2, 2));
@@ -105,13 +108,13 @@ describe("a leader that hears", () => {
     expect(node.view.role).toBe("Follower");
   });
 
-  test("no follower because it has none stays leader", () => {
+  test("the leader of a single-node cluster never steps down", () => {
     const node = leader({ peers: [] });
     for (let i = 0; i < 30; i++) node.timeout();
     expect(node.view.role).toBe("Leader");
   });
 
-  test("a majority records the time of that contact", () => {
+  test("a leader records when it last heard from a majority", () => {
     const node = leader();
     const heard = node.now;
     node.timeout();
@@ -121,7 +124,7 @@ describe("a leader that hears", () => {
   });
 });
 
-describe("a lost leader", () => {
+describe("a lost connection to the leader", () => {
   const follower = () => {
     const node = new Solo();
     node.receive(append("A", 1, [1, 1]));
@@ -129,7 +132,7 @@ describe("a lost leader", () => {
   };
   const lost = { type: "peer-lost", peer: "A" } as const;
 
-  test("is forgotten, and a pre-vote follows within 20 ms", () => {
+  test("a follower that loses its connection to the leader forgets it, and starts a pre-vote within 20 ms", () => {
     const node = follower();
     expect(node.step(lost).deadline - node.now).toBeLessThan(20);
     expect(node.view.leader).toBeNull();
@@ -137,7 +140,7 @@ describe("a lost leader", () => {
     expect(node.view.term).toBe(1);
   });
 
-  test("is asked about again every few milliseconds, for an election timeout", () => {
+  test("after losing its leader, a follower retries the pre-vote every few milliseconds for an election timeout", () => {
     const node = follower();
     node.step(lost);
     let tries = 0;
@@ -147,7 +150,7 @@ describe("a lost leader", () => {
     expect(tries).toBeGreaterThan(15);
   });
 
-  test("that sends again is followed, with the normal election timeout", () => {
+  test("a follower returns to the normal election timeout if its lost leader sends again", () => {
     const node = follower();
     node.step(lost);
     expect(node.receive(append("A", 1, [1, 1])).deadline).toBeGreaterThanOrEqual(500);
@@ -156,14 +159,14 @@ describe("a lost leader", () => {
     expect(node.work.deadline - node.now).toBeGreaterThanOrEqual(500);
   });
 
-  test("no longer keeps the follower that saw the loss from granting a pre-vote", () => {
+  test("a follower that has lost its connection to the leader grants a pre-vote at once", () => {
     const node = follower();
     node.step(lost);
     node.receive(requestVote("B", 2, [1, 1], { preVote: true }));
     expect(node.work.trace).toContainEqual({ type: "vote-granted", term: 2, to: "B", preVote: true });
   });
 
-  test("leaves the election to the lower id of those that lost it together, when their logs are equal", () => {
+  test("if two followers with equal logs lose the leader together, the lower id wins the pre-vote", () => {
     for (const [rival, last, granted] of [
       ["A2", [1, 1], true],
       ["Z", [1, 1], false],
@@ -182,7 +185,7 @@ describe("a lost leader", () => {
     }
   });
 
-  test("gives the lower id precedence for no longer than an election timeout", () => {
+  test("after a leader is lost, the lower id has precedence for at most one election timeout", () => {
     const node = follower();
     node.step(lost);
     node.timeout();
@@ -192,7 +195,7 @@ describe("a lost leader", () => {
     expect(node.work.trace).toContainEqual({ type: "vote-granted", term: 2, to: "Z", preVote: true });
   });
 
-  test("is not assumed when another peer is lost, or when the node itself leads", () => {
+  test("a lost connection is ignored if it was not to the leader, or if this node is the leader", () => {
     const node = follower();
     const before = node.core.encode();
     node.step({ type: "peer-lost", peer: "B" });
@@ -202,8 +205,8 @@ describe("a lost leader", () => {
   });
 });
 
-describe("a deadline served late by more than a heartbeat", () => {
-  test("is postponed by a heartbeat, once", () => {
+describe("a timer that fires more than a heartbeat late", () => {
+  test("an election timer that fires late postpones the election once, by one heartbeat", () => {
     const node = new Solo();
     node.now = node.work.deadline + 101;
     expect(node.step({ type: "deadline" }).trace).toMatchObject([{ type: "late-wake", lateMs: 101 }]);
@@ -212,7 +215,7 @@ describe("a deadline served late by more than a heartbeat", () => {
     expect(sent(node.step({ type: "deadline" }), "RequestVote")).toHaveLength(2);
   });
 
-  test("is postponed again if a message arrived in between", () => {
+  test("a late election timer postpones the election again if a message arrived in between", () => {
     const node = new Solo();
     for (let i = 0; i < 3; i++) {
       node.now = node.work.deadline + 5000;
@@ -221,13 +224,13 @@ describe("a deadline served late by more than a heartbeat", () => {
     }
   });
 
-  test("by less counts as in time", () => {
+  test("an election timer that is at most one heartbeat late starts the election", () => {
     const node = new Solo();
     node.now = node.work.deadline + 100;
     expect(sent(node.step({ type: "deadline" }), "RequestVote")).toHaveLength(2);
   });
 
-  test("does not depose a leader for the time it slept, and makes it send heartbeats at once", () => {
+  test("a leader that wakes late does not step down, and sends heartbeats at once", () => {
     const node = leader();
     node.now += 60_000;
     const work = node.step({ type: "deadline" });
@@ -235,7 +238,7 @@ describe("a deadline served late by more than a heartbeat", () => {
     expect(sent(work, "AppendEntries")).toHaveLength(2);
   });
 
-  test("does not let a leader that hears no follower lead forever", () => {
+  test("a leader without a quorum steps down even if its timer is always late", () => {
     const node = leader();
     for (let i = 0; i < 12; i++) {
       node.now = node.work.deadline + 150;
@@ -244,7 +247,7 @@ describe("a deadline served late by more than a heartbeat", () => {
     expect(node.view.role).toBe("Follower");
   });
 
-  test("postpones the end of a hand-over", () => {
+  test("a late wake-up extends the deadline of a leadership transfer", () => {
     const node = leader();
     node.propose();
     node.step({ type: "transfer", to: "A" });

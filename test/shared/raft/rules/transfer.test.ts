@@ -20,7 +20,7 @@ test("an up-to-date target gets TimeoutNow at once, any other when it has caught
   expect(sent(behind.receive(ack("A", 2, 3)), "TimeoutNow")).toEqual([]);
 });
 
-test("proposals and claims are refused until it is over, one way or the other", () => {
+test("proposals and slot claims are rejected during a leadership transfer", () => {
   const node = leader();
   node.propose();
   node.step(transfer("A"));
@@ -29,7 +29,7 @@ test("proposals and claims are refused until it is over, one way or the other", 
   expect(node.result.accepted).toBe(false);
 });
 
-test("after an election timeout the leader gives up and goes on", () => {
+test("a leader aborts a transfer after an election timeout, and stays leader", () => {
   const node = leader();
   node.step(transfer("A"));
   const until = node.now + 500;
@@ -42,7 +42,7 @@ test("after an election timeout the leader gives up and goes on", () => {
   expect(node.result.accepted).toBe(true);
 });
 
-test("a second request changes nothing", () => {
+test("a second transfer request during a transfer is ignored", () => {
   const node = leader();
   node.propose();
   node.step(transfer("A"));
@@ -57,14 +57,11 @@ test("without a named target, leadership goes to the follower that is furthest a
   expect(node.step(transfer()).trace).toEqual([{ type: "transfer-started", to: "B" }]);
 });
 
-test.each(["X", "N"])(
-  "there is no handing over to %s, nor to one that was silent for an election timeout",
-  (to) => {
-    const node = leader();
-    expect(node.step(transfer(to)).trace).toEqual([]);
-    expect(new Solo().step(transfer("A")).send).toEqual([]);
-  },
-);
+test.each(["X", "N"])("a leader starts no transfer to %s, which is not one of its followers", (to) => {
+  const node = leader();
+  expect(node.step(transfer(to)).trace).toEqual([]);
+  expect(new Solo().step(transfer("A")).send).toEqual([]);
+});
 
 test("no hand-over starts to a target that has not answered for an election timeout", () => {
   const node = leader({ peers: ["A", "B", "C", "D"] });
@@ -112,7 +109,7 @@ test("the old leader votes for the target of its hand-over", () => {
   expect(work.trace).toContainEqual({ type: "vote-granted", term: 3, to: "A", preVote: false });
 });
 
-test("a leader whose disk stops hands over without waiting for the last entries, and takes no more", () => {
+test("a leader whose disk stalls sends TimeoutNow without waiting for replication, and rejects proposals", () => {
   const node = leader();
   node.propose();
   const work = node.step({ type: "storage-stalled" });
@@ -121,7 +118,7 @@ test("a leader whose disk stops hands over without waiting for the last entries,
   expect(node.result).toEqual({ accepted: false, reason: "stalled" });
 });
 
-test("a leader with a stopped disk steps down at the end of the hand-over if no follower takes over", () => {
+test("a leader whose disk has stalled steps down if its leadership transfer times out", () => {
   const node = leader();
   node.propose();
   node.step({ type: "storage-stalled" });
@@ -133,7 +130,7 @@ test("a leader with a stopped disk steps down at the end of the hand-over if no 
   expect(node.work.trace).toContainEqual({ type: "stepped-down", term: 2, cause: "storage-stalled" });
 });
 
-test("a hand-over under way is speeded up when the disk stops", () => {
+test("a leader whose disk stalls during a transfer sends TimeoutNow at once", () => {
   const node = leader();
   node.propose();
   expect(sent(node.step(transfer("A")), "TimeoutNow")).toEqual([]);
@@ -179,14 +176,14 @@ function requestVoteAnswer(from: string) {
 describe("a leader of low priority", () => {
   const settings = { electionPriority: "low" } as const;
 
-  test("hands over under load, too: a follower that holds what was committed a heartbeat ago has caught up", () => {
+  test("a low-priority leader under load transfers to a follower that is at most one heartbeat behind", () => {
     const node = leader({ settings });
     let work = node.work;
     for (let beat = 0; beat < 3 && sent(work, "TimeoutNow").length === 0; beat++) {
       const before = node.view.lastIndex;
       node.propose(5);
       node.persist();
-      // A holds everything, and gives way as this node does; B holds what there was.
+      // A has all entries but also has low priority. B has the entries of the previous heartbeat.
       node.receive(ack("A", node.view.term, node.view.lastIndex, { lowPriority: true }));
       node.receive(ack("B", node.view.term, before));
       work = node.timeout();
@@ -195,7 +192,7 @@ describe("a leader of low priority", () => {
     expect(work.trace).toContainEqual({ type: "transfer-started", to: "B" });
   });
 
-  test("does not hand over to a follower that is further behind, or has low priority too", () => {
+  test("a low-priority leader does not transfer to a lagging or low-priority follower", () => {
     const node = leader({ settings });
     for (let beat = 0; beat < 5; beat++) {
       node.propose(5);
@@ -207,7 +204,7 @@ describe("a leader of low priority", () => {
   });
 });
 
-test("of two followers that are equally far along, the one without low priority is chosen", () => {
+test("of two equally up-to-date followers, a transfer chooses the one with normal priority", () => {
   const node = leader();
   node.receive(ack("A", node.view.term, node.view.lastIndex, { lowPriority: true }));
   node.receive(ack("B", node.view.term, node.view.lastIndex));

@@ -229,7 +229,7 @@ export class Cluster {
     if (machine.diskIsFast) while (machine.disk.pending.length > 0) this.persist(machine.id);
   }
 
-  /** What needed no write that is still under way may leave. */
+  /** Sends the held messages whose writes have completed. */
   #release(machine: Machine): void {
     const due = machine.held.filter(({ until }) => until <= machine.durablePersist);
     machine.held = machine.held.filter(({ until }) => until > machine.durablePersist);

@@ -8,7 +8,7 @@ export function describeEntries(entries: readonly Entry[]): string {
   return entries.map(({ index, term, kind }) => at(index, term) + mark(kind)).join(" ");
 }
 
-/** Commands stand plain; c is a configuration, n the entry that opens a term. */
+/** Returns an entry's suffix: none for a command, c for a configuration, n for a term's no-op. */
 function mark(kind: Entry["kind"]): string {
   return kind === "command" ? "" : kind === "noop" ? "n" : "c";
 }

@@ -22,7 +22,7 @@ export class CoreHarness {
   #settings: SettingOverrides = {};
   #payloads = 0;
 
-  /** What happened and has not been said yet. */
+  /** The events that have not been printed yet. */
   get log(): readonly string[] {
     return this.#cluster.log;
   }
@@ -91,7 +91,7 @@ export class CoreHarness {
         this.#cluster.step(id, { type: "deadline" });
       }
     },
-    /** `elect A`: its patience ends and everything that follows arrives. */
+    /** `elect A`: A's election timeout expires, and all resulting messages are delivered. */
     elect: ([id = ""]) => [...this.perform(`timeout ${id}`), ...this.perform("settle")],
     /** `sleep A 700`: A's clock goes on, A does nothing. */
     sleep: ([id = "", ms]) => {
@@ -123,7 +123,7 @@ export class CoreHarness {
       const letter = this.#pick(words).at(-1);
       if (letter) this.#cluster.deliver(letter);
     },
-    /** `append A>F term 2 prev 1@1 entries 2@2 3@2 commit 1`: a leader that is not on the stage speaks. */
+    /** `append A>F term 2 prev 1@1 entries 2@2 3@2 commit 1`: an AppendEntries from a leader that the script does not simulate. */
     append: ([link = "", ...words]) => {
       const [from = "", to = ""] = link.split(">");
       const [prevLogIndex = 0, prevLogTerm = 0] = place(wordsAfter(words, "prev")[0]);

@@ -20,7 +20,7 @@ export function runScript(path: string): { readonly expected: string; readonly a
       const came = harness.perform(command.replace(/^quietly /, ""));
       if (!quiet) actual.push(...came.map((what) => `  ${what}`));
     } catch (error) {
-      // Among what came: the difference shows where the script ended, and why.
+      // The error goes into the actual output, so that the diff shows where and why the script ended.
       actual.push(...harness.log.map((what) => `  ${what}`), `  ${String(error)}`);
       break;
     }

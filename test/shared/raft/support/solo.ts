@@ -33,7 +33,7 @@ export interface SoloOptions {
   readonly leader?: StoredLeader;
 }
 
-/** One core with a test in place of the world around it. */
+/** A single Raft core whose peers, disk and clock are played by the test. */
 export class Solo {
   readonly core: Raft;
   now = 0;
@@ -133,7 +133,7 @@ export function sent<Type extends OutgoingMessage["type"]>(
   return of(work.send, type, to);
 }
 
-/** What waits for the disk. */
+/** Returns the messages of one type that wait for the disk. */
 export function held<Type extends OutgoingMessage["type"]>(
   work: Work,
   type: Type,

@@ -56,7 +56,7 @@ describe("clusters", () => {
       }),
     );
 
-  test("one directory in two clusters that both committed entries", async () => {
+  test("verify rejects one data directory in two clusters that both committed entries", async () => {
     const [a, b, c] = healthy();
     const stray = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
     expect(brokenRules(await verdictOf(a, b, c, stray))).toContain("one-cluster");
@@ -74,7 +74,7 @@ describe("clusters", () => {
   test("40,000 clusters in one recording are checked without comparing every pair", async () => {
     const [a] = healthy();
     const d = new Tape("D").open("started");
-    // Two by two these are 800 million.
+    // Comparing every pair would take 800 million comparisons.
     for (let term = 1; term <= 40_000; term++) {
       d.add({ event: "leader", term, clusterId: `cluster ${term}`, voters: other.voters });
     }
@@ -82,13 +82,13 @@ describe("clusters", () => {
     expect(brokenRules(verdict)).toContain("recording-is-consistent");
   }, 30_000);
 
-  test("two founders of one term, with the same voters", async () => {
+  test("verify rejects two founding leaders with the same term and the same voters", async () => {
     const [a, b, c] = healthy();
     const rival = founds(new Tape("D").open("started"));
     expect(brokenRules(await verdictOf(a, b, c, rival))).toContain("election-safety");
   });
 
-  test("a voter that lost its disk before anything was committed may have elected twice", async () => {
+  test("verify accepts two elections in a term if a voter lost its disk before the first commit", async () => {
     const [a, b, c] = healthy();
     const before = {
       ...other,
@@ -102,7 +102,7 @@ describe("clusters", () => {
     expect(brokenRules(verdict)).not.toContain("election-safety");
   });
 
-  test("a founder whose first entry reached no peer may join the others", async () => {
+  test("verify accepts a founding leader that joins another cluster after its first entry reached no peer", async () => {
     const a = new Tape("A").open("started").add(...wins("A", 2));
     const b = new Tape("B").open("started").add(...elects("C", 1).slice(0, -1), ...elects("A", 2));
     const founding = { first: 1, last: 1, runs: [[1, 2]] as const, configurations: [cluster], durable: 1 };
@@ -117,7 +117,7 @@ describe("clusters", () => {
     ]);
   });
 
-  test("a founder that joins the others while its own entry is committed", async () => {
+  test("verify rejects a founding leader that joins another cluster after its own entry was committed", async () => {
     const [a, b, c] = healthy();
     const lone = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
     lone.add(...hears("A", 2));

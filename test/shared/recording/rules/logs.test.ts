@@ -16,13 +16,13 @@ import {
 /** The rules of logs, each broken in recordings that are otherwise as they should be. */
 
 describe("logs", () => {
-  test("a leader that removes entries", async () => {
+  test("verify rejects a leader that truncates its own log", async () => {
     const [a, b, c] = healthy();
     a.add(entries(11, 12, 1), { event: "truncated", from: 12, last: 12 });
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["leader-append-only"]);
   });
 
-  test("one entry with two contents", async () => {
+  test("verify rejects entries with the same index and term but different content", async () => {
     const [a, b, c] = healthy();
     a.add(entries(11, 20, 1, "aaaaaaaa"));
     b.add(entries(11, 20, 1, "bbbbbbbb"));
@@ -31,7 +31,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.records.map(({ path }) => path[0])).toEqual(["A", "B"]);
   });
 
-  test("one block with two contents, though appended in other portions", async () => {
+  test("verify detects different content in a block even if the nodes appended it in different batches", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 130, 1), blocks: ["00000064", "00000128"] }));
     b.add(progress({ ...entries(11, 64, 1), blocks: ["00000064"] }));
@@ -41,21 +41,21 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toContain("entry 128 of term 1");
   });
 
-  test("a term that begins in two places", async () => {
+  test("verify rejects logs in which the same term starts at different indexes", async () => {
     const [a, b, c] = healthy();
     a.add(entries(11, 11, 1), ...wins("A", 2), entries(12, 12, 2));
     b.add(...elects("A", 2), entries(11, 12, 2));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["log-matching"]);
   });
 
-  test("a term that begins after two others", async () => {
+  test("verify rejects logs in which the same entry follows entries of different terms", async () => {
     const [a, b, c] = healthy();
     a.add(entries(11, 11, 1), ...wins("A", 3), entries(12, 12, 3));
     b.add({ event: "term", term: 2 }, entries(11, 11, 2), ...elects("A", 3), entries(12, 12, 3));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["log-matching"]);
   });
 
-  test("an entry that is committed as two", async () => {
+  test("verify rejects two different entries that are committed at one index", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11, commit: 11 }));
     b.add(...wins("B", 2), progress({ ...entries(11, 11, 2), durable: 11 }), progress({ commit: 11 }));
@@ -64,7 +64,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toBe("entry 11 is committed with term 1 at A and with term 2 at B");
   });
 
-  test("a committed entry that its node removes", async () => {
+  test("verify rejects a node that truncates an entry that it knew to be committed", async () => {
     const [a, b, c] = healthy();
     c.add({ event: "truncated", from: 10, last: 10 });
     expect((await verdictOf(a, b, c)).findings[0]).toMatchObject({
@@ -73,7 +73,7 @@ describe("logs", () => {
     });
   });
 
-  test("a committed entry that another node removes before it hears of it", async () => {
+  test("verify rejects a node that truncates a committed entry before it learns of the commit", async () => {
     const [a, b, c] = healthy();
     for (const tape of [a, b]) {
       tape.add(progress({ ...entries(11, 12, 1), durable: 12 }), progress({ commit: 12 }));
@@ -85,7 +85,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.records.map(({ path }) => path[0])).toEqual(["A", "C"]);
   });
 
-  test("a leader without a committed entry of an earlier term", async () => {
+  test("verify rejects a leader that lacks a committed entry of an earlier term", async () => {
     const [a, b, c] = healthy();
     for (const tape of [a, b]) {
       tape.add(progress({ ...entries(11, 12, 1), durable: 12 }), progress({ commit: 12 }));
@@ -96,7 +96,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toContain("C leads term 2 without committed entry 12 of term 1");
   });
 
-  test("a leader that was elected before the commitment is not asked for it", async () => {
+  test("verify accepts a leader that lacks an entry that was committed in a later term", async () => {
     const [a, b, c] = healthy();
     a.add(...hears("C", 2), ...wins("A", 3), progress({ ...entries(11, 11, 3), durable: 11 }));
     b.add(...elects("C", 2), ...elects("A", 3), progress({ ...entries(11, 11, 3), durable: 11 }));
@@ -105,7 +105,7 @@ describe("logs", () => {
     expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
-  test("a commitment that no majority had durable", async () => {
+  test("verify rejects a commit of an entry that was not durable on a majority", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11 }), progress({ commit: 11 }));
     for (const tape of [b, c]) tape.add(...hears("A", 2));
@@ -116,7 +116,7 @@ describe("logs", () => {
     );
   });
 
-  test("a commitment counts by the voters of its time, not by those added in the same record", async () => {
+  test("verify checks a commit against the voters of its time, not those added in the same record", async () => {
     const [a, b, c] = healthy();
     const four: typeof cluster = { ...cluster, index: 12, voters: [...cluster.voters, ["D", "storeD"]] };
     a.add(progress({ ...entries(11, 12, 1), configurations: [four], durable: 12, commit: 11 }));
@@ -131,15 +131,18 @@ describe("logs", () => {
   test.each([
     [2, []],
     [4, ["committed-never-changes"]],
-  ])("an entry that is committed in term 3, and that a node removes in term %i", async (term, rules) => {
-    const [a, b, c] = healthy();
-    for (const tape of [a, b, c]) tape.add(progress({ ...entries(11, 11, 1), durable: 11 }));
-    c.add(...hears("D", term), { event: "truncated", from: 11, last: 11 });
-    a.add(...wins("A", 3));
-    b.add(...elects("A", 3));
-    for (const tape of [a, b]) tape.add(progress({ ...entries(12, 12, 3), durable: 12, commit: 12 }));
-    expect(brokenRules(await verdictOf(a, b, c))).toEqual(rules);
-  });
+  ])(
+    "verify lets a node truncate an entry before it commits in term 3, but not after (truncated in term %i)",
+    async (term, rules) => {
+      const [a, b, c] = healthy();
+      for (const tape of [a, b, c]) tape.add(progress({ ...entries(11, 11, 1), durable: 11 }));
+      c.add(...hears("D", term), { event: "truncated", from: 11, last: 11 });
+      a.add(...wins("A", 3));
+      b.add(...elects("A", 3));
+      for (const tape of [a, b]) tape.add(progress({ ...entries(12, 12, 3), durable: 12, commit: 12 }));
+      expect(brokenRules(await verdictOf(a, b, c))).toEqual(rules);
+    },
+  );
 
   test("a removed voter does not count for later entries", async () => {
     const [a, b, c] = healthy();
@@ -166,7 +169,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toContain("never durable at B, a slot that nobody has taken");
   });
 
-  test("it may have become durable after the end of a recording, or without one", async () => {
+  test("verify accepts a commit whose majority could lie beyond the end of a recording, or in a missing one", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11 }), progress({ commit: 11 }));
     c.add(...hears("A", 2));
@@ -176,7 +179,7 @@ describe("logs", () => {
     expect((await verdictOf(a, c)).accepted).toBe(true);
   });
 
-  test("a leader that commits entries of an earlier term by counting", async () => {
+  test("verify rejects a leader that commits an earlier term's entry by counting replicas", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11 }), ...wins("A", 2), progress({ commit: 11 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["own-term-commit"]);
@@ -185,37 +188,37 @@ describe("logs", () => {
   test.each([
     ["durable", { durable: 11 }],
     ["committed", { commit: 11 }],
-  ])("an entry that is %s and not in the log", async (_what, moved) => {
+  ])("verify rejects an entry that is recorded as %s but is not in the log", async (_what, moved) => {
     const [a, b, c] = healthy();
     c.add(progress(moved));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["within-the-log"]);
   });
 
-  test("a commit index that falls", async () => {
+  test("verify rejects a commit index that decreases", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ commit: 9 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["monotonic-commit"]);
   });
 
-  test("an applied index that falls", async () => {
+  test("verify rejects an applied index that decreases", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ applied: 9 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["monotonic-applied"]);
   });
 
-  test("an entry that is applied and not committed", async () => {
+  test("verify rejects an entry that is applied before it is committed", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 11, 1), durable: 11, applied: 11 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["applied-follows-commit"]);
   });
 
-  test("an acknowledgement of what is not durable", async () => {
+  test("verify rejects an acknowledgement of an entry that is not durable", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 11, 1), acknowledged: 11 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["acknowledgement-is-durable"]);
   });
 
-  test("a read that is answered too early", async () => {
+  test("verify rejects a read that is served before its read index is applied", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ reads: 3, readIndex: 11 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["read-follows-applied"]);

@@ -7,7 +7,7 @@ renewBench();
 /** How operations are applied: one by one, in a batch, all or none. */
 
 describe("operations", () => {
-  test("put bytes and flags, exactly", () => {
+  test("a put stores its bytes and flags exactly", () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, n) => n);
     expect(bench.operations([put("k\u0000 ö", bytes, { flags: 2 ** 53 - 1 })])).toEqual({
       ok: true,
@@ -24,7 +24,7 @@ describe("operations", () => {
     );
   });
 
-  test("put with cas needs that ModifyIndex; 0 needs absence", () => {
+  test("a put with cas needs a matching ModifyIndex, and cas 0 needs a missing key", () => {
     expect(bench.operations([put("k", "1", { cas: 1 })])).toEqual({
       ok: true,
       results: [{ ok: false, ModifyIndex: 0, code: "cas-failed" }],
@@ -51,7 +51,7 @@ describe("operations", () => {
     always(() => expect(value("k")).toBe("3"));
   });
 
-  test("delete as Consul: an absent key is a success, cas=0 deletes nothing", () => {
+  test("as in Consul, deleting a missing key succeeds, and a delete with cas 0 deletes nothing", () => {
     expect(bench.operations([del("k"), del("k", { cas: 5 }), del("k", { cas: 0 })])).toEqual({
       ok: true,
       results: [0, 1, 2].map(() => ({ ok: true, ModifyIndex: 0 })),
@@ -69,7 +69,7 @@ describe("operations", () => {
     always(() => expect(bench.store.get("k")).toBeNull());
   });
 
-  test("delete with recurse takes the whole prefix, from memory, tables and the batch itself", () => {
+  test("a recursive delete removes the prefix's keys from memory, the tables and the same batch", () => {
     bench.operations([put("a", "1"), put("a/1", "1"), put("a/2", "1"), put("b", "1")]);
     bench.flush();
     bench.operations([put("a/3", "1"), del("a/2")]);
@@ -89,7 +89,7 @@ describe("operations", () => {
     always(() => expect(keys()).toEqual([]));
   });
 
-  test("each sees those before it in the batch", () => {
+  test("each operation of a batch sees the effects of the earlier ones", () => {
     bench.command("SET k=0"); // 1
     expect(
       bench.operations([
@@ -119,7 +119,7 @@ describe("operations", () => {
     ]);
   });
 
-  test("without atomic: those that can be done are done", () => {
+  test("a non-atomic batch applies every operation whose condition holds", () => {
     bench.command("SET b=0"); // 1
     expect(bench.operations([put("a", "1"), put("b", "1", { cas: 9 }), put("c", "1")])).toEqual({
       ok: true,
@@ -135,7 +135,7 @@ describe("operations", () => {
     });
   });
 
-  test("atomic: one refused, none done, and each says why", () => {
+  test("an atomic batch with one failed condition applies nothing, and gives a reason for each operation", () => {
     bench.command("SET a=0"); // 1
     bench.command("SET b=0"); // 2
     const batch = [
@@ -165,7 +165,7 @@ describe("operations", () => {
     expect(bench.changes()).toHaveLength(2);
   });
 
-  test("atomic: all hold, all done", () => {
+  test("an atomic batch applies all operations if all conditions hold", () => {
     bench.command("SET a=0"); // 1
     expect(bench.operations([put("a", "1", { cas: 1 }), put("b", "1", { cas: 0 })], true)).toEqual({
       ok: true,
@@ -177,7 +177,7 @@ describe("operations", () => {
     always(() => expect(keys()).toEqual(["a", "b"]));
   });
 
-  test("a text SET leaves no flags behind", () => {
+  test("a text SET resets the key's flags to 0", () => {
     bench.operations([put("k", "1", { flags: 5 })]);
     bench.command("SET k=2");
     expect(bench.store.get("k")!.flags).toBe(0);

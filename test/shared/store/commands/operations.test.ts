@@ -54,7 +54,7 @@ function refusalOf(work: () => unknown): RaftLiteError {
 const listed = (item: Operation) => (item.type === "delete" ? item : { ...item, value: [...item.value] });
 
 describe("the encoding", () => {
-  test("is this, byte for byte", () => {
+  test("operations encode to a fixed byte format", () => {
     const bytes = encodeOperations({
       atomic: true,
       operations: [
@@ -71,7 +71,7 @@ describe("the encoding", () => {
     );
   });
 
-  test("comes back as it went in, and says where the values lie", () => {
+  test("operations round-trip through the encoding, and the decoder reports each value's position", () => {
     const placed = new PlacedOperations();
     fc.assert(
       fc.property(batch, (original) => {
@@ -98,10 +98,10 @@ describe("the encoding", () => {
     );
   });
 
-  test("text stands for its UTF-8", () => {
+  test("a string value is encoded like its UTF-8 bytes", () => {
     const text = fc.oneof(
       fc.string({ unit: "binary", maxLength: 200 }),
-      // Where the number of bytes needs more bytes itself than the number of characters does.
+      // For these strings, the byte length needs a longer prefix than the character count would.
       fc.constantFrom("ö".repeat(64), "€".repeat(43), "€".repeat(5462), "a".repeat(127), "a".repeat(128)),
     );
     fc.assert(
@@ -115,7 +115,7 @@ describe("the encoding", () => {
     );
   });
 
-  test("of one list is not changed by encoding others, of any length", () => {
+  test("encoding further batches does not overwrite an earlier batch's bytes", () => {
     const lists = Array.from({ length: 300 }, (_, number) =>
       put(`key-${number}`, "v".repeat((37 * number) % 1500)),
     );
@@ -125,7 +125,7 @@ describe("the encoding", () => {
     }
   });
 
-  test("keys of any length come back, with any character anywhere in them", () => {
+  test("keys of any length and with any character round-trip", () => {
     for (let length = 1; length <= 70; length++) {
       for (const character of ["\0", "z", "\x7f", "\x80", "ö", "€"]) {
         const ascii = "0123456789".repeat(7).slice(0, length);
@@ -137,14 +137,14 @@ describe("the encoding", () => {
     }
   });
 
-  test("starts empty after a list that was refused", () => {
+  test("a rejected batch leaves no bytes in the next encoding", () => {
     const good = { atomic: false, operations: [put("k", "v")] };
     const before = encodeOperations(good);
     refusalOf(() => encodeOperations({ atomic: true, operations: [put("other", "value"), put("", "v")] }));
     expect(encodeOperations(good)).toEqual(before);
   });
 
-  test("holds as many and as large operations as the limits allow", () => {
+  test("the encoding handles the maximum number and size of operations", () => {
     const operations = Array.from({ length: 4096 }, (_, n) => put(`key${n}`, "x".repeat(200)));
     expect(decodeOperations(encodeOperations({ atomic: false, operations })).operations).toHaveLength(4096);
     const large = encodeOperations({
@@ -156,7 +156,7 @@ describe("the encoding", () => {
     expect([placed.valueOffsets[0], placed.valueLengths[0]]).toEqual([large.length - 1_048_576, 1_048_576]);
   });
 
-  test("is read only as it is written: other bytes are refused, and never anything worse", () => {
+  test("the decoder accepts only canonical bytes, and rejects all others with a RaftLiteError", () => {
     const readable = (bytes: Uint8Array): void => {
       let decoded: Batch;
       try {
@@ -180,7 +180,7 @@ describe("the encoding", () => {
     fc.assert(fc.property(damaged, readable), { numRuns: 2000 });
   });
 
-  test("flags in decimal digits are read also where no flag needs them", () => {
+  test("the decoder accepts flags in decimal digits even if no flag is large enough to need them", () => {
     const deletion = decodeOperations(Uint8Array.of(64, 1, 34, 1, 0));
     expect(deletion).toEqual({ atomic: false, operations: [del("\0", { recurse: true })] });
     const small = encodeOperations({
@@ -210,7 +210,7 @@ describe("the encoding", () => {
     ["a value that ends early", "0001 01016b000561", "ends too early"],
     ["a count that is larger than the list", "0002 02016b", "ends too early"],
     ["bytes behind it", "0001 02016b00", "not a list of operations"],
-  ])("%s is refused", (_, hex, says) => {
+  ])("the decoder rejects malformed operations: %s", (_, hex, says) => {
     const bytes = Buffer.from(hex.replaceAll(" ", ""), "hex");
     const error = refusalOf(() => decodeOperations(bytes));
     expect(error.status).toBe(400);
@@ -224,7 +224,7 @@ describe("the encoding", () => {
   });
 });
 
-describe("is refused before it is encoded", () => {
+describe("validation before encoding", () => {
   test.each<[string, Operation, string]>([
     ["an empty key", put("", "v"), "bad-key"],
     ["half a surrogate pair in a key", del("\ud83d"), "bad-key"],
@@ -233,17 +233,17 @@ describe("is refused before it is encoded", () => {
     ["flags beyond 2^53-1", put("k", "v", { flags: 2 ** 53 }), "bad-operation"],
     ["a fractional cas", del("k", { cas: 1.5 }), "bad-operation"],
     ["a cas with recurse", del("k", { cas: 1, recurse: true }), "bad-operation"],
-  ])("%s", (_, bad, code) => {
+  ])("encodeOperations rejects %s, and names the operation", (_, bad, code) => {
     const error = refusalOf(() => encodeOperations({ atomic: false, operations: [del("good"), bad] }));
     expect(error).toMatchObject({ code, status: 400, details: { operation: 1 } });
   });
 
-  test("a key over 512 bytes", () => {
+  test("encodeOperations rejects a key over 512 bytes with 413", () => {
     const error = refusalOf(() => encodeOperations({ atomic: true, operations: [put("k".repeat(513), "")] }));
     expect(error).toMatchObject({ code: "key-too-large", status: 413, details: { operation: 0 } });
   });
 
-  test("a list that is empty or too long", () => {
+  test("encodeOperations rejects an empty batch, or one with too many operations", () => {
     const many = Array.from({ length: 4097 }, () => del("k"));
     for (const operations of [[], many]) {
       expect(refusalOf(() => encodeOperations({ atomic: false, operations })).code).toBe("bad-operation");

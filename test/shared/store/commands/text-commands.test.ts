@@ -53,11 +53,11 @@ describe("SET", () => {
     ["\u00a0SET\u3000x=\ufeff5\u2028", "x", "5"],
     ["SET x=a\u0000\u001b[31mb", "x", "a\u0000\u001b[31mb"],
     ["SET x=a\nb", "x", "a\nb"],
-  ])("%j", (input, key, value) => {
+  ])("%j is parsed into its key and value", (input, key, value) => {
     expect(set(input)).toEqual({ key, value });
   });
 
-  test("counts the offset of the value in bytes of the trimmed text", () => {
+  test("a SET value's offset is counted in bytes of the trimmed text", () => {
     const command = parseCommand("  SET schlüssel😀‰ = ö€😀  ");
     expect(command).toEqual({
       verb: "SET",
@@ -77,7 +77,7 @@ describe("GET and DEL", () => {
     ["GET a=b", "GET", "a=b"],
     ["DEL x", "DEL", "x"],
     ["del ключ", "DEL", "ключ"],
-  ])("%j", (input, verb, key) => {
+  ])("%j is parsed into its verb and key", (input, verb, key) => {
     expect(parseCommand(input)).toEqual({ verb, key, text: input.trim() });
   });
 });
@@ -88,12 +88,12 @@ describe("CAS", () => {
     ["cas x  1\t2 ", "x", "1", "2"],
     ["CAS ключ да нет", "ключ", "да", "нет"],
     ["CAS 😀 = ==", "😀", "=", "=="],
-  ])("%j", (input, key, expected, value) => {
+  ])("%j is parsed into its key, expected value and new value", (input, key, expected, value) => {
     expect(cas(input)).toEqual({ key, expected, value });
   });
 });
 
-describe("is refused", () => {
+describe("invalid commands", () => {
   test.each([
     ["", "bad-command", "empty"],
     [" \n\t", "bad-command", "empty"],
@@ -122,7 +122,7 @@ describe("is refused", () => {
     ["x=5", "unknown-verb", '"x=5"'],
     // Its upper case is SET.
     ["\u017fet x=5", "unknown-verb", "unknown verb"],
-  ])("%j", (input, code, says) => {
+  ])("the invalid command %j is rejected with a usage hint", (input, code, says) => {
     const error = refusalOf(() => parseCommand(input));
     expect(error).toMatchObject({ code, status: 400 });
     expect(error.message).toContain(says);
@@ -131,19 +131,22 @@ describe("is refused", () => {
     );
   });
 
-  test.each(["SET K=1", "GET K", "DEL K", "CAS K 1 2"])("%s with a key over 512 bytes", (command) => {
-    const tooLong = ["k".repeat(513), "ü".repeat(257), `${"€".repeat(170)}abc`, "k".repeat(1_000_000)];
-    for (const key of tooLong) {
-      const error = refusalOf(() => parseCommand(command.replace("K", key)));
-      expect(error).toMatchObject({ code: "key-too-large", status: 413 });
-      expect(error.message.length).toBeLessThan(200);
-    }
-    for (const key of ["k".repeat(512), "ü".repeat(256), `${"€".repeat(170)}ab`, "😀".repeat(128)]) {
-      expect(parseCommand(command.replace("K", key)).key).toBe(key);
-    }
-  });
+  test.each(["SET K=1", "GET K", "DEL K", "CAS K 1 2"])(
+    "%s is rejected if its key is over 512 bytes",
+    (command) => {
+      const tooLong = ["k".repeat(513), "ü".repeat(257), `${"€".repeat(170)}abc`, "k".repeat(1_000_000)];
+      for (const key of tooLong) {
+        const error = refusalOf(() => parseCommand(command.replace("K", key)));
+        expect(error).toMatchObject({ code: "key-too-large", status: 413 });
+        expect(error.message.length).toBeLessThan(200);
+      }
+      for (const key of ["k".repeat(512), "ü".repeat(256), `${"€".repeat(170)}ab`, "😀".repeat(128)]) {
+        expect(parseCommand(command.replace("K", key)).key).toBe(key);
+      }
+    },
+  );
 
-  test("without echoing what could move a cursor, and briefly", () => {
+  test("a parse error is short and escapes control characters", () => {
     const bad = `F\u001b[2J\u0007\u009b\u202e\u007f${"😀".repeat(10_000)}`;
     for (const command of [`${bad} x=1`, `SET ${bad}=1`, `GET ${bad}`, `CAS ${bad} 1 2`]) {
       const { message } = refusalOf(() => parseCommand(command));
@@ -154,7 +157,7 @@ describe("is refused", () => {
   });
 });
 
-describe("at the edge", () => {
+describe("acceptCommand", () => {
   test("a command becomes the bytes of its trimmed text", () => {
     const { command, bytes } = acceptCommand(" SET ö = 5\r\n");
     expect(command).toMatchObject({ verb: "SET", key: "ö", text: "SET ö = 5" });
@@ -162,7 +165,7 @@ describe("at the edge", () => {
   });
 
   test.each(["SET x=1\nSET y=2", "SET x=a\rb", "GET\nx", "CAS x\r\n1 2"])(
-    "%j, of several lines, is refused",
+    "the multi-line command %j is rejected",
     (input) => {
       const error = refusalOf(() => acceptCommand(input));
       expect(error).toMatchObject({ code: "bad-command", status: 400 });
@@ -170,7 +173,7 @@ describe("at the edge", () => {
     },
   );
 
-  test("what the log would refuse is refused", () => {
+  test("acceptCommand rejects a command that the store would reject when it is applied", () => {
     expect(refusalOf(() => acceptCommand("FOO x")).code).toBe("unknown-verb");
   });
 });

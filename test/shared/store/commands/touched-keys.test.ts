@@ -12,7 +12,7 @@ const batch = (index: number, ...operations: readonly Operation[]): LogEntry =>
 const put = (key: string): Operation => ({ type: "put", key, value: utf8("v"), flags: 0, cas: null });
 const remove = (key: string, recurse: boolean): Operation => ({ type: "delete", key, recurse, cas: null });
 
-test("a key is touched by every command that may change it, the newest counts", () => {
+test("TouchedKeys reports the newest command that may change a key", () => {
   const touched = new TouchedKeys([
     say(3, "SET a=1"),
     say(4, "CAS b 1 2"),
@@ -25,14 +25,14 @@ test("a key is touched by every command that may change it, the newest counts", 
   expect(touched.lastTo("e/1")).toBe(7);
 });
 
-test("a list is touched by what lies under its prefix", () => {
+test("TouchedKeys reports the newest command that may change a key under a prefix", () => {
   const touched = new TouchedKeys([batch(3, put("a/1")), batch(4, put("b"))]);
   expect(["", "a", "a/", "a/1", "a/12", "b", "c"].map((prefix) => touched.lastUnder(prefix))).toEqual([
     4, 3, 3, 3, 0, 4, 0,
   ]);
 });
 
-test("a recursive deletion touches what is under its prefix, and every list that may hold some of it", () => {
+test("a recursive delete touches the keys under its prefix, and every prefix that overlaps it", () => {
   const touched = new TouchedKeys([batch(3, remove("a/b", true))]);
   expect(["a/b", "a/bc", "a/", "b"].map((key) => touched.lastTo(key))).toEqual([3, 3, 0, 0]);
   expect(["", "a/", "a/b", "a/b/c", "a/c", "b"].map((prefix) => touched.lastUnder(prefix))).toEqual([
@@ -40,7 +40,7 @@ test("a recursive deletion touches what is under its prefix, and every list that
   ]);
 });
 
-test("what cannot be read changes nothing; a schema that this release does not know may change anything", () => {
+test("a malformed command touches no key, and a command of an unknown schema touches every key", () => {
   const unreadable = [say(3, "SET"), commandEntry(4, OPERATIONS_SCHEMA, utf8("x"))];
   expect(new TouchedKeys(unreadable).lastUnder("")).toBe(0);
   expect(new TouchedKeys([commandEntry(5, 99, utf8("x"))]).lastTo("a")).toBe(5);

@@ -8,14 +8,14 @@ const MISMATCH = put("other", "x", { cas: 99 });
 
 const freedBy = (bench: Bench) => bench.store.reclaimer!.freedBytes;
 
-test("a refused batch frees nothing by its deletions", () => {
+test("the deletes of a rolled-back batch do not count as freed bytes", () => {
   const bench = new Bench();
   bench.operations([put("large", LARGE)]);
   expect(bench.operations([del("large"), MISMATCH], true)).toMatchObject({ ok: false });
   expect(freedBy(bench)).toBe(0);
 });
 
-test("a refused batch does not take up the space of an earlier deletion by its puts", () => {
+test("the puts of a rolled-back batch do not reduce the freed bytes of an earlier delete", () => {
   const bench = new Bench();
   bench.operations([put("large", LARGE)]);
   bench.operations([del("large")]);
@@ -25,7 +25,7 @@ test("a refused batch does not take up the space of an earlier deletion by its p
   expect(freedBy(bench)).toBe(freed);
 });
 
-test("a key under an earlier range tombstone counts as freed, although a refused batch came upon it first", () => {
+test("a key under a range tombstone counts as freed even if a rolled-back batch touched it first", () => {
   const bench = new Bench({ deletedKeys: 1 }).atLevel(2);
   bench.operations([put("dir/a", "1"), put("dir/b", LARGE)]);
   bench.operations([del("dir/", { recurse: true })]);

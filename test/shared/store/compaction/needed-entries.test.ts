@@ -29,7 +29,7 @@ const changes: [string, (bench: Bench) => void][] = [
 test.each(
   changes.flatMap(([what, change]) => [true, false].map((isWritten) => ({ what, change, isWritten }))),
 )(
-  "a list shows keys that were $what meanwhile, also after the log was shortened (table written: $isWritten)",
+  "an open list still shows keys that were $what meanwhile, after compaction (table written: $isWritten)",
   ({ change, isWritten }) => {
     const bench = benchWithKeys(isWritten);
     const [begun, unread] = [bench.store.scan(""), bench.store.scan("")];

@@ -22,7 +22,7 @@ const forgetAll = (bench: Bench, upTo: number): number => {
   return parts;
 };
 
-test("rows of deleted keys are removed in parts, and a key without one is not searched in the table", () => {
+test("tombstones are removed in steps, and a removed key is not looked up in the table afterwards", () => {
   const bench = afterDeletion();
   expect(forgetAll(bench, 1)).toBeGreaterThan(2);
   expect(bench.rows("keys", "count(*) AS rows")).toEqual([{ rows: 2003 }]);
@@ -34,7 +34,7 @@ test("rows of deleted keys are removed in parts, and a key without one is not se
   expect(exec.mock.calls.length).toBeLessThan(100);
 });
 
-test("an absent key and a prefix count as changed up to the forgotten deletions, a key that is there does not", () => {
+test("after tombstone GC, missing keys and prefixes report the GC index as their last change; live keys do not", () => {
   const bench = afterDeletion();
   forgetAll(bench, 4);
   for (const reopen of [() => undefined, () => bench.crash()]) {
@@ -46,7 +46,7 @@ test("an absent key and a prefix count as changed up to the forgotten deletions,
   }
 });
 
-test("deletions are forgotten up to the last written change at most", () => {
+test("tombstone GC goes no further than the last flushed change", () => {
   const bench = afterDeletion();
   bench.command("GET x");
   bench.command("SET late=1");
@@ -54,7 +54,7 @@ test("deletions are forgotten up to the last written change at most", () => {
   expect(bench.store.lastChangeOf("job/7")).toBe(5);
 });
 
-test("no row is removed while another node reads a copy of the table", () => {
+test("tombstone GC removes no row while a snapshot copy of the table is open", () => {
   const bench = afterDeletion();
   const copy = bench.store.copy();
   expect(bench.removeTombstones(5)).toBe(true);
@@ -64,7 +64,7 @@ test("no row is removed while another node reads a copy of the table", () => {
   expect(bench.rows("keys", "key")).toHaveLength(3);
 });
 
-test("a table with few deleted keys is not read for them, until they add up", () => {
+test("tombstone GC does not scan the table until enough keys have been deleted", () => {
   const bench = new Bench({ dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1e6 });
   bench.operations(names.map((name) => put(name, "v")));
   bench.operations(names.slice(0, 20).map((name) => del(name)));
@@ -78,7 +78,7 @@ test("a table with few deleted keys is not read for them, until they add up", ()
   expect(forgetAll(bench, 3)).toBe(1);
 });
 
-test("old segments of changes are removed too, without further writes", () => {
+test("old change log segments are removed without further writes", () => {
   const bench = afterDeletion();
   const copy = bench.store.copy();
   for (let count = 0; count < 200; count++) {

@@ -24,7 +24,7 @@ function benchWithBatch(level: number): Bench {
   return bench;
 }
 
-test("a batch is trimmed to its live values, and again when more of them die", () => {
+test("a batch entry is trimmed to its live values, and again when more of them are deleted", () => {
   const bench = benchWithBatch(LEVEL_WITH_TRIMMING);
   expect(bytesOf(bench)).toBeLessThan(2100);
   bench.operations([del("b")]);

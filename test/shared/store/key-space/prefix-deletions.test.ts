@@ -30,7 +30,7 @@ function rest(bench: Bench): void {
 const keysOf = (bench: Bench) => [...bench.store.scanKeys("")];
 const pending = (bench: Bench) => bench.rows("prefix_deletions").length;
 
-test("what is deleted is gone at once, and after a start, and when it has been swept", () => {
+test("keys under a deleted prefix are gone at once, after a restart, and after the sweep", () => {
   const bench = filled();
   expect(bench.operations([all])).toMatchObject({ ok: true });
   expect(keysOf(bench)).toEqual(["b"]);
@@ -45,7 +45,7 @@ test("what is deleted is gone at once, and after a start, and when it has been s
   expect(keysOf(bench)).toEqual(["b"]);
 });
 
-test("a key that was asked for in between stays deleted, and one that came back stays", () => {
+test("under a deleted prefix, a key stays deleted after a failed put, and a recreated key survives the sweep", () => {
   const bench = filled();
   bench.operations([all]);
   // Refused: there is no such key any more.
@@ -57,7 +57,7 @@ test("a key that was asked for in between stays deleted, and one that came back 
   expect(bench.store.get("a/4")).toMatchObject({ createRevision: 4, version: 1 });
 });
 
-test("the keys under thousands of prefixes are looked up step by step, before they are deleted", () => {
+test("an entry that deletes many prefixes looks up their keys in steps before it is applied", () => {
   const bench = new Bench();
   const places = Array.from({ length: 1000 }, (_, at) => `${at}/`);
   bench.operations(places.flatMap((place) => [put(`${place}a`, "v"), put(`${place}b`, "v")]));
@@ -67,14 +67,14 @@ test("the keys under thousands of prefixes are looked up step by step, before th
   let steps = 1;
   while (!bench.store.prepare(entry)) steps++;
   expect(steps).toBeGreaterThan(5);
-  // A statement takes longer than its search, so each searches for many.
+  // The overhead of a statement exceeds the cost of one lookup, so each statement looks up many prefixes.
   expect(statements.mock.calls.length).toBeLessThan(50);
   expect(keysOf(bench)).toHaveLength(2000);
   bench.store.apply(entry);
   expect(keysOf(bench)).toEqual([]);
 });
 
-test("hundreds of prefixes of which one is not UTF-8 are refused, and stop no node", () => {
+test("a batch of 300 prefix deletes with one invalid UTF-8 prefix is rejected without stopping the node", () => {
   const bench = filled(1);
   const operations = Array.from({ length: 300 }, () => del("a/", { recurse: true }));
   const bytes = encodeOperations({ atomic: false, operations });
@@ -107,7 +107,7 @@ test("finding the last change under a prefix does not read the keys of earlier d
   expect(statements.mock.calls.length).toBeLessThan(20);
 });
 
-test("a list that was begun before goes on as it was", () => {
+test("a list that was opened before a prefix deletion still shows the deleted keys", () => {
   const bench = filled();
   const pages = bench.store.scanKeys("");
   bench.operations([all]);
@@ -116,7 +116,7 @@ test("a list that was begun before goes on as it was", () => {
   expect(keysOf(bench)).toEqual(["b"]);
 });
 
-test("a list that was begun between two deletions goes on as it was while the first is swept", () => {
+test("a list that was opened between two prefix deletions is unaffected by the sweep of the first", () => {
   const bench = filled();
   const older = bench.store.scanKeys("");
   bench.operations([all]);
@@ -131,15 +131,18 @@ test("a list that was begun between two deletions goes on as it was while the fi
   expect(pending(bench)).toBe(0);
 });
 
-test.each(["scan", "scanKeys"] as const)("a list that is abandoned holds no deletion back: %s", (read) => {
-  const bench = filled();
-  for (const _ of bench.store[read]("")) break;
-  bench.operations([all]);
-  rest(bench);
-  expect(pending(bench)).toBe(0);
-});
+test.each(["scan", "scanKeys"] as const)(
+  "an abandoned %s does not block the sweep of a deleted prefix",
+  (read) => {
+    const bench = filled();
+    for (const _ of bench.store[read]("")) break;
+    bench.operations([all]);
+    rest(bench);
+    expect(pending(bench)).toBe(0);
+  },
+);
 
-test("a subscriber to a key or a prefix is woken only if a key of it was deleted", () => {
+test("a prefix deletion wakes a subscriber only if one of its keys was deleted", () => {
   const bench = filled();
   const woken: string[] = [];
   for (const name of ["a/2", "a/5", "b"]) bench.store.onChange(name, () => woken.push(name));
@@ -205,7 +208,7 @@ test("a flush sweeps a few range tombstones, and more only while too many wait",
   expect(flushesFor(0)).toBeLessThan(50);
 });
 
-test("thousands that one flush notes fit the rows of a Durable Object", () => {
+test("the many long range tombstones of one flush fit a Durable Object's row size limit", () => {
   const bench = new Bench({ dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 512, deletedKeys: 0 });
   const prefixes = Array.from({ length: 1000 }, (_, i) => `${"\u0001".repeat(500)}${i}/`);
   bench.operations([put("b", "v"), ...prefixes.map((prefix) => put(`${prefix}x`, "v"))]);
@@ -223,7 +226,7 @@ test("thousands that one flush notes fit the rows of a Durable Object", () => {
 test.each([
   ["is missing", "DELETE FROM prefix_deletions"],
   ["was changed", `UPDATE prefix_deletions SET deletions = '[["b",2]]'`],
-])("a start stops where a deletion %s", (_, query) => {
+])("the store refuses to open if a stored prefix deletion %s", (_, query) => {
   const bench = filled();
   bench.operations([all]);
   bench.flush();
@@ -236,7 +239,7 @@ test.each([
   { version: 2, deletedKeysForOlder: 3, noted: 1, after: 3 },
   { version: 3, deletedKeysForOlder: 4, noted: 1, after: 3 },
 ])(
-  "older releases may open the data unless a prefix is noted: %o",
+  "older releases can open the data unless it contains a range tombstone: %o",
   ({ version, deletedKeysForOlder, noted, after }) => {
     const bench = filled(1, deletedKeysForOlder);
     const { database } = bench.storage;

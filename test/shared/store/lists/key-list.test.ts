@@ -19,7 +19,7 @@ function filled(keys: readonly string[]): Bench {
 }
 
 test.each(["/", "::", "\u00ff", "\u{10ffff}"])(
-  "ten names take a few rows each, with the separator %j",
+  "listing ten names with the separator %j reads only a few rows per name",
   (separator) => {
     const names = Array.from({ length: 10 }, (_, at) => `top/${at}${separator}`);
     const bench = filled(names.flatMap((name) => Array.from({ length: 800 }, (_, at) => name + at)));
@@ -42,7 +42,7 @@ test("keys without a separator are read in whole pages", () => {
   expect(read.statements).toBeLessThanOrEqual(plain + 4);
 });
 
-test("a list pauses among the rows of many deleted keys", () => {
+test("a list yields to other work while it skips many tombstones", () => {
   const keys = Array.from({ length: 12_000 }, (_, at) => `k${at}`);
   const bench = filled([...keys, "z"]);
   for (const batch of batchesOf(keys, 4000)) bench.operations(batch.map((key) => del(key)));
@@ -57,7 +57,7 @@ test("a list pauses among the rows of many deleted keys", () => {
   expect(names).toEqual(["z"]);
 });
 
-test("names are those of the keys at the list's moment, from any name on", () => {
+test("a list of names reflects the keys at the time it was opened, from any starting name", () => {
   const part = fc.constantFrom("a", "b", "/", "0", ":", "\u00ff", "\uffff", "\u{10ffff}", "\0");
   const word = (minLength: number, maxLength: number) =>
     fc.array(part, { minLength, maxLength }).map((parts) => parts.join(""));

@@ -35,28 +35,31 @@ function expectRows(rows: readonly StoredKey[], keys: readonly string[], length:
   expect(rows.filter(({ key, value }) => text(value) !== valueFor(key, length))).toEqual([]);
 }
 
-describe("a list reads each entry about once", () => {
+describe("read-ahead", () => {
   test.each([
     [4000, 500, 200],
     [4000, 2000, 10],
     [2000, 20, 400],
     [60, 6, 100_000],
-  ])("%i keys in unsorted batches of %i, with values of %i bytes", (count, perBatch, length) => {
-    const keys = hashedIds(count);
-    const bench = imported(keys, perBatch, length);
-    const read = countReads(bench.storage.sql);
-    for (const prefix of ["", "7"]) {
-      read.bytes = 0;
-      expectRows(
-        bench.store.list(prefix),
-        keys.filter((key) => key.startsWith(prefix)),
-        length,
-      );
-      expect(read.bytes).toBeLessThan(1.6 * logBytes(bench));
-    }
-  });
+  ])(
+    "a list reads each entry about once for %i keys in unsorted batches of %i, with values of %i bytes",
+    (count, perBatch, length) => {
+      const keys = hashedIds(count);
+      const bench = imported(keys, perBatch, length);
+      const read = countReads(bench.storage.sql);
+      for (const prefix of ["", "7"]) {
+        read.bytes = 0;
+        expectRows(
+          bench.store.list(prefix),
+          keys.filter((key) => key.startsWith(prefix)),
+          length,
+        );
+        expect(read.bytes).toBeLessThan(1.6 * logBytes(bench));
+      }
+    },
+  );
 
-  test("after a restart, from keys that the table does not have yet", () => {
+  test("a list reads each entry about once after a restart, with keys that are not yet in the key table", () => {
     const keys = hashedIds(3000);
     const bench = imported(keys, 300, 200, { dirtyKeys: 1e6, dirtyChanges: 1e6 });
     bench.crash();
@@ -65,7 +68,7 @@ describe("a list reads each entry about once", () => {
     expect(read.bytes).toBeLessThan(1.2 * logBytes(bench));
   });
 
-  test("after transactions have written the keys", () => {
+  test("a list reads each entry about once if transactions wrote the keys", () => {
     const keys = hashedIds(1280);
     const bench = imported([], 1, 0);
     for (const batch of batchesOf(keys, 128)) {
@@ -79,7 +82,7 @@ describe("a list reads each entry about once", () => {
     expect(read.bytes).toBeLessThan(1.2 * logBytes(bench));
   });
 
-  test("while other reads evict the entries of a sorted import", () => {
+  test("a list of a sorted import reads each entry about once while other reads evict the cache", () => {
     const keys = hashedIds(6000).toSorted();
     const bench = imported(keys, 1500, 600);
     const read = countReads(bench.storage.sql);
@@ -105,7 +108,7 @@ describe("a list reads each entry about once", () => {
           .slice(0, 128)
           .map((key) => step("get", key)),
     ],
-  ])("%s in a transaction", (_what, steps) => {
+  ])("a transaction reads each entry about once: %s", (_what, steps) => {
     const bench = imported(hashedIds(3000), 300, 200);
     const read = countReads(bench.storage.sql);
     const { rows } = [...bench.store.readTransaction(steps())].at(-1)!;
@@ -122,7 +125,7 @@ describe("a list reads each entry about once", () => {
 describe("the memory for reading ahead", () => {
   const keys = hashedIds(4000);
 
-  test("is limited: a longer list reads the entries once for each window", () => {
+  test("a list that exceeds the read-ahead memory reads the entries once per window", () => {
     const bench = imported(keys, 400, 200, { readAheadBytes: 900_000 });
     const read = countReads(bench.storage.sql);
     expectRows(bench.store.list(""), keys, 200);
@@ -130,7 +133,7 @@ describe("the memory for reading ahead", () => {
     expect(read.bytes / logBytes(bench)).toBeLessThan(4.5);
   });
 
-  test("is shared by all lists, and comes back from one that is abandoned", () => {
+  test("all lists share the read-ahead memory, and an abandoned list releases its share", () => {
     const bench = imported(keys, 400, 200, { readAheadBytes: 1_500_000 });
     const read = countReads(bench.storage.sql);
     const begin = () => {
@@ -147,7 +150,7 @@ describe("the memory for reading ahead", () => {
     expect(begin().rowsAhead).toBe(begun[0]!.rowsAhead);
   });
 
-  test("is not taken for a sorted import", () => {
+  test("a list of a sorted import does not read far ahead", () => {
     const bench = imported(keys.toSorted(), 400, 200);
     const read = countReads(bench.storage.sql);
     const scan = bench.store.scan("");
@@ -156,7 +159,7 @@ describe("the memory for reading ahead", () => {
   });
 });
 
-test("a list pauses between large entries", () => {
+test("a list yields to other work between large entries", () => {
   const bench = imported(hashedIds(3000), 500, 1000);
   const read = countReads(bench.storage.sql);
   for (const _ of bench.store.openList("").rows(null)) {
@@ -165,7 +168,7 @@ test("a list pauses between large entries", () => {
   }
 });
 
-test("compaction keeps the values that a list has yet to collect", () => {
+test("compaction keeps the values that an open list has not read yet", () => {
   const keys = hashedIds(2000);
   const bench = imported(keys, 200, 200);
   const rows = bench.store.openList("").rows(null);

@@ -14,11 +14,11 @@ const fill = (count: number) => {
   for (let i = 0; i < count; i++) bench.command(`SET ${name(i)}=${i}`);
 };
 
-describe("a scan shows the keys as they were when it was asked for", () => {
+describe("the point-in-time view of a scan", () => {
   test.each([
     ["in memory", () => undefined],
     ["in the tables", () => bench.flush()],
-  ])("%s, over several pages, while keys are changed, deleted and added", (_where, settle) => {
+  ])("a multi-page scan of keys %s is unaffected by later puts and deletes", (_where, settle) => {
     fill(1000);
     settle();
     const scan = bench.store.scan("k");
@@ -35,14 +35,14 @@ describe("a scan shows the keys as they were when it was asked for", () => {
     expect(seen).toEqual(expected);
   });
 
-  test("keys alone too", () => {
+  test("a keys-only scan is unaffected by later changes", () => {
     fill(600);
     const scan = bench.store.scanKeys("k");
     bench.operations([del("", { recurse: true }), put("k", "new")]);
     expect([...scan]).toEqual(Array.from({ length: 600 }, (_, i) => name(i)));
   });
 
-  test("a key that comes and goes often is followed back to where it was", () => {
+  test("a scan shows a key's original value although the key was deleted and recreated many times", () => {
     bench.command("SET x=then");
     bench.flush();
     const scan = bench.store.scan("");
@@ -55,7 +55,7 @@ describe("a scan shows the keys as they were when it was asked for", () => {
     ]);
   });
 
-  test("what is deleted at the time stays so", () => {
+  test("a scan omits a key that was deleted before it began and recreated later", () => {
     fill(3);
     bench.operations([del(name(1))]);
     bench.flush();
@@ -65,7 +65,7 @@ describe("a scan shows the keys as they were when it was asked for", () => {
     expect([...scan]).toEqual([name(0), name(2)]);
   });
 
-  test("many deleted keys between two are skipped", () => {
+  test("a scan skips a long run of deleted keys", () => {
     fill(1200);
     bench.flush();
     const gone = Array.from({ length: 1198 }, (_, i) => del(name(i + 1)));
@@ -75,18 +75,18 @@ describe("a scan shows the keys as they were when it was asked for", () => {
   });
 });
 
-test("a scan may be abandoned", () => {
+test("an abandoned scan does not affect the next one", () => {
   fill(600);
   for (const key of bench.store.scanKeys("")) if (key === name(300)) break;
   expect([...bench.store.scanKeys(name(599))]).toEqual([name(599)]);
 });
 
-test.each(["\ud800", "k".repeat(513)])("the prefix %j is refused", (prefix) => {
+test.each(["\ud800", "k".repeat(513)])("a scan of the invalid prefix %j throws", (prefix) => {
   expect(() => [...bench.store.scan(prefix)]).toThrow();
   expect(() => bench.store.hasChangedUnder(prefix, 0)).toThrow();
 });
 
-test("hasChangedUnder agrees with lastChangeUnder, near and far, flushed and not", () => {
+test("hasChangedUnder agrees with lastChangeUnder for recent and old indexes, flushed or not", () => {
   const key = fc.constantFrom("a", "a/1", "a/2", "b", "b/1", "");
   const action = fc.oneof(
     fc.record({ type: fc.constant("put" as const), key: fc.constantFrom("a", "a/1", "a/2", "b", "b/1") }),
@@ -117,7 +117,7 @@ test("hasChangedUnder agrees with lastChangeUnder, near and far, flushed and not
   );
 });
 
-test("lists that are read while keys change show what was there when each was asked for", () => {
+test("each open list shows the keys as of its start, under random changes", () => {
   const key = fc.constantFrom("a", "a/1", "a/2", "a/3", "b", "b/1");
   const action = fc.oneof(
     { weight: 6, arbitrary: fc.tuple(fc.constant("put" as const), key) },
@@ -151,7 +151,7 @@ test("lists that are read while keys change show what was there when each was as
   );
 });
 
-test("a list with a slow client costs nothing for keys that it has shown, or that came later", () => {
+test("a slow list costs nothing for changes to keys that it has already returned or that were added later", () => {
   fill(1000);
   bench.flush();
   const statements = vi.spyOn(bench.storage.sql, "exec");
@@ -169,7 +169,7 @@ test("a list with a slow client costs nothing for keys that it has shown, or tha
   expect(statements.mock.calls.filter(([query]) => query.includes("change_segments"))).toEqual([]);
 });
 
-test("a list that is overtaken by too many changes is aborted, and no other is", () => {
+test("too many concurrent changes under a list's prefix abort that list, but no other", () => {
   const scans = new OpenScans(3);
   const open = (prefix: string) => {
     const scan = new OpenScan(prefix, 10, utf8(prefix));
@@ -188,7 +188,7 @@ test("a list that is overtaken by too many changes is aborted, and no other is",
   expect(scans.isEmpty).toBe(true);
 });
 
-test("a list is not overtaken by one key whose change is rolled back again and again", () => {
+test("repeated rolled-back changes of one key do not abort a list", () => {
   const scans = new OpenScans(3);
   const scan = new OpenScan("", 10, utf8(""));
   scans.add(scan);
@@ -212,7 +212,7 @@ test("hasChangedUnder needs few queries, also with many unrelated rows and old c
   expect(statements.mock.calls.length).toBeLessThan(20);
 });
 
-test("a million deleted keys are skipped without reading their rows", () => {
+test("a scan skips the keys of a deleted prefix without reading their rows", () => {
   fill(2000);
   bench.flush();
   bench.operations([del("", { recurse: true }), put("z", "v")]);
@@ -223,7 +223,7 @@ test("a million deleted keys are skipped without reading their rows", () => {
   expect(statements.mock.calls.length).toBeLessThan(8);
 });
 
-test("a list that too many changes have overtaken fails alone, and does not stop the node", () => {
+test("a list that is aborted by too many changes does not stop the node", () => {
   const failures: unknown[] = [];
   bench.store.open(bench.storage, 0, (error) => failures.push(error));
   const puts = Array.from({ length: 1001 }, (_, n) => put(`k${n}`, "v"));

@@ -34,7 +34,7 @@ function withLock(): Bench {
   return bench;
 }
 
-test("below their level the new commands change nothing", () => {
+test("session and transaction commands change nothing below the cluster level that introduced them", () => {
   const bench = new Bench().atLevel(LEVEL_WITH_LOCKS - 1);
   for (const command of NEW_COMMANDS)
     expect(JSON.stringify(bench.execute(command))).toContain("unknown-schema");
@@ -50,7 +50,7 @@ test("the value of a key outlives compaction after its session has ended", () =>
   expect(bench.store.get("k")).toMatchObject({ value: utf8("v"), modifyRevision: 3 });
 });
 
-test("a put of what is there keeps the index that the end of a session has given", () => {
+test("a put of an unchanged value keeps the ModifyIndex that the end of a session has set", () => {
   const bench = withLock();
   bench.command("SET k=v");
   bench.execute(destroy(ONE));
@@ -68,7 +68,7 @@ test.for([
   "UPDATE keys SET extra = NULL",
   "UPDATE keys SET extra = substr(extra, 2)",
   "UPDATE keys SET extra = CAST(extra AS BLOB)",
-])("a start finds this damage: %s", (damage) => {
+])("the store refuses to open if its lock data is corrupt: %s", (damage) => {
   const bench = withLock();
   bench.storage.sql.exec(damage);
   expect(() => bench.crash()).toThrow(expect.objectContaining({ code: "storage-damaged" }));
@@ -80,7 +80,7 @@ test("a program that builds on the store may have a table `locks` of its own", (
   expect(() => new KeyValueStore().open(storage, 0)).not.toThrow();
 });
 
-test("no bytes make the store throw, and a replay gives the same results", () => {
+test("corrupt lock commands never make the store throw, and a replay gives the same results", () => {
   const random = new Random(SEED, "bytes");
   const bench = withLock();
   const results = Array.from({ length: 600 }, () => {
@@ -123,7 +123,7 @@ test("a session holds 1024 keys at most, and deleted ones do not count", () => {
   expect(bench.execute(acquire("more", ONE))).toMatchObject({ errors: [] });
 });
 
-test("trees among many deleted keys are read once, in several turns, and not while the entry is applied", () => {
+test("get-tree among many deleted keys reads them once, over several turns, before the entry is applied", () => {
   const bench = new Bench({ dirtyKeys: 2000, keysPerFlush: 2000 }).atLevel(LEVEL_WITH_LOCKS);
   const keys = keysUnder("t/", 2000);
   bench.operations(keys.map((key) => put(key, "v")));
@@ -141,7 +141,7 @@ test("trees among many deleted keys are read once, in several turns, and not whi
   expect(statements).not.toHaveBeenCalled();
 });
 
-test("a transaction that only reads shows one moment, although its keys change and the log is shortened meanwhile", () => {
+test("a read-only transaction sees one point in time despite concurrent writes and compaction", () => {
   const bench = withLock();
   const keys = [...keysUnder("a/", 600), "b/1", "single"];
   bench.operations(keys.map((key) => put(key, "old")));
@@ -159,7 +159,7 @@ test("a transaction that only reads shows one moment, although its keys change a
   );
 });
 
-test("subscribers to sessions are woken by their end, and when the store is opened again", () => {
+test("a session's subscribers are woken when it ends, and when the store is reopened", () => {
   const bench = withLock();
   const woken: unknown[] = [];
   for (const id of [ONE, TWO]) bench.store.onSessionChange(id, () => woken.push(id));
@@ -169,7 +169,7 @@ test("subscribers to sessions are woken by their end, and when the store is open
   expect(woken.sort()).toEqual([ONE, TWO]);
 });
 
-test("there are 32,768 sessions and locks at most", () => {
+test("the store holds at most 32,768 sessions and locks", () => {
   const { store } = new Bench().atLevel(LEVEL_WITH_LOCKS);
   let index = 0;
   const apply = (command: (typeof NEW_COMMANDS)[number]) =>

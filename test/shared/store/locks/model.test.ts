@@ -118,26 +118,29 @@ function expectSame({ store }: Bench, model: ReferenceLocks): void {
   expect(new Set(store.leaderTimers?.running.keys())).toEqual(timers);
 }
 
-test.for(seeds(SEEDS))("seed %i", (seed) => {
-  const random = new Random(seed, "locks");
-  const deletedKeys = random.pick([0, 1, 1000]);
-  const limits = { dirtyKeys: random.pick([1, 4, 1000]), keysPerFlush: random.pick([1, 512]), deletedKeys };
-  const bench = new Bench({ ...limits, deletedKeysForOlder: deletedKeys }).atLevel(LEVEL_WITH_LOCKS);
-  const model = new ReferenceLocks();
-  const applySome = () => {
-    for (let left = random.int(1, 6); left > 0; left--) {
-      applyAny(random, model, bench);
-      if (random.chance(0.3)) bench.flush();
+test.for(seeds(SEEDS))(
+  "sessions and locks match the reference model through flushes, crashes and snapshots (seed %i)",
+  (seed) => {
+    const random = new Random(seed, "locks");
+    const deletedKeys = random.pick([0, 1, 1000]);
+    const limits = { dirtyKeys: random.pick([1, 4, 1000]), keysPerFlush: random.pick([1, 512]), deletedKeys };
+    const bench = new Bench({ ...limits, deletedKeysForOlder: deletedKeys }).atLevel(LEVEL_WITH_LOCKS);
+    const model = new ReferenceLocks();
+    const applySome = () => {
+      for (let left = random.int(1, 6); left > 0; left--) {
+        applyAny(random, model, bench);
+        if (random.chance(0.3)) bench.flush();
+      }
+    };
+    for (let round = 0; round < 80; round++) {
+      const [list, listed] = [bench.store.scan(""), read(model, "get-tree", "")];
+      applySome();
+      while (random.chance(0.4)) bench.compact();
+      if (random.chance(0.1)) bench.removeTombstones(bench.durable);
+      expect([...list].map(rowOf)).toEqual(listed);
+      if (random.chance(0.15)) bench.crash();
+      if (random.chance(0.04)) startFromCopy(bench, applySome);
+      expectSame(bench, model);
     }
-  };
-  for (let round = 0; round < 80; round++) {
-    const [list, listed] = [bench.store.scan(""), read(model, "get-tree", "")];
-    applySome();
-    while (random.chance(0.4)) bench.compact();
-    if (random.chance(0.1)) bench.removeTombstones(bench.durable);
-    expect([...list].map(rowOf)).toEqual(listed);
-    if (random.chance(0.15)) bench.crash();
-    if (random.chance(0.04)) startFromCopy(bench, applySome);
-    expectSame(bench, model);
-  }
-});
+  },
+);

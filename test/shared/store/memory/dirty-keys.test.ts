@@ -15,7 +15,7 @@ function ask(keys: DirtyKeys, prefix = ""): KeyRecord[] {
   return keys.under(prefix);
 }
 
-test("keys under a prefix are found among those that are sorted and those that are not", () => {
+test("DirtyKeys finds the keys under a prefix, whether or not they have been sorted yet", () => {
   const keys = new DirtyKeys();
   const names = ["b", "a/2", "a", "a/1", "a/1/x", "a0", "\u{1F600}a", "\uFFFDa"];
   for (const [at, record] of dirty(...names).entries()) {
@@ -34,7 +34,7 @@ test("keys under a prefix are found among those that are sorted and those that a
   expect(keys.under("")).toEqual([]);
 });
 
-test("what was added last is rolled back, sorted or not", () => {
+test("DirtyKeys rolls back its newest keys, whether or not they have been sorted yet", () => {
   for (const asked of [[], [3], [1, 4], [4]]) {
     const keys = new DirtyKeys();
     const records = dirty("d", "b", "c", "a", "e");
@@ -49,7 +49,7 @@ test("what was added last is rolled back, sorted or not", () => {
   }
 });
 
-test("an entry that deletes thousands of prefixes does not look through all that has changed for each", () => {
+test("deleting many prefixes in one entry does not scan all dirty keys for each prefix", () => {
   const bench = new Bench({ dirtyKeys: 100_000, dirtyChanges: 100_000, keysPerFlush: 1 });
   for (let at = 0; at < 5; at++) {
     bench.operations(Array.from({ length: 1000 }, (_, i) => put(`k${at}/${i}`, "v")));
@@ -64,7 +64,7 @@ test("an entry that deletes thousands of prefixes does not look through all that
   expect(bench.store.list("")).toHaveLength(4000);
 });
 
-test("the segments of changes that a start reads are limited, however few changes each has", () => {
+test("the number of change log segments that a restart must read is bounded, however small they are", () => {
   const bench = new Bench({ dirtyKeys: 1e6, dirtyChanges: 1e6, dirtySegments: 8 });
   for (let value = 0; value < 100; value++) {
     bench.operations([put("key", String(value))]);

@@ -13,7 +13,7 @@ const puts = (keys: readonly string[], value = "v") => keys.map((key) => put(key
 const writtenKeys = (bench: Bench) => bench.rows("keys", "CAST(key AS TEXT) AS key").map(({ key }) => key);
 const value = (bench: Bench, key: string) => text(bench.store.get(key)?.value);
 
-test("the key table is written when enough of them have changed, a part with each flush, in their order", () => {
+test("once enough keys are dirty, each flush writes some of them to the key table, in key order", () => {
   const bench = new Bench({ dirtyKeys: 6, dirtyChanges: 1000, keysPerFlush: 2 });
   const keys = names(6);
   for (const key of keys.slice(0, 5).reverse()) {
@@ -31,7 +31,7 @@ test("the key table is written when enough of them have changed, a part with eac
   expect(bench.store.list("").map(({ key }) => key)).toEqual(keys);
 });
 
-test("it is written too when few keys have changed often", () => {
+test("the key table is also written when a few keys have changed many times", () => {
   const bench = new Bench({ dirtyKeys: 100, dirtyChanges: 10, keysPerFlush: 2 });
   for (let i = 0; i < 9; i++) bench.operations([put("k", `${i}`)]);
   bench.flush();
@@ -41,7 +41,7 @@ test("it is written too when few keys have changed often", () => {
   expect(bench.rows("keys", "version, revision")).toEqual([{ version: 10, revision: 10 }]);
 });
 
-test("flushes of many changes write as many keys: what the table lacks stays bounded", () => {
+test("larger flushes write more keys, so the backlog of dirty keys stays bounded", () => {
   const bench = new Bench({ dirtyKeys: 10, dirtyChanges: 1000, keysPerFlush: 1 });
   const keys = names(400);
   for (let from = 0; from < keys.length; from += 20) {
@@ -63,7 +63,7 @@ test("the keys of one large entry are written over several flushes", () => {
   expect(Math.max(...steps)).toBe(100);
 });
 
-test("a flush is asked for after many changes, until most of their rows are written", () => {
+test("after many changes, isFlushDue stays true until most of their rows are written", () => {
   const bench = new Bench({ dirtyKeys: 10, dirtyChanges: 1000, keysPerFlush: 10, changesPerFlush: 200 });
   bench.operations(puts(names(199)));
   expect(bench.store.isFlushDue).toBe(false);
@@ -74,7 +74,7 @@ test("a flush is asked for after many changes, until most of their rows are writ
   expect(writtenKeys(bench).length).toBeGreaterThan(100);
 });
 
-test("a start in the middle of a round, and after keys of it have changed again, finds the newest state of each", () => {
+test("a restart while the key table is half written finds the newest state of every key", () => {
   const bench = new Bench({ dirtyKeys: 6, dirtyChanges: 1000, keysPerFlush: 2 });
   const keys = names(6);
   for (const key of keys) {
@@ -94,7 +94,7 @@ test("a start in the middle of a round, and after keys of it have changed again,
   }
 });
 
-test("what has changed while a round was under way is in memory at the next start, however far that came", () => {
+test("keys that changed while the key table was being written are in memory after a restart", () => {
   const bench = new Bench({ dirtyKeys: 6, dirtyChanges: 1000, keysPerFlush: 2 });
   const keys = names(6);
   bench.operations(puts(keys.slice(0, 5), "1"));
@@ -110,7 +110,7 @@ test("what has changed while a round was under way is in memory at the next star
   expect(keys.map((key) => value(bench, key))).toEqual(["2", "1", "1", "1", "1", "2"]);
 });
 
-test("keys that are always dirty when a round ends are never read from the table", () => {
+test("a key that is dirty at the end of every write-back round is never read from the key table", () => {
   const bench = new Bench({ dirtyKeys: 3, dirtyChanges: 1000, keysPerFlush: 1 });
   const keys = names(30);
   const versions = new Map<string, number>();
@@ -129,7 +129,7 @@ test("keys that are always dirty when a round ends are never read from the table
   for (const [key, version] of versions) expect(bench.store.get(key)).toMatchObject({ version });
 });
 
-test("changes that the key table lacks are read in steps", () => {
+test("opening the store replays the change log in steps", () => {
   const limits = { dirtyKeys: 1e6, dirtyChanges: 1e6, keysPerFlush: 0 };
   const bench = new Bench(limits);
   for (let n = 0; n < 5; n++) {
@@ -141,7 +141,7 @@ test("changes that the key table lacks are read in steps", () => {
   expect(next.list("")).toHaveLength(5000);
 });
 
-test("records that were rolled back are not held, and take no memory", () => {
+test("rolled-back records are dropped from the cache and use no memory", () => {
   const { sql } = new Bench().storage;
   const cache = new KeyCache(new KeyTables(sql), new ChangeLog(sql, null), 0, DEFAULT_LIMITS);
   const saved = ["k", "l"].map((key) => cache.find(key).save());
@@ -221,7 +221,7 @@ test("keys with any characters are found by their bytes", () => {
   }
 });
 
-test("a new key that an entry changes several times is one key", () => {
+test("a new key that one entry changes several times is stored once", () => {
   const bench = new Bench();
   const results = bench.operations([
     ...puts(["new", "new", "other"], "1"),
@@ -261,7 +261,7 @@ test.each([
     "bad-operation",
     "not UTF-8",
   ],
-])("%s: the entry is refused, and changes nothing", (_, hex, code, says) => {
+])("an invalid entry is rejected and changes no key: %s", (_, hex, code, says) => {
   const bench = new Bench();
   bench.operations([put("k", "1")]);
   const body = Uint8Array.from(Buffer.from(hex.replaceAll(" ", ""), "hex"));
@@ -317,7 +317,7 @@ test("a batch that was rolled back leaves every key as it was", () => {
   ]);
 });
 
-test("an entry's changes may take several segments: each of them is found", () => {
+test("all changes of an entry are found even if they span several change log segments", () => {
   // Segments are removed once the key table has their changes.
   const bench = new Bench({ dirtyKeys: 1e6, dirtyChanges: 1e6 });
   const keys = names(2000);
@@ -336,7 +336,7 @@ test("an entry's changes may take several segments: each of them is found", () =
   expect(bench.store.hasChangedUnder(keys[1999]!, 3)).toBe(false);
 });
 
-test("large numbers come back as they were", () => {
+test("large indexes and flags are stored exactly", () => {
   const bench = new Bench({ dirtyKeys: 100, dirtyChanges: 1000, keysPerFlush: 1 });
   bench.last = 2 ** 40;
   bench.operations([put("k", "v", { flags: 2 ** 53 - 1 })]);
@@ -365,7 +365,7 @@ test.each([
   ["another revision", "UPDATE change_segments SET last_revision = 2", "checksum"],
   ["a missing row", "DELETE FROM change_segments WHERE id = 1", "missing"],
   ["a missing last row", "DELETE FROM change_segments WHERE id = 2", "id=2: the row is missing"],
-])("%s in the change log stops a start, and names the row", (_, damage, says) => {
+])("the store refuses to open, and names the row, if the change log has %s", (_, damage, says) => {
   const bench = new Bench({ dirtyKeys: 100, dirtyChanges: 1000, keysPerFlush: 1 });
   for (let i = 0; i < 2; i++) {
     bench.operations(puts(["k1", "k2"]));
@@ -388,7 +388,7 @@ test.each([
   ["behind", "UPDATE keys_written SET segment = 0", "its segment does not match its checksum"],
   ["gone", "DELETE FROM keys_written", "the row is missing"],
 ])(
-  "how far the key table has come, damaged to be %s, stops a start, and names the row",
+  "the store refuses to open, and names the row, if the progress in keys_written is corrupted to be %s",
   (_, damage, says) => {
     const bench = new Bench({ dirtyKeys: 2, dirtyChanges: 1000, keysPerFlush: 2 });
     bench.operations(puts(["k1", "k2"]));

@@ -20,7 +20,7 @@ const HASHES = [0, 1, -1, -2, 0x7fff_ffff, -0x8000_0000];
 const hashOf = (key: string) => HASHES[utf8(key).reduce((sum, byte) => sum + byte, 0) % HASHES.length]!;
 
 describe("the index", () => {
-  test("holds what a map holds, also when hashes collide", () => {
+  test("KeyIndex behaves like a Map, even when hashes collide", () => {
     const key = fc.oneof(
       fc.string({ unit: fc.constantFrom("a", "b", "\0", "ö"), minLength: 1, maxLength: 3 }),
       fc.nat(2000).map((number) => `key-${number}`),
@@ -50,7 +50,7 @@ describe("the index", () => {
     );
   });
 
-  test("grows, and finds everything afterwards, but nothing that was removed", () => {
+  test("after growing, KeyIndex finds every key except the removed ones", () => {
     const index = new KeyIndex();
     const hash = new KeyHash();
     const hashOfRecord = ({ keys, keyOffset, keyLength }: KeyRecord) => hash.of(keys, keyOffset, keyLength);
@@ -74,7 +74,7 @@ describe("a hash", () => {
     });
   }
 
-  test("is the same wherever the bytes lie", () => {
+  test("a key's hash does not depend on its offset in the buffer", () => {
     const hash = new KeyHash();
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: MAX_KEY_BYTES }), fc.nat(20), (key, offset) => {
@@ -85,7 +85,7 @@ describe("a hash", () => {
     );
   });
 
-  test("is another one for a key with zeros behind it, and in another store", () => {
+  test("a key's hash changes with trailing zero bytes, and differs between stores", () => {
     const hash = new KeyHash(weights(1));
     const zeros = new Uint8Array(MAX_KEY_BYTES);
     const hashes = Array.from({ length: MAX_KEY_BYTES + 1 }, (_, length) => hash.of(zeros, 0, length));
@@ -95,7 +95,7 @@ describe("a hash", () => {
     expect(new Set(drawn).size).toBeGreaterThan(1);
   });
 
-  test("spreads consecutively numbered keys evenly", () => {
+  test("the key hash spreads consecutively numbered keys evenly", () => {
     for (const seed of seeds(40)) {
       const hash = new KeyHash(weights(seed));
       const used = new Set<number>();
@@ -106,7 +106,7 @@ describe("a hash", () => {
         for (; used.has(slot); slot = (slot + 1) % 16_384) probes++;
         used.add(slot);
       }
-      // Half full, random places give half a probe more than one.
+      // In a half-full table, random hashes cost half an extra probe per key on average.
       expect(probes / 8192).toBeLessThan(0.6);
     }
   });
@@ -119,7 +119,7 @@ describe("the bytes of keys", () => {
     return record;
   };
 
-  test("are stored one after the other, for keys of any length", () => {
+  test("key bytes of any length are packed into a few shared buffers", () => {
     const index = new KeyIndex();
     const records = Array.from({ length: 200 }, (_, number) =>
       added(index, `${number}-`.repeat(1 + (number % 100)).slice(0, MAX_KEY_BYTES)),
@@ -128,7 +128,7 @@ describe("the bytes of keys", () => {
     expect(new Set(records.map(({ keys }) => keys)).size).toBeLessThan(8);
   });
 
-  test("reuse the memory of those that were removed", () => {
+  test("new keys reuse the memory of removed keys", () => {
     const index = new KeyIndex();
     const kept = added(index, "kept");
     const { keys } = kept;

@@ -8,7 +8,7 @@ import { commandEntry, TestStorage, utf8 } from "../support.ts";
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
 
-test("a cached key does not keep the command it came with", () => {
+test("a cached key does not retain the text of its command in memory", () => {
   const storage = new TestStorage();
   const store = new KeyValueStore();
   store.open(storage, 0);

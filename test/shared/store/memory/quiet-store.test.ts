@@ -43,7 +43,7 @@ describe("a quiet store", () => {
   test.for([
     ["in the change log", {}],
     ["in the table", { dirtyKeys: 1 }],
-  ] as const)("holds a few bytes for each key that is %s, also after a list", ([, limits]) => {
+  ] as const)("a quiet store uses only a few bytes of memory per key %s, even after a list", ([, limits]) => {
     const bench = filled(8000, limits);
     bench.flush();
     const stores = Array.from({ length: 5 }, () => {
@@ -66,7 +66,7 @@ describe("a quiet store", () => {
     expect(median).toBeLessThan(150_000);
   });
 
-  test("reads one segment for a dropped key, and none for another key or prefix", () => {
+  test("a quiet store reads one change log segment for an evicted key, and none for unrelated keys", () => {
     const bench = filled(3000);
     const { store } = bench;
     const segmentsOf = (work: () => unknown) => {
@@ -81,14 +81,14 @@ describe("a quiet store", () => {
     expect(store.hasChangedUnder("users/", bench.last - 1)).toBe(true);
   });
 
-  test("finds its keys after their filter has shrunk", () => {
+  test("a quiet store still finds its keys after their filter has shrunk", () => {
     const bench = filled(20_000, { dirtyKeys: 1, keysPerFlush: 1e6 });
     bench.flush();
     bench.store.dropCaches();
     for (let number = 0; number < 20_000; number += 97) expect(bench.store.get(keyOf(number))).not.toBeNull();
   });
 
-  test("does not bring back a key of a deleted prefix that half a round has written", () => {
+  test("dropping caches while the key table is half written does not resurrect a key of a deleted prefix", () => {
     const bench = new Bench({ dirtyKeys: 1, keysPerFlush: 2, deletedKeys: 1, quietRecords: 0 });
     bench.operations(["a/1", "a/2", "b", "c"].map((key) => put(key, "old")));
     bench.operations([del("a/", { recurse: true })]);
@@ -101,29 +101,32 @@ describe("a quiet store", () => {
     expect(bench.store.get("a/2")).toBeNull();
   });
 
-  test.for([1, 2, 3])("writes the same rows as one that drops nothing (%d)", (seed) => {
-    const limits = { dirtySegments: 6, keysPerFlush: 150, changesPerFlush: 300, deletedKeys: 20 };
-    const [kept, dropped] = [filled(1000, limits), filled(1000, limits)];
-    const random = new Random(seed, "keys");
-    const written = new Map([kept, dropped].map((bench) => [bench, 0]));
-    for (let step = 0; step < 60; step++) {
-      const operations = Array.from({ length: 40 }, () => {
-        const key = keyOf(Math.floor(random.between(0, 1500)));
-        if (random.chance(0.005)) return del(key.slice(0, 7), { recurse: true });
-        return random.chance(0.2) ? del(key) : put(key, `${step}`);
-      });
-      const flushes = random.chance(0.4);
-      for (const bench of [kept, dropped]) {
-        bench.operations(operations);
-        const inserts = flushes ? statementsOf(bench, "INTO keys\n", () => bench.flush()) : [];
-        written.set(bench, written.get(bench)! + inserts.flat().length);
+  test.for([1, 2, 3])(
+    "a store that drops its caches writes the same rows as one that keeps them (seed %d)",
+    (seed) => {
+      const limits = { dirtySegments: 6, keysPerFlush: 150, changesPerFlush: 300, deletedKeys: 20 };
+      const [kept, dropped] = [filled(1000, limits), filled(1000, limits)];
+      const random = new Random(seed, "keys");
+      const written = new Map([kept, dropped].map((bench) => [bench, 0]));
+      for (let step = 0; step < 60; step++) {
+        const operations = Array.from({ length: 40 }, () => {
+          const key = keyOf(Math.floor(random.between(0, 1500)));
+          if (random.chance(0.005)) return del(key.slice(0, 7), { recurse: true });
+          return random.chance(0.2) ? del(key) : put(key, `${step}`);
+        });
+        const flushes = random.chance(0.4);
+        for (const bench of [kept, dropped]) {
+          bench.operations(operations);
+          const inserts = flushes ? statementsOf(bench, "INTO keys\n", () => bench.flush()) : [];
+          written.set(bench, written.get(bench)! + inserts.flat().length);
+        }
+        dropped.store.dropCaches();
+        if (step % 10 === 0) expect(dropped.store.list("")).toEqual(kept.store.list(""));
       }
-      dropped.store.dropCaches();
-      if (step % 10 === 0) expect(dropped.store.list("")).toEqual(kept.store.list(""));
-    }
-    expect(written.get(dropped)).toBeLessThanOrEqual(1.05 * written.get(kept)!);
-    dropped.flush();
-    dropped.crash();
-    expect(dropped.store.list("")).toEqual(kept.store.list(""));
-  });
+      expect(written.get(dropped)).toBeLessThanOrEqual(1.05 * written.get(kept)!);
+      dropped.flush();
+      dropped.crash();
+      expect(dropped.store.list("")).toEqual(kept.store.list(""));
+    },
+  );
 });

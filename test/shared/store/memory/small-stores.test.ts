@@ -15,7 +15,7 @@ function bufferBytes(): number {
   return process.memoryUsage().arrayBuffers;
 }
 
-test("a store with one key has few bytes of buffers", () => {
+test("a store with one key allocates less than 8 kB of buffers", () => {
   const before = bufferBytes();
   const benches = Array.from({ length: 100 }, () => {
     const bench = new Bench();

@@ -20,7 +20,7 @@ describe("subscriptions", () => {
     expect(woken.sort()).toEqual(["*", "=a/b", "a*", "a/*", "a/b*"]);
   });
 
-  test("half a surrogate pair is no prefix of a key", () => {
+  test("a prefix does not match a key that shares only half of its surrogate pair", () => {
     onPrefix("x");
     onPrefix("\u{1f601}");
     subscriptions.notify("\u{1f600}");
@@ -90,7 +90,7 @@ describe("subscriptions", () => {
   const heard: number[] = [];
 });
 
-describe("a store wakes", () => {
+describe("the store's subscribers", () => {
   let bench: Bench;
   let woken: string[];
   beforeEach(() => {
@@ -117,7 +117,7 @@ describe("a store wakes", () => {
       ["x", "*"],
     ],
     ["two keys of one entry", () => bench.operations([put("y", "2"), put("x", "3")]), ["y", "*", "x", "*"]],
-  ])("at %s", (_what, change, expected) => {
+  ])("the store wakes the matching subscribers on %s", (_what, change, expected) => {
     change();
     expect(woken).toEqual(expected);
   });
@@ -133,12 +133,12 @@ describe("a store wakes", () => {
     ["DEL of nothing", () => bench.command("DEL none")],
     ["a command that cannot be read", () => bench.command("JUMP x")],
     ["a flush", () => bench.flush()],
-  ])("not at %s", (_what, change) => {
+  ])("the store wakes no subscriber on %s", (_what, change) => {
     change();
     expect(woken).toEqual([]);
   });
 
-  test("when all of the entry is there", () => {
+  test("subscribers are woken only after the whole entry is applied", () => {
     const seen: (string | null)[] = [];
     const value = (key: string) => Buffer.from(bench.store.get(key)?.value ?? []).toString();
     bench.store.onChange("x", () => seen.push(value("x"), value("y"), String(bench.store.lastChange)));
@@ -146,13 +146,10 @@ describe("a store wakes", () => {
     expect(seen).toEqual(["2", "3", "2"]);
   });
 
-  test.each(["", "\ud800", "k".repeat(513)])(
-    "no subscriber for the invalid key %j: subscribing throws",
-    (key) => {
-      expect(() => bench.store.onChange(key, () => undefined)).toThrow();
-      if (key !== "") expect(() => bench.store.onChangeUnder(key, () => undefined)).toThrow();
-    },
-  );
+  test.each(["", "\ud800", "k".repeat(513)])("subscribing to the invalid key %j throws", (key) => {
+    expect(() => bench.store.onChange(key, () => undefined)).toThrow();
+    if (key !== "") expect(() => bench.store.onChangeUnder(key, () => undefined)).toThrow();
+  });
 });
 
 test("with 5,000 subscribers, a change visits only those that wait for it", () => {

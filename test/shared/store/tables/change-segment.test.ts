@@ -10,7 +10,7 @@ function change(key: string, revision: number, numbers: Partial<KeyChange> = {})
   return { key, keyBytes: utf8(key), revision, flags: 0, extra: null, ...first, ...numbers };
 }
 
-test("the largest change fits in a segment that is full but for one byte", () => {
+test("the largest change still fits into a segment that is one byte short of full", () => {
   const writer = new SegmentWriter();
   const written: KeyChange[] = [];
   const add = (next: KeyChange): void => {

@@ -39,14 +39,14 @@ test.each([
   ...DAMAGES,
   ["a missing last row", "DELETE FROM keys WHERE key = (SELECT max(key) FROM keys)"],
   ["an empty table", "DELETE FROM keys"],
-])("%s in the key table stops a start", (_, query) => {
+])("the store refuses to open with this damage in the key table: %s", (_, query) => {
   const bench = filled();
   bench.storage.database.exec(query);
   expect(() => bench.crash()).toThrow(damage);
   expect(() => bench.crash()).toThrow(/damaged: table keys, /);
 });
 
-test("a row of the key table that is whole, and older than the newest that was written, stops a start", () => {
+test("the store refuses to open if a key row is valid but outdated", () => {
   const bench = new Bench();
   const { database } = bench.storage;
   bench.operations([put("a", "1"), put("b", "1")]);
@@ -58,7 +58,7 @@ test("a row of the key table that is whole, and older than the newest that was w
   expect(() => bench.crash()).toThrow("table keys, all rows: some are older than they should be");
 });
 
-test.each(DAMAGES)("%s in the key table is never answered, though it came after the start", (_, query) => {
+test.each(DAMAGES)("damage to the key table at run time never produces a wrong result: %s", (_, query) => {
   const answers: readonly [what: string, read: (store: KeyValueStore) => unknown, truth: unknown][] = [
     ["the key", (store) => text(store.get("k0700")?.value), "value of k0700"],
     ["the key's last change", (store) => store.lastChangeOf("k0700"), 8],
@@ -101,7 +101,7 @@ test("an entry that is damaged after the start gives no value, and is reported t
   expect(failures).toHaveLength(2);
 });
 
-test("keys that are written and read by turns keep their checksums, in any key order", () => {
+test("checksums stay valid when writes and reads alternate, in any key order", () => {
   const bench = new Bench({ dirtyKeys: 50, dirtyChanges: 200, keysPerFlush: 20 });
   const present = new Set<string>();
   for (let round = 0; round < 120; round++) {

@@ -27,7 +27,7 @@ function entriesRead({ storage }: Bench, work: () => void): number {
   return reads.length;
 }
 
-test("no old value is read for a new one of the same length, whichever command wrote it", () => {
+test("overwriting a value with a different one of the same length does not read the old value", () => {
   const bench = afterSinglePuts("one");
   for (const command of [setAll("two"), setAll("six")]) {
     expect(entriesRead(bench, () => bench.execute(command))).toBe(0);
@@ -37,7 +37,7 @@ test("no old value is read for a new one of the same length, whichever command w
   expect(bench.store.list("").map(({ version }) => version)).toEqual(KEYS.map((_, n) => (n === 0 ? 4 : 3)));
 });
 
-test("an equal value is read before the entry is applied, and keeps its index", () => {
+test("a put of an unchanged value reads the old value before apply, and keeps the key's index", () => {
   const bench = afterSinglePuts("one");
   const { schema, bytes } = setAll("one");
   const entry = bench.append(schema, bytes);
@@ -49,7 +49,7 @@ test("an equal value is read before the entry is applied, and keeps its index", 
   expect(bench.store.lastChange).toBe(KEYS.length);
 });
 
-test("after a start the values are compared, unless the flags differ", () => {
+test("after a restart, a put compares with the old value unless the flags differ", () => {
   const bench = afterSinglePuts("one");
   bench.crash();
   bench.execute(transaction(set("k/0", "one"), set("k/1", "two")));
@@ -57,7 +57,7 @@ test("after a start the values are compared, unless the flags differ", () => {
   expect(entriesRead(bench, () => bench.execute(setAll("one", 7)))).toBe(0);
 });
 
-test("another value with the same checksum is a change", () => {
+test("a different value with the same checksum counts as a change", () => {
   const seen = new Map<number, string>();
   let value = "";
   for (let n = 1; !seen.has(sumOfValue(utf8(value))); n++) {
@@ -76,7 +76,7 @@ test("a transaction that fails leaves no checksum of its own values", () => {
   expect(bench.store.lastChange).toBe(KEYS.length);
 });
 
-test("transactions on keys in memory share a turn, but not without limit", () => {
+test("several transactions on cached keys are applied in one turn, up to a limit", () => {
   const bench = afterSinglePuts("one");
   let pauses = 0;
   for (let n = 100; n < 300; n++) {
@@ -89,7 +89,7 @@ test("transactions on keys in memory share a turn, but not without limit", () =>
   expect(pauses).toBeLessThan(10);
 });
 
-test("a put takes a key that was deleted while it was held off its session's list", () => {
+test("recreating a key that was deleted while locked removes it from its session's keys", () => {
   const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
   for (const command of [create(ONE), acquire("k", ONE)]) bench.execute(command);
   bench.operations([del("k")]);

@@ -32,7 +32,7 @@ function link(...messages: readonly NodeMessage[]): PeerLink {
 }
 
 describe("lanes", () => {
-  test("entries go on one, all else on the other", () => {
+  test("log entries use the entries lane, and other messages use the control lane", () => {
     const made = link(heartbeat(), entries(6, 2), vote(2), forward(1, 10), {
       ...heartbeat(),
       type: "TimeoutNow",
@@ -46,7 +46,7 @@ describe("lanes", () => {
     ]);
   });
 
-  test("a lane's messages wait for its call in flight, and not for the other lane's", () => {
+  test("messages wait for the in-flight RPC of their own lane only", () => {
     const made = link(entries(7, 1), heartbeat());
     const rpc = { lane: "entries", startedAt: 0, bytes: 100 } as const;
     made.window.begin(rpc, false);
@@ -56,7 +56,7 @@ describe("lanes", () => {
     expect(made.rpcAt("entries")).toBeLessThan(0);
   });
 
-  test("a link is empty when it has no message to send and no call in flight", () => {
+  test("a link is empty when it has no queued message and no RPC in flight", () => {
     const made = link(heartbeat());
     const rpc = { lane: "control", startedAt: 0, bytes: 0 } as const;
     expect(made.isEmpty).toBe(false);
@@ -68,7 +68,7 @@ describe("lanes", () => {
     expect(made.rpcAt("control")).toBe(Number.POSITIVE_INFINITY);
   });
 
-  test("a call takes 4,096 entries at most", () => {
+  test("one RPC carries at most 4,096 entries", () => {
     const made = link(...Array.from({ length: 5 }, (_, i) => entries(6 + 1024 * i, 1024)));
     expect(made.take("entries")).toHaveLength(4);
   });
@@ -76,7 +76,7 @@ describe("lanes", () => {
   test.each<[string, NodeMessage[], Lane]>([
     ["entries", Array.from({ length: 5 }, (_, i) => entries(6 + i, 1, 700_000)), "entries"],
     ["forwards", Array.from({ length: 5 }, (_, i) => forward(i, 700_000)), "entries"],
-  ])("a call takes as many %s as fit, but at least one", (_what, messages, lane) => {
+  ])("one RPC carries as many %s as fit, but at least one", (_what, messages, lane) => {
     const made = link(...messages);
     const taken = [];
     for (let batch = made.take(lane); batch.length > 0; batch = made.take(lane)) {
@@ -88,15 +88,15 @@ describe("lanes", () => {
   });
 });
 
-describe("what a newer message makes superfluous", () => {
-  test("is the last heartbeat and the last request for votes", () => {
+describe("superseded messages", () => {
+  test("a new heartbeat or vote request replaces the queued one", () => {
     expect(link(heartbeat(1), vote(2), heartbeat(2), vote(3)).take("control")).toEqual([
       heartbeat(2),
       vote(3),
     ]);
   });
 
-  test("is never entries, an answer or a command", () => {
+  test("queued entries, responses and commands are not replaced by newer messages", () => {
     const all = [entries(6, 1), entries(7, 1)];
     const others = [forward(1, 1), forward(2, 1), ack("A", 1, 5), ack("A", 1, 6)];
     const made = link(...all, ...others, heartbeat());
@@ -104,13 +104,13 @@ describe("what a newer message makes superfluous", () => {
     expect(made.take("control")).toEqual([...others, heartbeat()]);
   });
 
-  test("are entries from an index on, when the leader starts again from there", () => {
+  test("queued entries are replaced when the leader resends from their index", () => {
     const made = link(entries(6, 2), entries(8, 2), entries(10, 2));
     made.add(entries(8, 4), false);
     expect(made.take("entries")).toEqual([entries(6, 2), entries(8, 4)]);
   });
 
-  test("is nothing that is under way", () => {
+  test("a new heartbeat is still sent if the previous one is already in flight", () => {
     const made = link(heartbeat(1));
     expect(made.take("control")).toEqual([heartbeat(1)]);
     made.add(heartbeat(2), false);
@@ -118,7 +118,7 @@ describe("what a newer message makes superfluous", () => {
   });
 });
 
-describe("the reply to a call of the peer", () => {
+describe("the reply to a peer's RPC", () => {
   const acknowledged: AppendEntriesResponse = ack("A", 1, 7);
   const granted = voteReply("A", 2, true);
 
@@ -140,7 +140,7 @@ describe("the reply to a call of the peer", () => {
     return { slot, sent };
   }
 
-  test("takes its answers along, and nothing else", () => {
+  test("an RPC's reply carries response messages, but no requests", () => {
     const made = link();
     const { slot, sent } = open(made, "control");
     made.add(granted, false);
@@ -151,7 +151,7 @@ describe("the reply to a call of the peer", () => {
     expect(made.take("entries")).toEqual([]);
   });
 
-  test("leaves once", () => {
+  test("an RPC's reply is sent only once", () => {
     const made = link();
     const { slot, sent } = open(made, "control");
     made.close(slot);
@@ -160,7 +160,7 @@ describe("the reply to a call of the peer", () => {
     expect(made.slots).toEqual([]);
   });
 
-  test("carries acknowledgements on the entries lane, and other answers on the control lane", () => {
+  test("acknowledgements use a reply on the entries lane, and other responses a reply on the control lane", () => {
     const made = link();
     const control = open(made, "control");
     const other = open(made, "entries");
@@ -172,7 +172,7 @@ describe("the reply to a call of the peer", () => {
     expect(other.sent).toEqual([[acknowledged]]);
   });
 
-  test("on either lane is used rather than a new call", () => {
+  test("a response uses an open reply on either lane rather than a new RPC", () => {
     const made = link();
     const { slot, sent } = open(made, "control");
     made.add(acknowledged, false);
@@ -181,7 +181,7 @@ describe("the reply to a call of the peer", () => {
     expect(made.take("control")).toEqual([]);
   });
 
-  test("that is held for the disk takes the messages that waited for the disk, and sends none early", () => {
+  test("a reply that waits for the disk carries only the messages that also wait for the disk", () => {
     const made = link();
     const held = open(made, "entries");
     held.slot.waitsFor = 3;
@@ -192,7 +192,7 @@ describe("the reply to a call of the peer", () => {
     expect(held.sent).toEqual([[acknowledged]]);
   });
 
-  test("that leaves now takes nothing that waits for the disk", () => {
+  test("an immediate reply carries no message that must wait for the disk", () => {
     const made = link();
     const { slot, sent } = open(made, "entries");
     made.add(acknowledged, true);
@@ -201,7 +201,7 @@ describe("the reply to a call of the peer", () => {
     expect(made.take("control")).toEqual([acknowledged]);
   });
 
-  test("keeps the link from being empty", () => {
+  test("a link with an open reply is not empty", () => {
     const made = link();
     const { slot } = open(made, "control");
     expect(made.isEmpty).toBe(false);

@@ -16,7 +16,7 @@ function measured(roundTripMs: number): RpcWindow {
   return window;
 }
 
-test("a lane to a distant peer begins a call every eighth of the round trip", () => {
+test("RPCs to a distant peer are pipelined at intervals of an eighth of the round trip", () => {
   const window = measured(80);
   begin(window, 100);
   expect(window.opensAt("entries")).toBe(110);
@@ -28,12 +28,12 @@ test.each([
   ["a peer that has not answered yet", new RpcWindow(), {}],
   ["a transport that keeps no order", measured(80), { isOrdered: false }],
   ["a large call", measured(80), { bytes: 300_000 }],
-])("a lane has one call in flight with %s", (_what, window, rpc) => {
+])("a lane allows only one RPC in flight with %s", (_what, window, rpc) => {
   begin(window, 100, rpc);
   expect(window.opensAt("entries")).toBe(NEVER);
 });
 
-test("a full lane opens when a call ends", () => {
+test("a full lane allows another RPC as soon as one completes", () => {
   const window = measured(80);
   const rpcs = Array.from({ length: MAX_PIPELINED_RPCS }, (_, at) => begin(window, 100 + 10 * at));
   expect(window.opensAt("entries")).toBe(NEVER);
@@ -41,7 +41,7 @@ test("a full lane opens when a call ends", () => {
   expect(window.opensAt("entries")).toBeLessThan(300);
 });
 
-test("after a failure calls go one at a time, until one succeeds", () => {
+test("after a failure, RPCs are sent one at a time until one succeeds", () => {
   const window = measured(80);
   window.end(begin(window, 100), false, 200);
   const next = begin(window, 200);
@@ -51,7 +51,7 @@ test("after a failure calls go one at a time, until one succeeds", () => {
   expect(window.opensAt("entries")).toBe(310);
 });
 
-test("a slow call does not make a peer distant, but two seconds of them do", () => {
+test("a peer counts as distant after two seconds of slow RPCs, but not after a single one", () => {
   const window = measured(1);
   const opensAfter = (at: number) => {
     window.end(begin(window, at), true, at + 80);
