@@ -5,21 +5,18 @@ import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
-import { runSteps } from "../../util/run-steps.ts";
 import type { CommandDedup } from "../dedup/command-dedup.ts";
-import { openStateMachine } from "./open-state-machine.ts";
+import type { Persistence } from "./persistence.ts";
 import type { StateMachine } from "./state-machine.ts";
-import type { StoredState } from "./stored-state.ts";
 
 interface EraserParts {
   readonly storage: DurableStorage;
   readonly stateMachine: StateMachine;
   readonly log: LogStore;
-  readonly storedState: StoredState | null;
+  readonly persistence: Persistence;
   readonly dedup: CommandDedup;
   /** See `ApplierHooks`. */
   readonly erasing: ((index: LogIndex) => void) | undefined;
-  readonly fail: (error: unknown) => void;
 }
 
 const NONE_NEEDED: NeededEntries = Object.assign(() => false, { erases: true });
@@ -62,21 +59,19 @@ export class Eraser {
    * or none, and in the first case applies the entry again.
    */
   erase(entry: LogEntry, result: unknown): void {
-    const { storage, stateMachine, log, storedState, dedup, erasing, fail } = this.#parts;
+    const { storage, stateMachine, log, persistence, dedup, erasing } = this.#parts;
     const { index, term, data } = entry;
     dedup.calls.eraseResults();
     dedup.record(entry, result);
     erasing?.(index - 1);
-    storedState?.takeInitial(index, term, dedup);
+    persistence.takeInitial?.(index, term, dedup);
     storage.transactionSync(() => {
       stateMachine.erase?.(storage, index);
-      storedState?.flush();
+      persistence.flush?.();
       dedup.flush(data.time);
       log.saveApplied(Math.max(index, log.applied));
       for (let reached = 0; reached < index - 1; ) reached = log.sweep(reached, index - 1, NONE_NEEDED);
     });
-    if (stateMachine.volatile) return;
-    stateMachine.close?.();
-    runSteps(openStateMachine(stateMachine, storage, index, fail, false));
+    persistence.reopen?.(index);
   }
 }

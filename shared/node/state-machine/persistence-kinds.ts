@@ -1,0 +1,94 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { DurableStorage } from "../../storage/port.ts";
+import { runSteps } from "../../util/run-steps.ts";
+import { openStateMachine } from "./open-state-machine.ts";
+import type { Persistence } from "./persistence.ts";
+import { findNone } from "./persistence.ts";
+import type { StateMachine } from "./state-machine.ts";
+import { StoredState } from "./stored-state.ts";
+import { describeCopy, TableCopies } from "./table-copies.ts";
+
+export interface PersistenceHooks {
+  /** A read has found stored state damaged. */
+  readonly fail: (error: unknown) => void;
+  /** The state machine's state holds something that cannot be stored. */
+  readonly cannotStore: (reason: string) => void;
+  /** The tables that the state machine names cannot be copied. */
+  readonly cannotCopy?: (reason: string) => void;
+}
+
+/** Decides how a state machine's state is persisted. Throws `bad-state-machine` if its members ask for two kinds. */
+export function persistenceOf(
+  machine: StateMachine,
+  storage: DurableStorage,
+  hooks: PersistenceHooks,
+  snapshotAfterBytes?: number,
+): Persistence {
+  const { volatile, snapshot, restore, stateTables, copy } = machine;
+  if (stateTables !== undefined) {
+    if (volatile || copy !== undefined)
+      throw new RaftLiteError(
+        "bad-state-machine",
+        "A state machine with `stateTables` cannot have `volatile` or `copy`",
+      );
+    return inNamedTables(
+      inOwnTables(machine, storage, hooks),
+      new TableCopies(storage.sql, stateTables),
+      hooks,
+    );
+  }
+  if (!volatile) return inOwnTables(machine, storage, hooks);
+  if (snapshot === undefined || restore === undefined) return IN_LOG;
+  return new StoredState(storage, machine, hooks.cannotStore, snapshotAfterBytes);
+}
+
+/** A state in memory that is never stored. Every start applies the whole log, so a copy has no tables. */
+const IN_LOG: Persistence = {
+  found: { index: 0, term: 0, sessions: [] },
+  index: 0,
+  neededEntries: () => null,
+  copy: () => ({ tables: [], early: [], late: () => [], contains: () => 0, end() {} }),
+};
+
+/** A state in tables that only the state machine knows. Its methods are looked up at each use, because `open` may add them. */
+function inOwnTables(
+  machine: StateMachine,
+  storage: DurableStorage,
+  { fail }: PersistenceHooks,
+): Persistence {
+  return {
+    neededEntries(upTo) {
+      return machine.neededEntries?.(upTo) ?? null;
+    },
+    copy() {
+      const copy = machine.copy?.();
+      return copy === undefined ? null : describeCopy(storage.sql, copy);
+    },
+    reopen(index) {
+      machine.close?.();
+      runSteps(openStateMachine(machine, storage, index, fail, false));
+    },
+  };
+}
+
+/** A state in the tables of `stateTables`, which the node copies. The state machine's own methods take precedence. */
+function inNamedTables(own: Persistence, copies: TableCopies, { cannotCopy }: PersistenceHooks): Persistence {
+  let reported: string | null = null;
+  function checkTables(): boolean {
+    const problem = copies.findProblem();
+    if (problem !== null && problem !== reported) cannotCopy?.(problem);
+    reported = problem;
+    return problem === null;
+  }
+  return {
+    ...own,
+    checkTables,
+    neededEntries: (upTo) => (checkTables() ? (own.neededEntries(upTo) ?? findNone()) : null),
+    copy: () => own.copy() ?? copies.begin(),
+    recordApplied: (entry) => copies.recordApplied(entry.size),
+    recordFlushed: () => copies.recordFlushed(),
+    get isFlushHeld() {
+      return copies.areRead;
+    },
+  };
+}
