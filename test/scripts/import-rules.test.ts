@@ -1,3 +1,4 @@
+import { posix } from "node:path";
 import { describe, expect, test } from "vitest";
 import { refusedImports } from "../../scripts/import-rules.ts";
 
@@ -25,7 +26,7 @@ describe("allowed imports", () => {
     ["exports/main.ts", value("../shared/client/client.ts")],
     ["exports/node-host.ts", value("../ec2-node/start-node.ts")],
     ["exports/sim.ts", value("../sim/simulate.ts")],
-    ["exports/worker.ts", value("../worker/create-raft-object.ts")],
+    ["exports/worker.ts", value("../worker/durable-object/create-raft-object.ts")],
     ["examples/tally.ts", value("raft-lite/node-host")],
     ["examples/worker/main.ts", value("cloudflare:workers")],
     ["examples/worker/main.ts", value("../tally.ts")],
@@ -94,6 +95,10 @@ describe("forbidden imports", () => {
     ["shared/util/json.ts", value("../protocol/ids.ts"), "lies in a higher layer"],
     ["shared/attic/old.ts", value("../raft/types.ts"), "lies in no layer"],
     ["shared/node/context/node-context.ts", type("../peers/peers.ts"), "lies in a higher layer"],
+    ["shared/node/node.ts", type("../programs/state-form.ts"), "may not import shared/programs"],
+    ["shared/programs/state-form.ts", type("../node/node.ts"), "may not import shared/node/node.ts"],
+    ["worker/loose.ts", "", "lies in no layer"],
+    ["cli/loose.ts", "", "lies in no layer"],
     ["shared/node/loose.ts", value("./ports.ts"), "lies in no layer"],
     // Admission is a pure decision, and a layer of the node.
     ["shared/node/peers/admission/checks.ts", type("../../context/node-context.ts"), "may not import"],
@@ -138,6 +143,24 @@ describe("forbidden imports", () => {
   ])("%s: %s", (file, source, reason) => {
     expect(refusedImports(file!, source!)).toEqual([expect.stringContaining(reason!)]);
   });
+});
+
+test.each([
+  ["worker", "platform config http peers durable-object front groups ."],
+  ["cli", "support certs backup kv lock verify chaos node start service lab commands ."],
+  ["cli", "support certs start ec2 commands"],
+  ["shared/node", "log dedup state-machine"],
+  ["shared/programs", ". objects"],
+])("in %s, each of these folders may import earlier ones and no later ones: %s", (parent, order) => {
+  const folders = order.split(" ").map((name) => posix.join(parent, name));
+  const refusals = (from: string, to: string) =>
+    refusedImports(`${from}/main.ts`, type(`./${posix.relative(from, `${to}/main.ts`)}`));
+  for (const [rank, higher] of folders.entries()) {
+    for (const lower of folders.slice(0, rank)) {
+      expect(refusals(higher, lower)).toEqual([]);
+      expect(refusals(lower, higher)).toEqual([expect.stringContaining(`${higher}/main.ts`)]);
+    }
+  }
 });
 
 describe("the layer order inside a folder", () => {
