@@ -2,9 +2,10 @@ import type { Line } from "./comparison.ts";
 import { formatOf, HEADLINES, spreadOf, titleOf } from "./comparison.ts";
 import type { Results, System } from "./results.ts";
 import { OURS } from "./results.ts";
-import { INK, round, text } from "./svg.ts";
 
 /** The main figures as an SVG picture: a small chart for each, with the range of the rounds that the tables omit. */
+
+const INK = "#222";
 
 const COLUMNS = 3;
 const PANEL_WIDTH = 330;
@@ -60,4 +61,16 @@ function panelOf(results: Results, line: Line): string {
 
 function colourOf(system: System): string {
   return system === OURS ? "#4a97d6" : "#b8b8b8";
+}
+
+function text(x: number, y: number, attributes: string, content: string): string {
+  return `<text x="${round(x)}" y="${y}" ${attributes}>${xml(content)}</text>`;
+}
+
+function round(value: number): number {
+  return Math.round(value * 10) / 10;
+}
+
+function xml(text: string): string {
+  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 }

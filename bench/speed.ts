@@ -1,11 +1,14 @@
+import { Child } from "./child.ts";
 import type { BenchCluster } from "./clusters.ts";
 import { MEMBERS } from "./clusters.ts";
-import { load } from "./load.ts";
-import type { LoadResult } from "./load-child.ts";
+import type { Job, LoadResult, loadGenerator } from "./load-child.ts";
 import type { Recorder } from "./recorder.ts";
 import type { Scenario, Workload } from "./requests.ts";
 import { KEY_COUNT, PUT, READ, TRANSACTION } from "./requests.ts";
 import type { Figures, Load } from "./results.ts";
+
+/** It is used again, because a new one is slow until its code is compiled. */
+let generator: Child<typeof loadGenerator> | null = null;
 
 export interface Pace {
   readonly rounds: number;
@@ -122,4 +125,12 @@ function checked(result: LoadResult): LoadResult {
   if (result.failure !== null) throw new Error(`${result.failed} requests failed: ${result.failure}`);
   if (result.count === 0) throw new Error("no request was answered");
   return result;
+}
+
+/** Runs one job of the load generator. `onMeasuring` is called after the warm-up. */
+async function load(job: Job, onMeasuring: () => void = () => {}): Promise<LoadResult> {
+  generator ??= new Child("load-child.ts");
+  await generator.call("begin", job);
+  onMeasuring();
+  return generator.call("result");
 }

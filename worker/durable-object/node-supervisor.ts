@@ -2,7 +2,7 @@ import type { ErrorCode } from "../../shared/error-codes.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { limitError } from "../../shared/groups/platform-error.ts";
 import { httpError } from "../../shared/http/http-error.ts";
-import type { AlarmReason } from "../../shared/node/node-options.ts";
+import type { AlarmReason, NodeOptions } from "../../shared/node/node-options.ts";
 import { NOT_A_MEMBER, REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
 import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
 import { runnerOf } from "../../shared/node/state-machine/hooks.ts";
@@ -18,10 +18,9 @@ import {
 } from "../config/defaults.ts";
 import { Addresses } from "../peers/addresses.ts";
 import { DurableObjectTransport } from "../peers/peer-transport.ts";
-import type { PlatformState } from "../platform/platform-types.ts";
+import type { PlatformState, PlatformStorage } from "../platform/platform-types.ts";
 import { withTimeout } from "../platform/with-timeout.ts";
 import type { DurableObjectAlarm } from "./alarm.ts";
-import { alarmFailuresIn } from "./alarm-failures.ts";
 import { DurableObjectChaos } from "./chaos.ts";
 import { runWithDepth } from "./depth-context.ts";
 import { Failures } from "./failures.ts";
@@ -30,6 +29,8 @@ import type { EdgeIdentity } from "./identity.ts";
 import { keepLearnedName } from "./name.ts";
 import type { ProgramRoutes, RunningEdgeNode, RunningNodeParts } from "./running-node.ts";
 import { errorLine, openNode } from "./running-node.ts";
+
+const ALARM_FAILURES_KEY = "alarm-failures";
 
 /** Shared by all objects in this isolate, which outlives them. Starting a new isolate takes longer than a backoff. */
 const failures = new Failures();
@@ -362,4 +363,15 @@ export function unansweredSince({ storage: { kv } }: PlatformState): number {
 
 function nextAttempt(backoffMs: number): string {
   return `(next attempt in ${backoffMs / 1000} s)`;
+}
+
+/** Keeps `NodeOptions.alarmFailures` in the object's key-value storage. */
+function alarmFailuresIn({ kv }: PlatformStorage): NodeOptions["alarmFailures"] {
+  return {
+    read(index) {
+      const kept = kv.get(ALARM_FAILURES_KEY) as { index: number; count: number } | undefined;
+      return kept?.index === index ? kept.count : 0;
+    },
+    write: (index, count) => kv.put(ALARM_FAILURES_KEY, { index, count }),
+  };
 }

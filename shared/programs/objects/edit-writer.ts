@@ -4,7 +4,6 @@ import type { Kind } from "./kinds.ts";
 import { BYTES, itemsOf, kindOf, stepName } from "./kinds.ts";
 import { liveOf, Part, pathOf } from "./part.ts";
 import { runsOf } from "./runs.ts";
-import { findOverlap } from "./shared-bytes.ts";
 
 /** As for a stored state (state-writer.ts). It also bounds the length of paths. */
 export const MAX_DEPTH = 500;
@@ -136,4 +135,16 @@ function writeText(text: unknown, before: readonly unknown[], at: number): Writt
   )
     tail++;
   return { text: [at, head, text.slice(head, text.length - tail), tail] };
+}
+
+/** Two of the views that have a byte in common; null: there are none. */
+function findOverlap(views: Iterable<Uint8Array>): [Uint8Array, Uint8Array] | null {
+  const lastOf = new Map<ArrayBufferLike, Uint8Array>();
+  for (const view of [...views].sort((one, other) => one.byteOffset - other.byteOffset)) {
+    if (view.length === 0) continue;
+    const last = lastOf.get(view.buffer);
+    if (last !== undefined && view.byteOffset < last.byteOffset + last.length) return [last, view];
+    lastOf.set(view.buffer, view);
+  }
+  return null;
 }
