@@ -5,14 +5,14 @@ import type { LogEntry } from "../../storage/entry.ts";
 import type { DiskStatus } from "../../text/disk-notice.ts";
 import type { Health, LazyStatus, LogLine, Metric, MetricFamily, PeerStatus } from "../api.ts";
 import type { Uses } from "../context/node-context.ts";
-import { bytesLeft, lackingSpaceText } from "../disk/disk-quota.ts";
+import { bytesLeft } from "../disk/disk-quota.ts";
 import type { GroupCommit } from "../disk/group-commit.ts";
-import { logProblem, oldProgramText } from "../observe/log-problem.ts";
 import { counter, gauge } from "../observe/metrics.ts";
 import type { Observation, SeenEvents } from "../observe/observation.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { DiskSpace } from "../ports.ts";
 import type { ClientRequests } from "../requests/client-requests.ts";
+import { CHECKS } from "../requests/conditions.ts";
 import { isLogChanged } from "../requests/refusals.ts";
 
 type StatusContext = Uses<
@@ -61,7 +61,7 @@ export class StatusReader {
   #status(logLimit: number): LazyStatus {
     const { id, log, raft, applier, tail, view, catchUp } = this.#context;
     const space = this.#space();
-    const { directory, health, rollbackDetector, commits } = this.#peers;
+    const { directory, health, commits } = this.#peers;
     // The view may be older than a truncation that is on its way to the disk.
     const durableIndex = Math.min(view.durableIndex, raft.durableIndex);
     // Entries that a crash would lose are not shown, unless a majority holds them.
@@ -95,13 +95,7 @@ export class StatusReader {
         peers: directory.known
           .peers()
           .map((peer) => peerStatus(peer, this.#context, health.problemAt(peer.address))),
-        problem:
-          rollbackDetector.problem ??
-          this.#peers.divergence.problem ??
-          logProblem(view) ??
-          this.#spaceProblem() ??
-          this.#clients.fitness.problem?.message ??
-          (applier.problem === null ? directory.discovery.problem() : oldProgramText(applier.problem)),
+        problem: this.#clients.conditions.firstOf(CHECKS.status)?.text ?? null,
       },
     };
   }
@@ -162,43 +156,24 @@ export class StatusReader {
   }
 
   #ownHealth(): Health {
-    const { clock, raft, applier, view, diskQuota, catchUp } = this.#context;
-    const { directory, dataProblem, commits, rpc } = this.#peers;
-    if (dataProblem !== null) return { healthy: false, reason: dataProblem };
-    if (applier.problem !== null) return { healthy: false, reason: oldProgramText(applier.problem) };
-    const unfit = this.#clients.fitness.problem;
-    if (unfit !== null) return { healthy: false, reason: unfit.message };
-    const spaceProblem = this.#spaceProblem();
-    if (spaceProblem !== null) return { healthy: false, reason: spaceProblem };
+    const { raft, view, diskQuota } = this.#context;
+    const { conditions } = this.#clients;
+    const fault = conditions.firstOf(CHECKS.health);
+    if (fault !== null) return { healthy: false, reason: fault.text };
     const disk = diskQuota.isFull ? ({ diskFull: true } as const) : {};
     const { clockWarning } = this.#context;
     if (view.quiet && !raft.hasGivenUp)
       return { healthy: true, quiet: true, ...disk, ...(clockWarning !== null && { warning: clockWarning }) };
-    const callProblem = commits.callProblem();
-    const unreached = rpc.leaderReach.problem();
-    const cause = directory.discovery.problem() ?? unreached ?? callProblem;
-    const because = cause === null ? "" : ` (${cause})`;
-    // When the leader, or at a leader its majority, was last heard.
-    const contactAt = raft.contactAt();
-    if (contactAt === null) return { healthy: false, reason: `no leader is known${because}` };
-    const silentMs = clock.now() - contactAt;
-    if (silentMs > this.#context.maxElectionTimeoutMs) {
-      const whom = view.role === "Leader" ? "no majority" : `nothing of leader ${view.leader}`;
-      return { healthy: false, reason: `${whom} was heard for ${(silentMs / 1000).toFixed(1)} s${because}` };
+    const symptom = conditions.firstOf(CHECKS.awakeHealth);
+    if (symptom !== null) {
+      // The text of stalled commits names their cause already.
+      const cause = symptom.name === "commits-stalled" ? null : conditions.firstOf(CHECKS.healthCause);
+      const because = cause === null || cause.name === symptom.name ? "" : ` (${cause.text})`;
+      return { healthy: false, reason: symptom.text + because };
     }
-    if (unreached !== null)
-      return { healthy: false, reason: cause === unreached ? unreached : unreached + because };
-    const writeProblem = commits.writeProblem();
-    if (writeProblem !== null && view.role === "Leader") return { healthy: false, reason: writeProblem };
-    const behind = catchUp.problem;
-    if (behind !== null) return { healthy: false, reason: `${behind}${because}` };
-    const warning = writeProblem ?? callProblem ?? clockWarning;
+    const { commits } = this.#peers;
+    const warning = commits.writeProblem() ?? commits.callProblem() ?? clockWarning;
     return { healthy: true, ...disk, ...(warning !== null && { warning }) };
-  }
-
-  #spaceProblem(): string | null {
-    const { lackingForSnapshot } = this.#context.diskQuota;
-    return lackingForSnapshot === 0 ? null : lackingSpaceText(lackingForSnapshot);
   }
 
   metrics(): readonly Metric[] {

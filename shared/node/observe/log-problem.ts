@@ -1,13 +1,6 @@
-import type { NodeId, RaftView } from "../../raft/types.ts";
+import type { NodeId } from "../../raft/types.ts";
 
 /** Acknowledged entries that are gone, where the core finds that: at a follower, or at the leader. */
-
-/** In one line; null when no such thing is known. */
-export function logProblem({ contradictedBy, peers }: RaftView): string | null {
-  if (contradictedBy !== null) return contradictionText(contradictedBy);
-  const follower = peers.find(({ lostEntries }) => lostEntries);
-  return follower === undefined ? null : lostEntriesText(follower.id);
-}
 
 export function contradictionText(leader: NodeId): string {
   return (

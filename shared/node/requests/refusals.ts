@@ -1,8 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { NodeId } from "../../raft/types.ts";
-import { oldProgramText } from "../observe/log-problem.ts";
-import { NOT_A_MEMBER } from "../peers/identity/peer-refusals.ts";
-import type { ProgramProblem } from "../state-machine/command-runner.ts";
 
 /** Errors for clients and peers that a node cannot serve. */
 
@@ -70,29 +67,6 @@ export function unavailableError(
   return new RaftLiteError(code, message, { status: 503, details: { outcome } });
 }
 
-/** At a node for which the cluster has no slot. `reason` is one line. */
-export function notAMemberError(reason: string, outcome: "none" | "unknown"): RaftLiteError {
-  return new RaftLiteError(NOT_A_MEMBER, reason, { status: 503, details: { outcome } });
-}
-
-/** At a node whose storage has lost data, or differs from the others'. It follows no leader. */
-export function takesNoPartError(problem: string, outcome: "none" | "unknown"): RaftLiteError {
-  return noLeaderError("this node serves no client", outcome, problem);
-}
-
-/** At a node whose program cannot apply what is committed. */
-export function oldProgramError(problem: string, outcome: "none" | "unknown"): RaftLiteError {
-  return new RaftLiteError("program-too-old", oldProgramText(problem), { status: 503, details: { outcome } });
-}
-
-/** At a node whose program cannot read its object's state. */
-export function unfitProgramError(
-  { code, message }: ProgramProblem,
-  outcome: "none" | "unknown",
-): RaftLiteError {
-  return new RaftLiteError(code, message, { status: 503, details: { outcome } });
-}
-
 /** For a command that not all members are known to support. */
 export function olderMembersError(): RaftLiteError {
   const message =
@@ -107,12 +81,6 @@ export function commitUnknownError(): RaftLiteError {
     "this node was started again and has not found out yet which of its newest entries were committed; " +
     "it does when there is a leader";
   return new RaftLiteError("commit-unknown", message, { status: 503, details: { outcome: "none" } });
-}
-
-/** For a stale read, at a node that has not received the cluster's data yet. */
-export function noDataError(id: NodeId): RaftLiteError {
-  const message = `node ${id} has no data yet: ask another node, or wait until its /health answers 200`;
-  return new RaftLiteError("no-data", message, { status: 503, details: { outcome: "none" } });
 }
 
 export function isLogChanged(error: unknown): boolean {

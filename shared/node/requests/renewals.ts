@@ -3,13 +3,14 @@ import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { RenewRequest } from "../wire/messages.ts";
+import type { Conditions } from "./conditions.ts";
 import type { Due } from "./deadline-queue.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import type { LeaderTimers } from "./leader-timers.ts";
 import { noLeaderError } from "./refusals.ts";
 
 type RenewalsContext = Uses<"applier" | "rpcBase" | "id" | "raft" | "schedule">;
-type RenewalsPeers = Pick<Peers, "rpc" | "whyNoLeader">;
+type RenewalsPeers = Pick<Peers, "rpc">;
 
 /** After this time without an answer the leader is asked again. */
 const ASK_EVERY_MS = 250;
@@ -39,6 +40,7 @@ interface RenewalRpc {
 export class Renewals {
   readonly #context: RenewalsContext;
   readonly #peers: RenewalsPeers;
+  readonly #conditions: Conditions;
   readonly #timers: LeaderTimers;
   readonly #pending = new DeadlineQueue<Pending>();
   #unsent = new Set<Pending>();
@@ -48,9 +50,10 @@ export class Renewals {
   readonly #answered = new Map<Set<Pending>, LogIndex>();
   #last: number;
 
-  constructor(context: RenewalsContext, peers: RenewalsPeers, timers: LeaderTimers) {
+  constructor(context: RenewalsContext, peers: RenewalsPeers, timers: LeaderTimers, conditions: Conditions) {
     this.#context = context;
     this.#peers = peers;
+    this.#conditions = conditions;
     this.#timers = timers;
     // A late response to an earlier incarnation must not match a call of this one.
     this.#last = context.rpcBase * RPCS_PER_START;
@@ -95,7 +98,11 @@ export class Renewals {
       due.group.delete(due);
       if (due.group.size === 0) this.#answered.delete(due.group);
       due.reject(
-        noLeaderError("no leader has confirmed the renewal in time", "unknown", this.#peers.whyNoLeader()),
+        noLeaderError(
+          "no leader has confirmed the renewal in time",
+          "unknown",
+          this.#conditions.whyNoLeader(),
+        ),
       );
     }
     for (const [number, { group }] of this.#rpcs) if (group.size === 0) this.#rpcs.delete(number);

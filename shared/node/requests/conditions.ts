@@ -1,0 +1,231 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { Uses } from "../context/node-context.ts";
+import { lackingSpaceText } from "../disk/disk-quota.ts";
+import { contradictionText, lostEntriesText, oldProgramText } from "../observe/log-problem.ts";
+import type { Peers } from "../peers/peers.ts";
+import type { ProgramFitness } from "./program-fitness.ts";
+import { noLeaderError } from "./refusals.ts";
+
+/** A condition under which a node refuses some requests. */
+export type Blocker =
+  | "stopping"
+  /** The cluster that this node has found has no slot for it. */
+  | "not-a-member"
+  /** This node's storage is an older copy, or differs from the committed log. */
+  | "quarantined"
+  /** The leader's log contradicts entries that are committed here. */
+  | "contradicted"
+  /** This log differs from a peer's, and it is not known yet which log is right. */
+  | "diverged"
+  /** This node's program cannot apply the committed entries. */
+  | "program-too-old"
+  /** This node's program cannot read its object's state. */
+  | "unfit-program"
+  /** This node has not received the cluster's data yet. */
+  | "no-data";
+
+/** A condition that is only reported. Requests wait for its end, or time out. */
+type Symptom =
+  | "follower-lost-entries"
+  | "no-snapshot-space"
+  /** Auto-join waits, or this node and a listed peer refuse each other. */
+  | "discovery"
+  | "no-leader"
+  /** The leader, or at a leader its majority, was silent for an election timeout. */
+  | "contact-lost"
+  /** This node hears the leader, but its own RPCs do not reach the leader. */
+  | "leader-unreachable"
+  | "rpcs-refused"
+  | "no-majority"
+  /** This node leads, and its entries do not commit. */
+  | "commits-stalled"
+  | "catching-up";
+
+/** A condition that holds. Decisions use `name`; `text` is one line for people. */
+export interface Condition<Name extends Blocker | Symptom> {
+  readonly name: Name;
+  readonly text: string;
+}
+
+/**
+ * Whether a node serves: the conditions that each kind of request or report checks, in order of precedence.
+ *
+ * Peers' messages have no row, because a node that serves no client must still vote and replicate. The exception is
+ * `quarantined`, under which peers/ neither sends nor accepts Raft messages.
+ */
+export const CHECKS = {
+  /**
+   * A new write, linearizable read or renewal. It needs a majority's confirmation, so doubts about the local data are
+   * omitted. The next turn checks `pending`.
+   */
+  request: ["stopping", "quarantined", "unfit-program"],
+  /** A new blocking query. It returns no data: the reads before and after it have their own rows. */
+  wait: ["stopping"],
+  /**
+   * All accepted requests, in every turn. `stopping` is omitted, because a shutdown drains them. Under doubts about the
+   * data they time out. So they do while auto-join waits, unless the node becomes a member in time.
+   */
+  pending: ["not-a-member", "unfit-program", "program-too-old"],
+  /** A retry of an applied write. Its result is stored, so it needs neither the program nor another turn. */
+  repeat: ["quarantined", "contradicted", "diverged"],
+  /** A stale read needs no turn, so `stopping` is omitted. An unfit program fails in its own read handler. */
+  staleRead: ["not-a-member", "quarantined", "contradicted", "diverged", "program-too-old", "no-data"],
+  /** A stale backup must work at a node that serves nothing else, which may hold the only copy of some writes. */
+  staleBackup: ["no-data"],
+  /** `problem` in the status. `discovery` includes `not-a-member`. The leader and the lag have fields of their own. */
+  status: [
+    "quarantined",
+    "diverged",
+    "contradicted",
+    "follower-lost-entries",
+    "no-snapshot-space",
+    "unfit-program",
+    "program-too-old",
+    "discovery",
+  ],
+  /** A node's health. `follower-lost-entries` and `discovery` are omitted, because a peer's fault can cause them. */
+  health: [
+    "quarantined",
+    "contradicted",
+    "diverged",
+    "program-too-old",
+    "unfit-program",
+    "no-snapshot-space",
+  ],
+  /** Checked after `health`, unless the node is quiet. A non-member has `no-leader`; `catching-up` includes `no-data`. */
+  awakeHealth: ["no-leader", "contact-lost", "leader-unreachable", "commits-stalled", "catching-up"],
+  /** The cause that is added to a condition of `awakeHealth`. */
+  healthCause: ["discovery", "leader-unreachable", "rpcs-refused"],
+  /** Why no leader is known. Program and disk space are omitted, because they keep no node from following a leader. */
+  noLeader: [
+    "quarantined",
+    "diverged",
+    "contradicted",
+    "follower-lost-entries",
+    "discovery",
+    "leader-unreachable",
+    "no-majority",
+  ],
+} as const;
+
+type ConditionsContext = Uses<
+  | "applier"
+  | "catchUp"
+  | "clock"
+  | "diskQuota"
+  | "id"
+  | "isOpen"
+  | "maxElectionTimeoutMs"
+  | "peerRecords"
+  | "raft"
+  | "slowDisk"
+  | "view"
+>;
+
+/** Evaluates the rows of `CHECKS` at one node. */
+export class Conditions {
+  readonly #context: ConditionsContext;
+  readonly #peers: Peers;
+  readonly #fitness: ProgramFitness;
+
+  constructor(context: ConditionsContext, peers: Peers, fitness: ProgramFitness) {
+    this.#context = context;
+    this.#peers = peers;
+    this.#fitness = fitness;
+  }
+
+  /** Returns the first condition of the row that holds, or null. */
+  firstOf<Name extends Blocker | Symptom>(row: readonly Name[]): Condition<Name> | null {
+    const context = this.#context;
+    for (const name of row) {
+      // Every write or turn checks these five conditions, so they are ruled out without a call of `#describe`.
+      const isRuledOut =
+        (name === "stopping" && context.isOpen) ||
+        (name === "quarantined" && context.peerRecords.problem === null) ||
+        (name === "unfit-program" && this.#fitness.problem === null) ||
+        (name === "not-a-member" && this.#peers.directory.discovery.outside === null) ||
+        (name === "program-too-old" && context.applier.problem === null);
+      const text = isRuledOut ? null : this.#describe(name);
+      if (text !== null) return { name, text };
+    }
+    return null;
+  }
+
+  /** Returns the error for a refused request whose known outcome is `outcome`. */
+  errorOf({ name, text }: Condition<Blocker>, outcome: "none" | "unknown"): RaftLiteError {
+    if (name === "quarantined" || name === "contradicted" || name === "diverged")
+      return noLeaderError("this node serves no client", outcome, text);
+    const code = name === "unfit-program" ? this.#fitness.problem!.code : name;
+    return new RaftLiteError(code, text, { status: 503, details: { outcome } });
+  }
+
+  /** Why no leader is known, as far as this node can tell. */
+  whyNoLeader(): string | null {
+    return this.firstOf(CHECKS.noLeader)?.text ?? null;
+  }
+
+  /** Why a request has timed out, as far as this node can tell. */
+  whyNoAnswer(): string | null {
+    const { view, slowDisk } = this.#context;
+    const cause = view.leader === null ? this.whyNoLeader() : this.#describe("leader-unreachable");
+    const { problem } = slowDisk;
+    return cause === null || problem === null ? (cause ?? problem) : `${cause}; ${problem}`;
+  }
+
+  /** Returns the text of a condition that `firstOf` has not ruled out, or null if the condition does not hold. */
+  #describe(name: Blocker | Symptom): string | null {
+    const { id, view, applier, catchUp, diskQuota, raft } = this.#context;
+    const peers = this.#peers;
+    switch (name) {
+      case "stopping":
+        return `node ${id} is stopping`;
+      case "quarantined":
+        return peers.rollbackDetector.problem;
+      case "unfit-program":
+        return this.#fitness.problem!.message;
+      case "not-a-member":
+        return peers.directory.discovery.outside!.message;
+      case "program-too-old":
+        return oldProgramText(applier.problem!);
+      case "contradicted":
+        return view.contradictedBy && contradictionText(view.contradictedBy);
+      case "diverged":
+        return peers.divergence.problem;
+      case "no-data":
+        return catchUp.hasData
+          ? null
+          : `node ${id} has no data yet: ask another node, or wait until its /health answers 200`;
+      case "follower-lost-entries": {
+        const follower = view.peers.find(({ lostEntries }) => lostEntries);
+        return follower === undefined ? null : lostEntriesText(follower.id);
+      }
+      case "no-snapshot-space":
+        return diskQuota.lackingForSnapshot === 0 ? null : lackingSpaceText(diskQuota.lackingForSnapshot);
+      case "discovery":
+        return peers.directory.discovery.problem();
+      case "no-leader":
+        return raft.contactAt() === null ? "no leader is known" : null;
+      case "contact-lost":
+        return this.#describeSilence();
+      case "leader-unreachable":
+        return peers.rpc.leaderReach.problem();
+      case "rpcs-refused":
+        return peers.commits.callProblem();
+      case "no-majority":
+        return peers.majority.cause();
+      case "commits-stalled":
+        return view.role === "Leader" ? peers.commits.writeProblem() : null;
+      case "catching-up":
+        return catchUp.problem;
+    }
+  }
+
+  #describeSilence(): string | null {
+    const { raft, clock, view, maxElectionTimeoutMs } = this.#context;
+    const now = clock.now();
+    const silentMs = now - (raft.contactAt() ?? now);
+    if (silentMs <= maxElectionTimeoutMs) return null;
+    const whom = view.role === "Leader" ? "no majority" : `nothing of leader ${view.leader}`;
+    return `${whom} was heard for ${(silentMs / 1000).toFixed(1)} s`;
+  }
+}
