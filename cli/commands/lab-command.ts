@@ -6,7 +6,7 @@ import { EXAMPLE_TEMPLATE } from "../lab/harness/template.ts";
 import type { LabOptions } from "../lab/run-lab.ts";
 import { dropVariables } from "../node/node-variables.ts";
 import { print } from "../support/output.ts";
-import { onSupervisorGone } from "../support/supervision.ts";
+import { isSupervised, onSupervisorGone } from "../support/supervision.ts";
 import { nodeCommand } from "./node-command.ts";
 
 interface LabFlags extends Omit<LabOptions, "waitTimeoutMs"> {
@@ -83,16 +83,19 @@ async function runFlags({ patience, json, each, jobs, ...flags }: LabFlags): Pro
 async function judgeProgram(options: LabOptions, json: boolean | undefined): Promise<void> {
   const { out } = options;
   if (options.cmd === undefined) dropVariables(nodeCommand(), "lab");
+  const isOfClass = isSupervised();
   // `--each` stops its labs by disconnecting, because on Windows a signal would kill them before they end their nodes.
   onSupervisorGone(() => process.emit("SIGTERM") || process.exit(1));
   // Loaded now, so that the other commands start without it.
   const { runLab } = await import("../lab/run-lab.ts");
   const { closingLines, scenarioLines } = await import("../lab/report/terminal.ts");
-  const result = await runLab(options, (scenario) => {
+  const { result, mayComeFromLoad } = await runLab(options, (scenario) => {
     if (!json && scenario.result !== "not run") print(scenarioLines(scenario));
   });
   const report = `The report: ${join(out, "report.html")} and ${join(out, "report.md")}`;
-  print(json ? [JSON.stringify(result)] : [...closingLines(result), report]);
+  // Only `--each` gets this field, and removes it before it stores the result.
+  const printed = isOfClass ? { ...result, mayComeFromLoad } : result;
+  print(json ? [JSON.stringify(printed)] : [...closingLines(result), report]);
   process.exitCode = { passed: 0, failed: 1, "not judged": 3 }[result.verdict];
 }
 

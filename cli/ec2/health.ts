@@ -1,3 +1,4 @@
+import { advisesReplacing } from "../../shared/protocol/released-texts.ts";
 import { parseJson } from "../../shared/util/json.ts";
 import type { ClusterView } from "../support/cluster-view.ts";
 import { assessCluster, lagOf } from "../support/cluster-view.ts";
@@ -94,7 +95,7 @@ function isCaughtUp({ status, lag }: NodeHealth): boolean {
 
 /** The node says that its data directory was wiped or is an older copy: these refusals end with `--replace ID`. */
 export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeName): boolean {
-  return nodes.some((node) => node.id === id && node.status?.problem?.endsWith(`--replace ${id}`));
+  return nodes.some((node) => node.id === id && advisesReplacing(node.status?.problem ?? "", id));
 }
 
 /**

@@ -284,6 +284,7 @@ export class LabCluster {
 
   #giveUpWrites(why: string): null {
     this.findings.sender.obstacle = why;
+    this.findings.hasGivenUpWrites = true;
     this.findings.notes.add(`The lab could make no write: ${withPrintedError(why, this.observer)}.`);
     return null;
   }

@@ -1,5 +1,6 @@
 import { CommandSender } from "./command-sender.ts";
-import type { RuleName } from "./rules.ts";
+import type { Failure } from "./report/result.ts";
+import type { LabSymptom, RuleName } from "./rules.ts";
 
 /** A usable field of /status, or an event that a scenario cannot force in every program. */
 export type LabEvidence =
@@ -31,12 +32,19 @@ export class LabFindings {
   /** That write was seen as an entry, in /status or in the calls, and not only in the length of a log. */
   hasSeenEntries = false;
   hasSentWrite = false;
+  hasGivenUpWrites = false;
   /** A leader was elected, and followed. */
   hasElected = false;
   /** A follower's commitIndex has stayed behind. That fails one scenario, and later ones do not wait for it. */
   hasCommitLag = false;
   /** Why the lab has seen nothing of the program's Raft. It then runs no further scenario. */
-  unseen: { readonly why: string; readonly node: string | undefined } | null = null;
+  unseen: {
+    readonly why: string;
+    readonly node: string | undefined;
+    readonly symptom: LabSymptom | undefined;
+  } | null = null;
+  /** The symptom of each failure, which the report does not show. */
+  readonly symptoms = new Map<Failure, LabSymptom | undefined>();
   mayTrySpellings = true;
   /** Other forms of the peer list are yet to be tried. */
   mayTryPeerForms = false;

@@ -31,6 +31,8 @@ interface NodeWatch {
   askedMs: number;
   /** Why the last request returned no sample. */
   problem: string;
+  /** `problem` is an HTTP status other than 200. */
+  isHttpError?: boolean | undefined;
 }
 
 /** A request for a vote that was answered, with both nodes as they were last seen before it. */
@@ -45,6 +47,7 @@ interface NoStatus {
   readonly problem: string;
   /** The node runs, and has no such route or no role in it. */
   readonly isAbsent: boolean;
+  readonly isHttpError?: boolean;
 }
 
 /** Polls the status of the running nodes, completes it from their calls, and has each sample checked. */
@@ -117,7 +120,9 @@ export class Observer implements HarnessEvents {
     setTimeout(() => {
       const line = this.journal.lastErrorOf(id) ?? this.journal.printedBy(id).at(-1);
       const evidence = `node ${id} exited at ${seconds(atMs)} (${how})${line === undefined ? " without a word" : `: ${line}`}`;
-      this.fail(new LabViolation(this.last.has(id) ? "answers" : "starts", evidence, { node: id }));
+      this.fail(
+        new LabViolation(this.last.has(id) ? "answers" : "starts", evidence, { node: id, symptom: "exit" }),
+      );
     }, 100);
   }
 
@@ -160,6 +165,7 @@ export class Observer implements HarnessEvents {
       const hasShownRole = this.last.has(id) && !this.last.get(id)?.isRoleInferred;
       if ("problem" in status && !(status.isAbsent && this.#mayInfer && !hasShownRole)) {
         watch.problem = status.problem;
+        watch.isHttpError = status.isHttpError;
         if (watch.sample !== null) this.journal.change(id, { state: "No answer" });
         continue;
       }
@@ -241,16 +247,17 @@ export class Observer implements HarnessEvents {
     await this.until(() => false, ms);
   }
 
-  #checkAnswers(id: string, { sample, sinceMs, askedMs, url, problem }: NodeWatch): void {
+  #checkAnswers(id: string, { sample, sinceMs, askedMs, url, problem, isHttpError }: NodeWatch): void {
     const silentMs = this.journal.now - Math.max(askedMs, sinceMs);
     // A program may have to be compiled when it starts.
     if (silentMs < (sample === null ? 2 : 1) * this.waitTimeoutMs) return;
     const last = this.last.get(id);
+    const symptom = isHttpError ? "wrong-answer" : "silence";
     if (last === undefined)
       throw new LabViolation(
         "starts",
         `node ${id} does not answer GET ${url} within ${seconds(silentMs)}: ${problem}`,
-        { node: id },
+        { node: id, symptom },
       );
     const since =
       sample === null
@@ -259,7 +266,7 @@ export class Observer implements HarnessEvents {
     throw new LabViolation(
       "answers",
       `node ${id} hangs: it does not answer GET /status ${since} (${problem})`,
-      { node: id },
+      { node: id, symptom },
     );
   }
 }
@@ -284,6 +291,7 @@ function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, befo
     `${id} does not follow the leader of its own term: at ${seconds(atMs)} it is still Candidate${inTerm(term)}`,
     {
       node: id,
+      symptom: "wrong-answer",
       cause: {
         rpcs: [rpc],
         text: `At ${seconds(rpc.endMs)} ${id} had answered AppendEntries of leader ${rpc.from}${inTerm(term)}, and stayed a candidate.`,
@@ -308,7 +316,8 @@ function statusExchange(to: string, atMs: number, reply: JsonReply | string): Ex
 function statusIn(reply: JsonReply | string): Status | NoStatus {
   if (typeof reply === "string") return { problem: reply, isAbsent: false };
   const { status, body } = reply;
-  if (status !== 200) return { problem: `HTTP ${status}`, isAbsent: status < 500 || status === 501 };
+  if (status !== 200)
+    return { problem: `HTTP ${status}`, isAbsent: status < 500 || status === 501, isHttpError: true };
   const shown = () => shortened(JSON.stringify(body) ?? "an answer that is not JSON", 120);
   return (
     readLabStatus(body) ?? {

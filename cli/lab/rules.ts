@@ -71,7 +71,11 @@ export interface Cause {
   readonly rpcs?: readonly EndedRpc[];
 }
 
+/** How a program has failed: it has exited, it was silent until a timeout, or it has responded in time but wrongly. */
+export type LabSymptom = "exit" | "silence" | "wrong-answer";
+
 interface ViolationDetails {
+  readonly symptom?: LabSymptom | undefined;
   /** The node whose calls and status the report shows. */
   readonly node?: string | undefined;
   /** The lab's request that has shown the violation. Default: the node's last status. */
@@ -96,4 +100,11 @@ export class LabViolation extends Error {
 export class LeftOut extends Error {}
 
 /** The nodes do not call each other, or not in a way that the lab can read. No scenario can be checked. */
-export class NoRpcs extends LeftOut {}
+export class NoRpcs extends LeftOut {
+  readonly symptom: LabSymptom | undefined;
+
+  constructor(message: string, symptom?: LabSymptom) {
+    super(message);
+    this.symptom = symptom;
+  }
+}

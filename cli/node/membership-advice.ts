@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { NodeTrace } from "../../shared/node/observe/events.ts";
-import { outsideText } from "../../shared/node/peers/identity/peer-refusals.ts";
+import { namesNonMember } from "../../shared/protocol/released-texts.ts";
 import { removalLine } from "../support/shell-text.ts";
 import { nodeLine } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";
@@ -20,7 +20,7 @@ export function aloneLines({ id, dataDirectory, peers }: ProcessSettings): strin
 /** For a node that lists a cluster which is complete without it. null: the trace is about something else. */
 export function joinLine(trace: NodeTrace, { id, joins }: ProcessSettings, command: Command): string | null {
   if (trace.type !== "refused" || trace.address === null || joins !== null) return null;
-  if (!trace.message.startsWith(outsideText(id))) return null;
+  if (!namesNonMember(trace.message, id)) return null;
   const line = nodeLine(command, { "--peers": null, "--join": trace.address });
   return `To add ${id} to that cluster, stop this process and run: ${line}`;
 }

@@ -1,5 +1,6 @@
 import { MEMBER_IDS, SILENCE_MS } from "../../shared/groups/defaults.ts";
 import { jsonText } from "../../shared/http/reply.ts";
+import { beginsWithMember, mentionsMember } from "../../shared/protocol/released-texts.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { withTimeout } from "../platform/with-timeout.ts";
 import { forwardToGroup, forwardToMember } from "./forward.ts";
@@ -14,7 +15,7 @@ export async function groupHealth(target: GroupTarget, request: Request, base: s
   if (reply.status !== 200) return reply;
   const health = fieldsOf(parseJson(await reply.text()));
   const own = typeof health.warning === "string" ? [health.warning] : [];
-  const isNamed = (id: string) => own.some((warning) => warning.includes(`member ${id} `));
+  const isNamed = (id: string) => own.some((warning) => mentionsMember(warning, id));
   const others = MEMBER_IDS.filter((id) => id !== health.node && !isNamed(id));
   const problems = await Promise.all(others.map((id) => problemOf(target, id, request, base)));
   const warnings = [...own, ...problems.filter((problem) => problem !== null)];
@@ -40,7 +41,7 @@ async function problemOf(
     const { detail } = fieldsOf(parseJson(await reply.text()));
     if (reply.status < 500) return null;
     const why = typeof detail === "string" ? detail : `it answers with status ${reply.status}`;
-    return why.startsWith(`member ${id} `) ? why : `member ${id} is not healthy: ${why}`;
+    return beginsWithMember(why, id) ? why : `member ${id} is not healthy: ${why}`;
   };
   const problem = await withTimeout(SILENCE_MS, ask().catch(silent));
   return problem === undefined ? silent() : problem;

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { endOf, ProcessTree } from "../../support/process-tree.ts";
 import { supervisedEnvironment } from "../../support/supervision.ts";
 import { HAS_SIGNALS } from "../harness/shell-run.ts";
+import { fitsLoad } from "../load-doubt.ts";
 import type { LabResult } from "../report/result.ts";
 import { shortened } from "../words.ts";
 
@@ -20,29 +21,39 @@ export interface LabChildOptions {
   readonly signal: AbortSignal;
 }
 
+export interface LabChildEnd {
+  readonly outcome: LabResult | string;
+  /** An overloaded machine can cause this outcome. */
+  readonly mayComeFromLoad: boolean;
+}
+
 const STOPS_WITHIN_MS = 3000;
 
 /**
  * Runs one lab in a process of its own, so that a submission that floods or kills its lab disturbs no other. Resolves with the
  * result, or with a sentence that says why there is none. The lab ends its nodes when this process disconnects or dies.
  */
-export async function runLabChild(options: LabChildOptions): Promise<LabResult | string> {
+export async function runLabChild(options: LabChildOptions): Promise<LabChildEnd> {
   let scratch: string | undefined;
   try {
     scratch = mkdtempSync(join(tmpdir(), "raft-lite-"));
     return await runIn(scratch, options);
   } catch (error) {
-    return `The lab could not be started: ${(error as Error).message}`;
+    return exited(`The lab could not be started: ${(error as Error).message}`);
   } finally {
     // A submission may have made files that cannot be removed.
     if (scratch) await rm(scratch, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined);
   }
 }
 
+function exited(outcome: string): LabChildEnd {
+  return { outcome, mayComeFromLoad: fitsLoad("exit", outcome) };
+}
+
 async function runIn(
   scratch: string,
   { flags, sharesDirectory, limitMs, signal }: LabChildOptions,
-): Promise<LabResult | string> {
+): Promise<LabChildEnd> {
   const own = join(scratch, "work");
   mkdirSync(own);
   const words = [...process.execArgv, process.argv[1] ?? "", "lab", "--json", ...flags];
@@ -63,14 +74,16 @@ async function runIn(
     if (child.connected) child.disconnect();
     const hasStopped = await Promise.race([ended, sleep(STOPS_WITHIN_MS, null, { ref: false })]);
     if (hasStopped === null) await new ProcessTree(child.pid).end(0);
-    return `The lab was stopped, because it had no result after ${Math.round(limitMs / 1000)} s.`;
+    const outcome = `The lab was stopped, because it had no result after ${Math.round(limitMs / 1000)} s.`;
+    return { outcome, mayComeFromLoad: true };
   }
   // On Windows a process that the lab left behind may keep the pipes open.
   const [stdout = "", stderr = ""] = await Promise.race([output, sleep(STOPS_WITHIN_MS, [], { ref: false })]);
   try {
-    return JSON.parse(stdout) as LabResult;
+    const { mayComeFromLoad, ...outcome } = JSON.parse(stdout) as LabResult & { mayComeFromLoad: boolean };
+    return { outcome, mayComeFromLoad };
   } catch {
     const said = /^raft-lite: (.*)|^(.*error\b.*:.*)/im.exec(stderr)?.slice(1).join("");
-    return `The lab ended without a result (${how})${said ? `: ${shortened(said, 300)}` : "."}`;
+    return exited(`The lab ended without a result (${how})${said ? `: ${shortened(said, 300)}` : "."}`);
   }
 }

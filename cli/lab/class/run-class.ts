@@ -4,8 +4,8 @@ import type { LabResult } from "../report/result.ts";
 import { ClassFiles } from "./class-files.ts";
 import type { ClassResult, ClassRow, Submission } from "./class-result.ts";
 import { judgedRow, totalsOf, unjudgedRow } from "./class-result.ts";
+import type { LabChildEnd } from "./lab-child.ts";
 import { runLabChild } from "./lab-child.ts";
-import { mayComeFromLoad } from "./load-doubt.ts";
 import { MachineLoad } from "./machine-load.ts";
 import { localWord, withSubmission } from "./submission-template.ts";
 import { findSubmissions } from "./submissions.ts";
@@ -92,11 +92,14 @@ class ClassRun {
     const { signal, onProgress } = this.#options;
     if (signal.aborted) return false;
     const beganAt = Date.now();
-    const outcome = submission.obstacle ?? (await this.#runLab(submission));
+    const { obstacle } = submission;
+    const { outcome, mayComeFromLoad } =
+      obstacle === null ? await this.#runLab(submission) : { outcome: obstacle, mayComeFromLoad: false };
     const result = typeof outcome === "string" ? null : outcome;
     if (signal.aborted && result === null) return false;
     let row = typeof outcome === "string" ? unjudgedRow(submission, outcome) : judgedRow(submission, outcome);
-    const doubt = submission.obstacle === null && doubtOf(row, outcome, this.#load.wasStarved(beganAt));
+    const doubt =
+      obstacle === null && doubtOf(row, outcome, this.#load.wasStarved(beganAt) && mayComeFromLoad);
     if (doubt && hasCompany) {
       onProgress(`${row.submission}: will be judged again alone, because ${doubt}`);
       return true;
@@ -112,7 +115,7 @@ class ClassRun {
     return false;
   }
 
-  #runLab({ name, path, reportFolder }: Submission): Promise<LabResult | string> {
+  #runLab({ name, path, reportFolder }: Submission): Promise<LabChildEnd> {
     const { template, out, flags, waitTimeoutMs, signal } = this.#options;
     return runLabChild({
       // With the equals sign a value may begin with a hyphen.
@@ -150,8 +153,8 @@ class ClassRun {
 }
 
 /** Why the machine, and not the submission, may have caused a result. */
-function doubtOf({ verdict }: ClassRow, outcome: LabResult | string, wasStarved: boolean): string | null {
+function doubtOf({ verdict }: ClassRow, outcome: LabResult | string, suspectsLoad: boolean): string | null {
   if (verdict === "passed") return null;
   if (PORT_IN_USE.test(JSON.stringify(outcome))) return "a port was in use";
-  return wasStarved && mayComeFromLoad(outcome) ? STARVED : null;
+  return suspectsLoad ? STARVED : null;
 }

@@ -101,6 +101,7 @@ async function comeBack(cluster: LabCluster, program: Program, id: string): Prom
       throw error;
     throw new LabViolation(cluster.loss.rule, `${cluster.loss.message}; then ${error.message}`, {
       ...cluster.loss.details,
+      symptom: error.details.symptom,
     });
   });
   if (!isRoleInferred && term !== settledTerm && leader.term === settledTerm)

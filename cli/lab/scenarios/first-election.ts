@@ -66,6 +66,7 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
   ) {
     throw new NoRpcs(
       "no call of a node reached a peer. Check that the nodes call the addresses that the command gives them",
+      "silence",
     );
   }
   findings.timedOut.add("elects-leader");

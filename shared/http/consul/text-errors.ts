@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
+import { warnsOfUnknownOutcome } from "../../protocol/released-texts.ts";
 import { printable } from "../../text/printable.ts";
 import type { RouteContext, RouteHandler } from "../context.ts";
 import { headersOf } from "../reply.ts";
@@ -31,7 +32,7 @@ export function withTextErrors({ node, host }: RouteContext, route: RouteHandler
         "raft-outcome": String(details.outcome ?? "none"),
       };
       // Consul's clients show the text alone, so it must not read like a write that has certainly failed.
-      const needsWarning = details.outcome === "unknown" && !message.includes("may have");
+      const needsWarning = details.outcome === "unknown" && !warnsOfUnknownOutcome(message);
       const text =
         (CONSUL_WORDS[code] ?? "") + message + (needsWarning ? "; the write may have been carried out" : "");
       return host.respond(printable(text), { status, headers });

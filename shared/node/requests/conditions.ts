@@ -42,7 +42,7 @@ type Symptom =
   | "catching-up";
 
 /** A condition that holds. Decisions use `name`; `text` is one line for people. */
-export interface Condition<Name extends Blocker | Symptom> {
+export interface NodeCondition<Name extends Blocker | Symptom> {
   readonly name: Name;
   readonly text: string;
 }
@@ -123,7 +123,7 @@ type ConditionsContext = Uses<
 >;
 
 /** Evaluates the rows of `CHECKS` at one node. */
-export class Conditions {
+export class NodeConditions {
   readonly #context: ConditionsContext;
   readonly #peers: Peers;
   readonly #fitness: ProgramFitness;
@@ -135,7 +135,7 @@ export class Conditions {
   }
 
   /** Returns the first condition of the row that holds, or null. */
-  firstOf<Name extends Blocker | Symptom>(row: readonly Name[]): Condition<Name> | null {
+  firstOf<Name extends Blocker | Symptom>(row: readonly Name[]): NodeCondition<Name> | null {
     const context = this.#context;
     for (const name of row) {
       // Every write or turn checks these five conditions, so they are ruled out without a call of `#describe`.
@@ -152,7 +152,7 @@ export class Conditions {
   }
 
   /** Returns the error for a refused request whose known outcome is `outcome`. */
-  errorOf({ name, text }: Condition<Blocker>, outcome: "none" | "unknown"): RaftLiteError {
+  errorOf({ name, text }: NodeCondition<Blocker>, outcome: "none" | "unknown"): RaftLiteError {
     if (name === "quarantined" || name === "contradicted" || name === "diverged")
       return noLeaderError("this node serves no client", outcome, text);
     const code = name === "unfit-program" ? this.#fitness.problem!.code : name;

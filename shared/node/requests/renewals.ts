@@ -3,7 +3,7 @@ import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { RenewRequest } from "../wire/messages.ts";
-import type { Conditions } from "./conditions.ts";
+import type { NodeConditions } from "./conditions.ts";
 import type { Due } from "./deadline-queue.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import type { LeaderTimers } from "./leader-timers.ts";
@@ -40,7 +40,7 @@ interface RenewalRpc {
 export class Renewals {
   readonly #context: RenewalsContext;
   readonly #peers: RenewalsPeers;
-  readonly #conditions: Conditions;
+  readonly #conditions: NodeConditions;
   readonly #timers: LeaderTimers;
   readonly #pending = new DeadlineQueue<Pending>();
   #unsent = new Set<Pending>();
@@ -50,7 +50,12 @@ export class Renewals {
   readonly #answered = new Map<Set<Pending>, LogIndex>();
   #last: number;
 
-  constructor(context: RenewalsContext, peers: RenewalsPeers, timers: LeaderTimers, conditions: Conditions) {
+  constructor(
+    context: RenewalsContext,
+    peers: RenewalsPeers,
+    timers: LeaderTimers,
+    conditions: NodeConditions,
+  ) {
     this.#context = context;
     this.#peers = peers;
     this.#conditions = conditions;

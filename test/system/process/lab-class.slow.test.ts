@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
 import type { ClassResult } from "../../../cli/lab/class/class-result.ts";
-import { mayComeFromLoad } from "../../../cli/lab/class/load-doubt.ts";
+import { runLabChild } from "../../../cli/lab/class/lab-child.ts";
 import { STUDENTS, sourceOf } from "../../cli/lab/students/programs.ts";
 import { CLASS_TEMPLATE, START_SCRIPT, START_SCRIPT_PATH } from "../../support/class-guide.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
@@ -88,8 +88,24 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
         { verdict: "not judged", summary: expect.stringContaining("no_such_library") },
       ],
     });
-    expect(mayComeFromLoad(JSON.parse(read(sandbox, "lab-report/cem/result.json")))).toBe(false);
   });
+
+  test.for([
+    ["echo no such library; exit 1", false],
+    ["echo out of memory; exit 1", true],
+  ] as const)(
+    "a lab reports whether load can explain the exit of `%s`",
+    async ([script, expected], { signal }) => {
+      const { argv, execArgv } = process;
+      Object.assign(process, { argv: [argv[0], join(CHECKOUT, "bin/raft-lite.js")], execArgv: [] });
+      const flags = [`--cmd=: {id} {port} {addresses}; ${script}`];
+      const ended = runLabChild({ flags, sharesDirectory: false, limitMs: 100_000, signal });
+      Object.assign(process, { argv, execArgv });
+      const end = await ended;
+      expect(end).toMatchObject({ outcome: { verdict: "not judged" }, mayComeFromLoad: expected });
+      expect(end.outcome).not.toHaveProperty("mayComeFromLoad");
+    },
+  );
 
   test("lab --each reruns a submission alone if one of its ports was in use", async ({ sandbox }) => {
     const firstLab = join(sandbox.directory, "first");

@@ -1,8 +1,7 @@
+import { DIFFERS, isDivergence } from "../../../protocol/released-texts.ts";
 import type { LogIndex, NodeId } from "../../../raft/types.ts";
 
 /** What is said about a member that takes no part. A problem is stored, in words that follow "its data directory". */
-
-const DIFFERS = "differs from the committed log";
 
 /** The members of a group are fixed. */
 export const GROUP_ADVICE =
@@ -13,7 +12,7 @@ export function divergenceProblem(leader: NodeId, index: LogIndex): string {
 }
 
 export function outText(id: NodeId, problem: string, isInGroup: boolean): string {
-  const differs = problem.startsWith(DIFFERS);
+  const differs = isDivergence(problem);
   if (isInGroup) {
     const backup = differs ? `. A stale backup of member ${id} saves its data` : "";
     return `member ${id} takes no part: its storage ${problem}${backup}. ${GROUP_ADVICE}`;

@@ -206,7 +206,10 @@ test("a lab process that hangs is killed at its time limit", async () => {
   const { signal } = new AbortController();
   const outcome = runLabChild({ flags: [], sharesDirectory: false, limitMs: 1, signal });
   Object.assign(process, { argv, execArgv });
-  expect(await outcome).toContain("had no result after");
+  expect(await outcome).toEqual({
+    outcome: expect.stringContaining("had no result after"),
+    mayComeFromLoad: true,
+  });
 });
 
 test.for([

@@ -1,0 +1,37 @@
+import { CODING_ERROR } from "./failures/printed-errors.ts";
+import type { LabFindings } from "./findings.ts";
+import type { LabResult } from "./report/result.ts";
+import type { LabSymptom, RuleName } from "./rules.ts";
+
+/** A correct program can break these rules if it gets too little time. */
+const TIMED_RULES: readonly RuleName[] = ["starts", "answers", "elects-leader", "serves", "catches-up"];
+/** How a process ends that lacks time, memory, threads or files. */
+const SHORTAGE =
+  /SIGKILL|exit code (124|137)|timed out|Timeout(Error|Exception)|ETIMEDOUT|MemoryError|(out of|allocate) memory|ENOMEM|EAGAIN|E[MN]FILE|temporarily unavailable|start new thread|cannot fork|too many open files/i;
+
+/** Whether an overloaded machine can cause this result of a lab. */
+export function mayComeFromLoad(
+  { verdict, scenarios }: LabResult,
+  { unseen, symptoms, hasGivenUpWrites }: LabFindings,
+): boolean {
+  if (verdict === "not judged") {
+    if (hasGivenUpWrites) return false;
+    if (unseen === null) return scenarios.every(({ result }) => result !== "held");
+    return fitsLoad(unseen.symptom, unseen.why, unseen.symptom === "silence");
+  }
+  return scenarios.some(
+    ({ failure }) =>
+      failure !== null &&
+      fitsLoad(
+        symptoms.get(failure),
+        `${failure.evidence}\n${failure.cause}`,
+        TIMED_RULES.includes(failure.code),
+      ),
+  );
+}
+
+/** Whether load can explain a symptom. `text` is searched only for what it quotes: a program's output and exit status. */
+export function fitsLoad(symptom: LabSymptom | undefined, text: string, isTimed = false): boolean {
+  if (symptom === "wrong-answer" || CODING_ERROR.test(text)) return false;
+  return symptom === "exit" ? SHORTAGE.test(text) : isTimed;
+}
