@@ -62,7 +62,8 @@ export class DiskFullSupervisor {
         const running = await runNode(this.#settings, {
           ...parts,
           onMember: () => {
-            // The directory may be wiped to free space. The start after that must not replace this member.
+            // Drop `replaces`: the directory may be wiped to free space, and the next start must not then replace this
+            // member.
             const { replaces: _, ...joins } = this.#settings.joins ?? {};
             this.#settings = { ...this.#settings, joins };
             parts.onMember?.();
@@ -82,7 +83,7 @@ export class DiskFullSupervisor {
     }
   }
 
-  /** The node has failed. */
+  /** Handles a fatal error of the node: restarts it once a full disk has space again, and reports any other error. */
   async #startAgain(error: unknown): Promise<void> {
     try {
       if (!isDiskFull(error) || this.#stopped.signal.aborted) throw error;

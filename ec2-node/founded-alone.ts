@@ -6,8 +6,8 @@ import type { SqlStorage } from "../shared/storage/port.ts";
 const CONFIGURATIONS = `SELECT ${ENTRY_COLUMNS} FROM entries WHERE kind = ? ORDER BY idx`;
 
 /**
- * Whether the node founded its cluster without peers, and has never had another member: what one start without a peer list
- * leaves behind. A cluster that has shrunk to one node does not count. Nor does a restored one, which has no entry 1.
+ * Whether the node founded its cluster without peers and has never had another member, as after a start without a peer list.
+ * A cluster that has shrunk to one node does not count. Nor does a restored cluster, which has no entry 1.
  */
 export function hasAlwaysBeenAlone(sql: SqlStorage): boolean {
   const entries = sql.exec<EntryRow>(CONFIGURATIONS, CONFIGURATION_KIND).toArray().map(entryOf);

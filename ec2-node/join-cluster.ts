@@ -54,7 +54,7 @@ async function followRole(
     // While clients write, a learner always lacks the entries that are not committed yet.
     const hasCaughtUp = lag === 0 || node.health().healthy;
     if (lag === 0) caughtUpAt = Math.min(caughtUpAt, now);
-    // A node that came with --learner stays one, also when it is started without that flag.
+    // A node that joined with --learner stays a learner, even if it is restarted without that flag.
     const staysLearner = stays ? !isJoining || hasCaughtUp : now > caughtUpAt + JOIN_TIMEOUT_MS;
     if (role === "voter" || staysLearner) {
       if (isJoining) report({ type: "joined", role });
@@ -68,12 +68,13 @@ async function followRole(
   } while (await pause(POLL_EVERY_MS));
 }
 
-/** Returns false when the node was stopped first. */
+/** Waits until the cluster has admitted the node. Returns false if the node is stopped first. */
 async function untilAdmitted(node: JoiningNode, pause: Pause): Promise<boolean> {
   let heardAt = performance.now();
   while (!isAdmitted(node)) {
     const { leader, raft } = node.status(0);
-    // A leader calls only nodes that it has admitted. Its snapshot may take any time.
+    // Contact with a leader resets the timeout: a leader sends RPCs only to nodes that it has admitted, and its snapshot may
+    // take long.
     const isCut = raft.peers.some(({ id, problem }) => id === leader && problem !== undefined);
     if (leader !== null && !isCut) heardAt = performance.now();
     if (leader === null && raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);
@@ -94,7 +95,7 @@ function isAdmitted(node: JoiningNode): boolean {
   return node.status(0).raft.clusterId !== null;
 }
 
-/** Resolves with whether to go on. */
+/** Sleeps for `ms`. Resolves with false if the node has been stopped. */
 type Pause = (ms: number) => Promise<boolean>;
 
 export function pauseUntil(stopped: AbortSignal): Pause {

@@ -95,14 +95,13 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    */
   readonly hostNames?: readonly string[] | undefined;
   /**
-   * What the log is applied to, made for this node alone. Default: the key-value store, whose routes are served then.
-   * All nodes of a cluster run the same one.
+   * The state machine that the log is applied to. Each node needs its own instance, and all nodes of a cluster must run the
+   * same code. Default: the key-value store, with its routes.
    */
   readonly stateMachine?: Machine | undefined;
   /**
-   * The program's own routes: called for requests that none of the node's routes takes. undefined: the program has no
-   * such route either, 404. A token, where set, guards them too. RaftLiteErrors are answered as problem details. Bodies
-   * are not limited.
+   * Handles requests that match none of the node's routes. Return undefined to respond with 404. The token, if set, is
+   * required here too. RaftLiteErrors are sent as problem details. Request bodies have no size limit.
    */
   readonly fetch?:
     | ((
@@ -116,16 +115,19 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    */
   // biome-ignore lint/suspicious/noExplicitAny: with `unknown`, a result that uses the constant being defined has a circular type.
   readonly alarm?: ((node: EmbeddedNode<Machine>) => any) | undefined;
-  /** Takes the lines that `raft-lite node` prints. Without it and `onEvent`, the errors of an object's functions go to stderr. */
+  /**
+   * Receives the log lines that `raft-lite node` prints. Without it and `onEvent`, the errors of an object's functions go to
+   * stderr.
+   */
   readonly log?: ((line: string) => void) | undefined;
   /** Receives the node's events. It is called synchronously by the node, so it must be quick and must not throw. */
   readonly onEvent?: NodeEventSink | undefined;
   /**
-   * The node has stopped permanently: its disk failed, or its state cannot be trusted. End the process and start it again.
-   * Default: the error is thrown as an uncaught one, which ends the process unless the program prevents it.
+   * Called when the node has stopped permanently: its disk failed, or its state cannot be trusted. End the process and start
+   * it again. Default: the error is thrown as an uncaught one, which ends the process unless the program prevents it.
    */
   readonly onFatal?: ((error: unknown) => void) | undefined;
-  /** An error in `fetch` or in a route of the node. The client has received a generic error response. */
+  /** Called for an error in `fetch` or in a route of the node. The client has received a generic error response. */
   readonly onRequestError?: ((error: unknown) => void) | undefined;
 }
 
@@ -181,7 +183,7 @@ export function readStartNodeOptions(
   };
 }
 
-/** An unknown name is refused, because a misspelt `caFile` would leave the nodes' routes open. */
+/** Validates the TLS options. An unknown option is rejected, because a misspelt `caFile` would leave the Raft routes open. */
 function checkTls(tls: TlsSettings): void {
   const { certFile, keyFile, caFile = "", optional = false, ...unknown } = { ...tls };
   const hasPaths = [certFile, keyFile, caFile].every((path) => typeof path === "string");

@@ -16,7 +16,7 @@ import type { StartNodeOptions } from "./start-node-options.ts";
 import { readStartNodeOptions } from "./start-node-options.ts";
 import { NodeTls } from "./tls/node-tls.ts";
 
-/** How often the log is asked for its summary of entries that were too many to log one by one. */
+/** How often the logger is polled for its summary of entries that were too many to log one by one. */
 const POLL_MS = 250;
 
 /** A node in this process, with its HTTP server. */
@@ -77,7 +77,7 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
   options: StartNodeOptions<Machine>,
 ): Promise<HostedNode<Machine>> {
   const settings = readStartNodeOptions(options);
-  // The type of the state machine is the default one exactly where none is given.
+  // The cast is safe: `Machine` defaults to `KeyValueStore` exactly when no state machine is given.
   const stateMachine = options.stateMachine ?? (new KeyValueStore() as StateMachine as Machine);
   const { log, onEvent, fetch, alarm } = options;
   const lines =
@@ -143,7 +143,7 @@ function aloneText({ id, dataDirectory }: NodeSettings): string {
   );
 }
 
-/** Errors of a start give their advice in flags of `raft-lite node`. A program has options in their place. */
+/** Rewrites the flags of `raft-lite node` in a startup error as the matching options of `startNode`. */
 function namingOptions(error: unknown): unknown {
   if (!(error instanceof RaftLiteError)) return error;
   const message = error.message.replace(

@@ -20,7 +20,10 @@ export type Decision =
   | { readonly type: "wait-for-removal"; readonly address: string }
   | { readonly type: "wait"; readonly reason: string };
 
-/** `findings`: one for each listed address, all from one survey. `isListed`: the list names this node. */
+/**
+ * Decides whether to found a cluster, join one or wait. `findings` has one survey result for each listed address. `isListed`
+ * is true if the list includes this node.
+ */
 export function decide(findings: readonly SurveyResult[], isListed: boolean): Decision {
   const members = findings.filter(({ clusterId }) => clusterId !== null);
   const clusterId = members[0]?.clusterId ?? null;
@@ -29,7 +32,8 @@ export function decide(findings: readonly SurveyResult[], isListed: boolean): De
     return wait(`the listed nodes are in different clusters: ${places.join(", ")}`);
   }
   if (clusterId !== null) {
-    // Members disagree while one of them lags. The leader decides then.
+    // Members may disagree on whether the id is taken while one of them lags. The node then asks to join, and the leader
+    // decides.
     if (members.some(({ type }) => type === "answer")) return { type: "join", clusterId };
     const taken = members.find(({ type }) => type === "id-taken");
     return taken ? { type: "wait-for-removal", address: taken.address } : wait(problemsOf(members));

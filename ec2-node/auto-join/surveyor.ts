@@ -5,16 +5,16 @@ import { decide } from "./decision.ts";
 import { survey } from "./survey.ts";
 
 const PAUSE_MS = 250;
-/** A survey permits a founding for this time from its start. A slow network gets up to one call timeout more. */
+/** For this long after a survey starts, its result permits founding a cluster. A slow network gets up to one RPC timeout more. */
 const PERMISSION_MS = 1000;
 const LOG_AGAIN_AFTER_MS = 60_000;
 const NEVER = Number.POSITIVE_INFINITY;
 const ASKING = "waits for the answers of the listed nodes";
 
 export interface SurveyorOptions {
-  /** The node's settings show that the list names it. Otherwise a survey may find that out. */
+  /** Whether the settings show that the peer list includes this node. If not, a survey may still discover that it does. */
   readonly isListed: boolean;
-  /** What a client needs to call the cluster. */
+  /** Whether a client of the cluster needs TLS and a token. */
   readonly needsTls?: boolean;
   readonly needsToken?: boolean;
   /** Formats a command of `raft-lite` for the operator's shell. */

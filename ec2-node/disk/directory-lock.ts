@@ -89,7 +89,7 @@ function isFlockRefused(fd: number): boolean {
   }
 }
 
-/** null: the name is taken, or the socket is forbidden. */
+/** Listens on an abstract socket. Returns null if the name is in use or such sockets are forbidden. */
 function bind(name: string): Server | null {
   const server = createServer((socket) => socket.destroy()).on("error", () => undefined);
   try {

@@ -3,7 +3,7 @@ import { statfsSync } from "node:fs";
 import type { DiskSpace } from "../../shared/node/ports.ts";
 import type { NodeStorage } from "./storage.ts";
 
-/** `quota`: the most that the node's data may take, in bytes; null: as much as its file system has. */
+/** Returns the node's disk usage. `quota` is the size limit of its data in bytes, or null for the file system's size. */
 export function diskSpace(storage: NodeStorage, quota: number | null): DiskSpace {
   const { size, available } = fileSystemOf(storage.directory);
   const used = storage.sql.databaseSize;

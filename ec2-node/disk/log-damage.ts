@@ -10,17 +10,23 @@ import { closeSync, openSync, readSync } from "node:fs";
 
 /** The most transactions that are written and not yet synced (write-ahead-log.ts). */
 export const MAX_UNSYNCED = 4;
-/** Twice that number, because frames left by an earlier power failure may follow too. */
+/**
+ * The number of transactions after a bad frame that indicates corruption. It is twice `MAX_UNSYNCED`, because frames left by
+ * an earlier power failure may follow too.
+ */
 const PROVES_DAMAGE = 2 * MAX_UNSYNCED;
 
 export const HEADER_BYTES = 32;
 export const FRAME_HEADER_BYTES = 24;
-/** The header's first number, if the checksums read big-endian words. Its lowest bit says so. */
+/** The magic number of a log whose checksums use big-endian words, as its lowest bit indicates. */
 const BIG_ENDIAN_MAGIC = 0x377f0683;
 
 type WalChecksum = readonly [number, number];
 
-/** Says where the log at `path` is damaged. null: it is not, or there is no log. Nothing may write to it meanwhile. */
+/**
+ * Describes where the log at `path` is damaged, or returns null if it is intact or missing. The log must not be written
+ * meanwhile.
+ */
 export function findLogDamage(path: string): string | null {
   let fd: number;
   try {

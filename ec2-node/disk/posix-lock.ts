@@ -39,7 +39,7 @@ export class PosixLockWatch {
     if (this.#isLost() && holderStamp(this.#directory) !== this.#stamp) throw directoryInUse(this.#directory);
   }
 
-  /** The same, but only if the timer has not seen the lock lately: a blocked event loop may write before it runs timers. */
+  /** Like `checkAlone`, but only if the periodic check is overdue: a blocked event loop may write before it runs timers. */
   checkAloneIfOverdue(): void {
     if (this.#info !== null && performance.now() - this.#checkedAt > CHECK_INTERVAL_MS) this.checkAlone();
   }
@@ -65,7 +65,7 @@ function findLockInfo(path: string): string | null {
   }
 }
 
-/** null: the descriptor is closed, or the process has no free descriptor to read the file. */
+/** Reads an fdinfo file. Returns null if its descriptor is closed, or the process has no free descriptor to read the file. */
 function read(file: string): string | null {
   try {
     return readFileSync(file, "utf8");

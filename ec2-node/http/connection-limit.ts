@@ -47,7 +47,7 @@ export class ConnectionLimit {
     this.#open--;
   }
 
-  /** Why a request is not answered; null when it is. */
+  /** Returns the error for a request on a connection beyond the limit, or null if the request is served. */
   refusalOf({ socket, method, url = "" }: IncomingMessage): RaftLiteError | null {
     if (!this.#tooMany.has(socket) || OF_PEERS.test(url) || isLivenessProbe(method, url)) return null;
     const message = `this node serves ${this.#most} connections at a time: close some that are idle, or use them for several requests`;

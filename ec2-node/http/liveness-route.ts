@@ -7,7 +7,7 @@ import type { HttpRequest } from "../../shared/http/request.ts";
 import type { Route } from "../../shared/http/routes.ts";
 import { discard } from "./plain-response.ts";
 
-/** For the parts of the server that refuse requests before any route sees them. `target`: a path, perhaps with a query. */
+/** Whether the request is for /livez. Used by the code that rejects requests before routing. `target` may include a query. */
 export function isLivenessProbe(method: string | undefined, target: string | undefined): boolean {
   return (method === "GET" || method === "HEAD") && /^\/livez\/?(\?|$)/.test(target ?? "");
 }

@@ -22,7 +22,7 @@ export class MalformedRequests {
     res.once("close", () => exchanges.splice(exchanges.indexOf(exchange), 1));
   }
 
-  /** This connection has sent something unreadable: nothing more will be read from it. */
+  /** Handles a parse error on a connection. Nothing more is read from that connection. */
   refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
     const whole = this.#unanswered.get(socket)?.findLast(({ req }) => req.complete);
     if (whole !== undefined) whole.res.once("close", () => socket.destroy());

@@ -7,7 +7,7 @@ import { nodeExchange } from "./http-host.ts";
  */
 export class PeerConnections {
   readonly #onLastClosed: (peer: string) => void;
-  /** null: the connection belongs to a proxy. */
+  /** The peer that each connection belongs to, or null if it belongs to a proxy. */
   readonly #peerOf = new WeakMap<Socket, string | null>();
   readonly #open = new Map<string, number>();
   #closed = false;
@@ -17,7 +17,7 @@ export class PeerConnections {
     this.#onLastClosed = onLastClosed;
   }
 
-  /** The request came from `peer`: `HandlerOptions.onPeerRequest`. */
+  /** Records that the request's connection belongs to `peer` (`HandlerOptions.onPeerRequest`). */
   tag(request: Request, peer: string): void {
     const socket = nodeExchange(request)?.req.socket;
     if (socket !== undefined) this.tagSocket(socket, peer);

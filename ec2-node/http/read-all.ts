@@ -1,4 +1,4 @@
-/** The `/status` of a long log is far shorter, so a longer reply does not come from a node. */
+/** The size limit of a reply. The `/status` of a long log is far shorter, so a longer reply does not come from a node. */
 const MAX_REPLY_BYTES = 64 * 2 ** 20;
 
 export async function readAll(response: AsyncIterable<Buffer>): Promise<Uint8Array> {

@@ -21,8 +21,8 @@ export interface FoundOrJoinOptions {
 }
 
 /**
- * The other nodes, or those of the cluster that this one is to join. Errors call the two settings `listName` and `joinName`.
- * Throws usage errors.
+ * Parses the peer list or the join list, and returns it without this node. Throws usage errors, which refer to the two
+ * settings as `listName` and `joinName`.
  */
 export function readPeers(
   { peers, join: joined }: Pick<FoundOrJoinOptions, "peers" | "join">,
@@ -40,7 +40,10 @@ export function readPeers(
   return others;
 }
 
-/** undefined: auto-join is off. Errors call the two settings `name` and `listName`. Throws usage errors. */
+/**
+ * Validates the auto-join setting, and returns undefined if it is off. Throws usage errors, which refer to the settings as
+ * `name` and `listName`.
+ */
 export function readAutoJoin(
   { peers, autoJoin = false }: Pick<FoundOrJoinOptions, "peers" | "autoJoin">,
   self: SelfDescription,
@@ -56,7 +59,7 @@ export function readAutoJoin(
   throw usageError(`${name} needs ${listName} with at least three nodes: give every node the same list`);
 }
 
-/** `prefix` stands before a setting's name in errors: "--" for flags, "" for the options of `startNode`. */
+/** Validates the join options. `prefix` precedes a setting's name in errors: "--" for flags, "" for the options of `startNode`. */
 export function readJoinOptions(
   options: Omit<FoundOrJoinOptions, "peers">,
   prefix = "--",
@@ -78,7 +81,7 @@ export function checkId(id: string, flag = "--id"): void {
   if (problem !== null) throw usageError(`${flag}: "${id}" ${problem}`);
 }
 
-/** Throws a usage error where both are the same port. 0 stands for any free port, so two of them differ. */
+/** Throws a usage error if both ports are the same. Both may be 0, which means any free port. */
 export function checkPorts(port: number, clientPort: number | null, name: string, clientName: string): void {
   if (port === 0 || port !== clientPort) return;
   throw usageError(`${clientName}: ${port} is ${name} too: clients and nodes need a port each`);

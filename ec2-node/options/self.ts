@@ -9,7 +9,7 @@ export interface SelfDescription {
   /** The address the server is bound to, as given with `--host`. */
   readonly host: string;
   readonly port: number;
-  /** Normalised, as `--advertise` gives it. */
+  /** The normalised URL from `--advertise`. */
   readonly advertise: string | null;
   /** Addresses of this machine's own interfaces. */
   readonly interfaces: readonly string[];

@@ -1,27 +1,30 @@
-/** A smaller call crosses any usable link within its timeout. */
+/** Only RPCs of at least this size get extra time. A smaller one crosses any usable link within its timeout. */
 const MIN_BYTES = 32 << 10;
 /**
- * The slowest link that is supported, 128 kbit/s. The wait needs a limit, because a proxy may drop large calls and pass
- * small ones.
+ * The slowest link that is supported, 128 kbit/s. The wait needs a limit, because a proxy may drop large RPCs and pass small
+ * ones.
  */
 const MIN_BYTES_PER_MS = 16;
-/** Longer than the pause between two calls of a follower to its leader, with one of them lost. */
+/**
+ * A peer counts as silent after this time. It exceeds the interval between a follower's RPCs to its leader, even if one is
+ * lost.
+ */
 const SILENCE_MS = 3_000;
 
 /**
- * Replaces receipts for a peer that sends none: one over plain HTTP, or of an earlier release. The sender cannot see
- * the progress of such a call, because the kernel has accepted all of it. So a large call stays open while its peer
- * answers other calls.
+ * Extends the timeout of a large RPC while its peer responds to other RPCs. This is for peers that send no progress
+ * receipts: those on plain HTTP, or of an earlier release. The sender cannot see the progress of such an RPC, because the
+ * kernel has buffered all of it.
  */
 export class AnsweringPeers {
-  /** By address, and by `performance.now()`. */
+  /** When each address last responded, as `performance.now()`. */
   readonly #answeredAt = new Map<string, number>();
 
   record(address: string): void {
     this.#answeredAt.set(address, performance.now());
   }
 
-  /** How much longer to wait for a call of `bytes` whose timeout has passed. Zero or less: no longer. */
+  /** Returns how much longer to wait for an RPC of `bytes` whose timeout has passed. Zero or less means that it has failed. */
   extraMs(address: string, bytes: number, startedAt: number): number {
     const answeredAt = this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY;
     if (bytes < MIN_BYTES || answeredAt <= startedAt) return 0;

@@ -5,14 +5,14 @@ import { getOrAdd } from "../../shared/util/get-or-add.ts";
 
 /**
  * DNS lookups run in the thread pool that also syncs the disk, two at a time, and cannot be cancelled. A lookup for a
- * machine that is gone may hold its thread for ten seconds. So each name has at most one lookup under way, calls use the
- * last result meanwhile, and names that fail share one thread.
+ * machine that is gone may hold its thread for ten seconds. So each name has at most one lookup under way, RPCs use the last
+ * result meanwhile, and names that fail share one thread.
  */
 
 /** Resolves a name to its addresses, at least one. */
 export type Resolve = (name: string) => Promise<readonly LookupAddress[]>;
 
-/** As many as libuv works on at the same time. */
+/** The limit on concurrent lookups, which equals libuv's own. */
 const MAX_LOOKUPS = 2;
 const MAX_FAILING_LOOKUPS = 1;
 /** How long a result is cached. A failure is cached at least as long as its lookup took. */
@@ -36,7 +36,7 @@ export class NameLookup {
   readonly #resolve: Resolve;
   readonly #now: () => number;
   readonly #names = new Map<string, CachedName>();
-  /** Names whose lookup has not begun, and those whose lookup has. */
+  /** The names whose lookup is queued. `#underWay` has those whose lookup is running. */
   readonly #waiting: CachedName[] = [];
   readonly #underWay = new Set<CachedName>();
 
@@ -45,7 +45,7 @@ export class NameLookup {
     this.#now = now;
   }
 
-  /** `lookup` of a socket's options. */
+  /** The function to pass as a socket's `lookup` option. */
   readonly lookup: LookupFunction = (text, options, done) => {
     const answer: LookupCallback = (error, addresses) => {
       const [first] = addresses;
@@ -58,11 +58,11 @@ export class NameLookup {
     });
     if (!name.isPending && this.#now() >= name.freshUntil) this.#begin(name);
     if (name.addresses.length === 0 && name.isPending) name.asked.push(answer);
-    // A socket expects its answer after `connect` has returned.
+    // The callback is deferred, because a socket expects it only after `connect` has returned.
     else queueMicrotask(() => answer(name.error, name.addresses));
   };
 
-  /** Whether a call to `host` fails, or waits, because no address of that name is known. */
+  /** Whether an RPC to `host` fails, or waits, because no address of that name is known. */
   isUnresolved(host: string): boolean {
     return this.#names.get(host)?.addresses.length === 0;
   }
@@ -106,7 +106,7 @@ export class NameLookup {
 export const peerNames = new NameLookup(
   (name) =>
     new Promise((resolve, reject) => {
-      // Read at each call, because a program may replace it with its own resolver.
+      // `dns.lookup` is read each time, because a program may replace it with its own resolver.
       dns.lookup(name, { all: true }, (error, addresses) => (error ? reject(error) : resolve(addresses)));
     }),
 );

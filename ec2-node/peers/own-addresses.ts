@@ -14,7 +14,7 @@ export interface Listening {
 
 /**
  * The addresses at which other nodes may reach this node's Raft routes, the most likely first. `:PORT` stands for the
- * machine that its calls come from. If `--advertise` is set, only that counts, unless it may lead to the clients' port.
+ * machine that its RPCs come from. If `--advertise` is set, only that counts, unless it may lead to the clients' port.
  */
 export function ownPeerAddresses({
   host,
@@ -30,7 +30,7 @@ export function ownPeerAddresses({
   if (advertise !== null && (clientPort === null || advertisedPort === port)) return [advertise];
   const scheme = certificate === undefined ? "http" : "https";
   const at = (name: string) => `${scheme}://${isIP(name) === 6 ? `[${name}]` : name}:${port}`;
-  // Calls may leave from another address than the one that the node listens on.
+  // Outgoing RPCs may have another source address than the one that the node listens on, so both are candidates.
   const bound = isEverywhere(host)
     ? [`:${port}`]
     : isLocalhost(host)

@@ -4,8 +4,8 @@ import type { NodeEvent } from "../../shared/node/observe/events.ts";
 const GATHER_MS = 50;
 
 /**
- * Connects a node to all its peers in advance. Followers do not call each other, so a new leader would otherwise
- * connect while clients wait. It runs only after `connectSoon`, so it causes no traffic in an idle cluster.
+ * Connects a node to all its peers in advance. Followers send each other no RPCs, so a new leader would otherwise connect
+ * while clients wait. It runs only after `connectSoon`, so it causes no traffic in an idle cluster.
  */
 export class PeerConnector {
   readonly #addresses: () => readonly string[];
@@ -13,7 +13,7 @@ export class PeerConnector {
   #timer: NodeJS.Timeout | undefined;
   #isRunning = false;
 
-  /** `connect` does nothing where the connections exist. */
+  /** `connect` must do nothing if the peer is already connected. */
   constructor(addresses: () => readonly string[], connect: (address: string) => unknown) {
     this.#addresses = addresses;
     this.#connect = connect;
@@ -24,7 +24,10 @@ export class PeerConnector {
     this.connectSoon();
   }
 
-  /** A connection may be missing: a peer has started, or the certificates have changed. */
+  /**
+   * Schedules connecting to all peers. Called when a connection may be missing: a peer has started, or the certificates have
+   * changed.
+   */
   readonly connectSoon = (): void => {
     if (!this.#isRunning) return;
     this.#timer ??= setTimeout(() => {

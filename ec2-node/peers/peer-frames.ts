@@ -12,20 +12,20 @@ import { decodeUtf8 } from "../../shared/util/decode-text.ts";
 export const PEER_PROTOCOL = "raft-lite-exchange/1";
 
 /**
- * A header of the upgrade's response: how many calls may be in flight on the stream. Replies come in the order of the
- * calls. Earlier releases send no such header, and take one call at a time.
+ * A header of the upgrade's response: how many RPCs may be in flight on the stream. Replies come in the order of the RPCs.
+ * Earlier releases send no such header, and take one RPC at a time.
  */
 export const PIPELINE_HEADER = "raft-lite-pipeline";
 
 /**
- * A header of the upgrade's request and of its response: the called side sends receipts. Earlier releases send no such
- * header, and neither send receipts nor get any.
+ * The header with which both sides of an upgrade agree that the server sends progress receipts. Earlier releases omit it,
+ * and neither send nor get receipts.
  */
 export const RECEIPTS_HEADER = "raft-lite-receipts";
 
 /**
- * The status of a receipt, which is no reply. It is sent while a request has arrived only in part. Its text is the number
- * of bytes that have been read from the stream.
+ * The status of a receipt: a progress frame that is sent while a request is still incomplete. Its body is the number of
+ * bytes read from the stream so far.
  */
 export const RECEIPT_STATUS = 102;
 
@@ -47,9 +47,9 @@ export function encodeFrame(status: number, body: ExchangeBody): Buffer {
 
 export interface FrameSink {
   frame(status: number, body: ExchangeBody): void;
-  /** A frame's text is not UTF-8; nothing that follows is read. */
+  /** Called if a text frame is not valid UTF-8. Nothing more is read. */
   badText(error: unknown): void;
-  /** A frame announces more than the limit; nothing that follows is read. */
+  /** Called if a frame's declared length exceeds the limit. Nothing more is read. */
   tooLarge(): void;
 }
 
@@ -57,10 +57,10 @@ export interface FrameSink {
 export class PeerFrameReader {
   readonly #sink: FrameSink;
   readonly #limitBytes: number;
-  /** The beginning of a frame that is not whole. */
+  /** The chunks of an incomplete frame. */
   #parts: Buffer[] = [];
   #size = 0;
-  /** Length of the frame that is being read, its header included; the header's alone while that is not known. */
+  /** The length of the current frame including its header, or just the header's length until the header has arrived. */
   #wanted = HEADER_BYTES;
   #broken = false;
 

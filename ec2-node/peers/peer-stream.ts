@@ -19,7 +19,7 @@ import type { PeerEndpoint } from "./transport.ts";
 import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS, verifiedBy } from "./transport.ts";
 
 export interface StreamHooks {
-  /** Called when the stream's last call in flight is answered. */
+  /** Called when the stream's last RPC in flight is answered. */
   readonly onIdle: (stream: PeerStream) => void;
   /** Called when the stream has ended, for any reason. */
   readonly onEnd: (stream: PeerStream) => void;
@@ -30,27 +30,27 @@ interface StreamRpc {
   reject(error: TransportError): void;
   readonly timeoutMs: number;
   readonly bytes: number;
-  /** The offset in the stream after its frame; 0 without a window. */
+  /** The stream offset at which the RPC's frame ends, or 0 if the stream has no send window. */
   readonly end: number;
 }
 
 /** A connection whose upgrade has succeeded. */
 export interface UpgradedSocket {
   readonly socket: Socket;
-  /** The peer takes several calls at once on it. */
+  /** The peer accepts several RPCs in flight on this connection. */
   readonly pipelines: boolean;
-  /** The peer reports how much of a large call has arrived. */
+  /** The peer reports how much of a large RPC has arrived. */
   readonly sendsReceipts: boolean;
   /** How long this process has waited for the connection and its upgrade. */
   readonly openMs: number;
 }
 
 /**
- * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. Its calls are answered in order, so
- * it serves one lane at a time. Compared with HTTP it saves the headers of requests and replies, and the objects that
- * are built from them.
+ * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. Its RPCs are answered in order, so it serves
+ * one lane at a time. Compared with HTTP it saves the headers of requests and replies, and the objects that are built from
+ * them.
  *
- * A call times out when nothing has come from the peer for its timeout: no receipt, and no byte of a reply.
+ * An RPC times out when nothing has come from the peer for its timeout: no receipt, and no byte of a reply.
  */
 export class PeerStream {
   readonly pipelines: boolean;
@@ -58,13 +58,13 @@ export class PeerStream {
   readonly #address: string;
   readonly #hooks: StreamHooks;
   readonly #answering: AnsweringPeers;
-  /** null: the peer sends no receipts, so frames are written whole. */
+  /** The flow control for large frames. Null if the peer sends no receipts, in which case frames are written at once. */
   readonly #window: SendWindow | null;
-  /** In flight, oldest first. */
+  /** The RPCs in flight, oldest first. */
   readonly #rpcs: StreamRpc[] = [];
-  /** When the oldest call began to wait, or last made progress, by `performance.now()`. */
+  /** When the oldest RPC began to wait, or last made progress, by `performance.now()`. */
   #movedAt = 0;
-  /** The timer is not reset for each call. If it fires too early, it is set again for the remaining time. */
+  /** The timer is not reset for each RPC. If it fires too early, it is set again for the remaining time. */
   #timer: NodeJS.Timeout | null = null;
   #timerAt = 0;
   #failure: TransportError | null = null;
@@ -98,12 +98,12 @@ export class PeerStream {
     socket.on("close", () => this.#fail("broken", "the connection closed before the whole reply came"));
   }
 
-  /** Whether a call may be made now. */
+  /** Whether an RPC may be made now. */
   get hasRoom(): boolean {
     return this.#rpcs.length < (this.pipelines ? MAX_PIPELINED_RPCS : 1);
   }
 
-  /** Rejects with a TransportError. When one call fails, all calls in flight do. */
+  /** Sends an RPC. Rejects with a TransportError. If one RPC fails, all RPCs in flight on the stream fail. */
   post(body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== null) throw this.#failure;
@@ -157,7 +157,7 @@ export class PeerStream {
   #fail(failure: "timeout" | "broken", why: string): void {
     if (this.#failure !== null) return;
     this.#failure = new TransportError(failure, `${this.#address}: ${why}`);
-    // Closes the connection, because a late reply would have no caller.
+    // Close the connection, because no RPC would be waiting for a late reply.
     this.#socket.destroy();
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#hooks.onEnd(this);
@@ -165,14 +165,14 @@ export class PeerStream {
   }
 }
 
-/** Why a peer gives no stream: it answers with plain HTTP, or does not answer. */
+/** Why an upgrade to a stream failed: the peer responded with plain HTTP, or did not respond. */
 export type NoStream = "plain" | "silent";
 
 /**
  * Asks a peer for a stream, and resolves with its socket. Resolves with `plain` if the peer, or a proxy in front of it,
  * speaks only plain HTTP. Resolves with `silent` if the peer was reached but does not answer within half of the time: a
- * device on the path may drop upgrades. In both cases nothing of the call has been sent. Rejects with the connection's
- * error, or with a TransportError if no connection was made in time.
+ * device on the path may drop upgrades. In both cases nothing of the RPC has been sent. Rejects with the connection's error,
+ * or with a TransportError if no connection was made in time.
  */
 export function openStream(
   { address, tls, host, port, path }: PeerEndpoint,

@@ -19,7 +19,7 @@ import {
 import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
 
 export interface PeerStreamsInOptions {
-  /** If set, a caller that asks for a stream must present it. */
+  /** The cluster secret. If set, a peer must present it to open a stream. */
   readonly secret: CredentialText | undefined;
   /** Handles the body of one exchange, which came from that IP address; never rejects. */
   readonly exchange: (body: ExchangeBody, from: string | undefined) => Promise<ExchangeReply>;
@@ -29,9 +29,9 @@ export interface PeerStreamsInOptions {
   readonly onStream?: () => void;
 }
 
-/** A caller that sends nothing for this time in the middle of a frame is gone. */
+/** A peer that sends nothing for this long in the middle of a frame is considered dead. */
 const FRAME_SILENCE_MS = 60_000;
-/** A refused caller has this long to read why. */
+/** How long a connection stays open after an error reply, so that the peer can read it. */
 const LINGER_MS = 2_000;
 
 const UPGRADED = [
@@ -42,7 +42,7 @@ const UPGRADED = [
   "",
 ].join("\r\n");
 
-/** A call whose reply has not been written. `isLast`: the stream ends after this reply. */
+/** An RPC whose reply has not been written. `isLast`: the stream ends after this reply. */
 interface UnansweredRpc {
   reply: ExchangeReply | null;
   readonly isLast: boolean;
@@ -55,7 +55,7 @@ export class PeerStreamsIn {
   readonly #guard: Guard;
   /** The authorization header with which each connection was opened. */
   readonly #shown = new WeakMap<Socket, string>();
-  /** The connections whose callers have asked for receipts. */
+  /** The connections whose senders have asked for receipts. */
   readonly #wantReceipts = new WeakSet<Socket>();
   #closed = false;
 
@@ -83,10 +83,10 @@ export class PeerStreamsIn {
     }
   }
 
-  /** Takes over the connection of a request that was accepted; `head` is what came behind it. */
+  /** Takes over the connection of an accepted upgrade request. `head` holds the bytes received after that request. */
   take(socket: Socket, head: Buffer): void {
     if (this.#closed) {
-      // The server waits for its connections to end, and cannot end this one itself any more.
+      // Close the socket here: the HTTP server waits for all connections to end, but no longer controls this one.
       socket.destroy();
       return;
     }
@@ -105,10 +105,10 @@ export class PeerStreamsIn {
       return !this.#knowsSecret(socket);
     };
     let timer: NodeJS.Timeout | undefined;
-    /** Oldest first. */
+    /** The RPCs whose replies have not been written, oldest first. */
     const rpcs: UnansweredRpc[] = [];
     const writeReplies = () => {
-      // A caller that does not read its replies gets no further ones.
+      // A sender that does not read its replies gets no further ones.
       while (rpcs[0]?.reply && !socket.destroyed && !socket.writableNeedDrain) {
         const { status, body, peer } = rpcs[0].reply;
         if (peer !== null) this.#options.onPeer(socket, peer);
@@ -125,7 +125,7 @@ export class PeerStreamsIn {
       frame: (_status, body) => {
         clearTimeout(timer);
         timer = undefined;
-        // A caller that exceeds the announced limit speaks some other protocol.
+        // A sender that exceeds the announced limit speaks some other protocol.
         if (rpcs.length >= MAX_PIPELINED_RPCS || socket.destroyed || isWithdrawn()) {
           socket.destroy();
           return;
@@ -160,7 +160,7 @@ export class PeerStreamsIn {
     };
     socket.setTimeout(0).setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     socket.on("data", read).on("drain", writeReplies).on("drain", writeReceipt);
-    // A server's connections may stay half open. This one is closed, because its caller has gone.
+    // A server's connections may stay half open. This one is closed, because its sender has gone.
     socket.on("end", () => socket.destroy());
     socket.on("error", () => socket.destroy());
     socket.on("close", () => {

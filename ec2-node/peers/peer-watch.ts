@@ -6,7 +6,7 @@ const MAX_REDIALS = 3;
 export interface KnownLeader {
   readonly id: string;
   readonly term: number;
-  /** Base URL by which this node reaches it; null when it has none. */
+  /** The base URL at which this node reaches the leader, or null if it is unknown. */
   readonly address: string | null;
 }
 
@@ -35,7 +35,10 @@ export class PeerWatch {
     this.#onLost = onLost;
   }
 
-  /** The last connection with `peer` ended. Never rejects. */
+  /**
+   * Called when the last connection with `peer` has closed. If `peer` is the leader, checks whether it has crashed. Never
+   * rejects.
+   */
   async connectionClosed(peer: string): Promise<void> {
     const before = this.#leader();
     if (before === null || before.id !== peer || before.address === null) return;

@@ -8,14 +8,11 @@ import { peerNames } from "./name-lookup.ts";
 export type ProbeOutcome = "refused" | "accepted" | "dropped" | "unknown";
 export type PortProbe = (address: string) => Promise<ProbeOutcome>;
 
-/**
- * A machine on the same network answers a connect within a millisecond or two, also with a refusal. One that needs
- * longer counts as silent.
- */
+/** The probe's connect timeout. A machine on the same network accepts or refuses a connection within a millisecond or two. */
 const PROBE_DEADLINE_MS = 250;
 /**
- * How long the connection must stay open. On a busy machine, time may pass between the closing of two files of a dying
- * process.
+ * How long the connection must stay open to count as accepted. On a busy machine, a dying process may close its listening
+ * socket well after its connections.
  */
 const STAYS_MS = 1_000;
 
@@ -43,7 +40,7 @@ export function probe(address: string, deadlineMs: number = PROBE_DEADLINE_MS): 
     socket.resume().once("end", () => settle("dropped"));
     // The listener stays: a socket that is being destroyed may still fail.
     socket.on("error", ({ code }: NodeJS.ErrnoException) => {
-      // A reset may come before we have seen that we were connected.
+      // A reset may arrive before the "connect" event.
       if (code === "ECONNREFUSED") settle("refused");
       else settle(connected || code === "ECONNRESET" ? "dropped" : "unknown");
     });

@@ -14,22 +14,22 @@ import { peerNames } from "./name-lookup.ts";
 
 /** A reply may be a little larger than the largest request: it carries a batch of its own. */
 export const REPLY_LIMIT_BYTES = RAFT_BODY_LIMIT_BYTES + 1_048_576;
-/** So that a connection that was cut silently is noticed before the next heartbeat's timeout. */
+/** The TCP keep-alive delay, chosen so that a silently dropped connection is noticed before the next heartbeat's timeout. */
 export const TCP_KEEP_ALIVE_MS = 5_000;
 /**
- * Limits connecting, also where a large message has a longer timeout: the peer's next messages wait behind it. Long
- * enough for two packets to be lost.
+ * The connect timeout. It also applies to a large message with a longer timeout, because later messages wait behind that
+ * one. It allows for two lost packets.
  */
 export const CONNECT_WITHIN_MS = 3_000;
 
 export interface HttpTransportOptions {
-  /** The cluster's secret, sent with every call. */
+  /** The cluster's secret, sent with every RPC. */
   readonly secret?: CredentialText | undefined;
   /** The certificate that this node shows, and the CAs that it trusts. */
   readonly secureContext?: SecureContext | undefined;
 }
 
-/** Where a peer is called. */
+/** The parsed address of a peer. */
 export interface PeerEndpoint {
   /** Base URL. */
   readonly address: string;
@@ -40,10 +40,10 @@ export interface PeerEndpoint {
 }
 
 /**
- * Calls peers over kept-open HTTP/1.1 connections. node:http's client and not `fetch`, which costs four times the CPU.
+ * Sends RPCs over keep-alive HTTP/1.1 connections. It uses node:http, because `fetch` costs four times the CPU.
  *
- * It never repeats a call by itself, not even one whose connection the peer had just closed: only the caller knows
- * whether sending again is safe, and whether the messages are still worth sending.
+ * It never retries an RPC, even if the peer had just closed the connection: only the caller knows whether a retry is safe,
+ * and whether the messages are still worth sending.
  */
 export class HttpTransport implements Transport {
   readonly answering = new AnsweringPeers();
@@ -129,7 +129,7 @@ export class HttpTransport implements Transport {
     });
   }
 
-  /** Breaks off all calls and closes every connection. Later calls are refused as `broken`. */
+  /** Aborts all RPCs and closes every connection. Later RPCs fail as `broken`. */
   close(): void {
     this.#closed = true;
     for (const request of this.#open)
@@ -139,7 +139,7 @@ export class HttpTransport implements Transport {
   }
 }
 
-/** Options of node:tls for a node with TLS. NODE_TLS_REJECT_UNAUTHORIZED=0 must not make it call unverified peers. */
+/** Options of node:tls for a node with TLS. NODE_TLS_REJECT_UNAUTHORIZED=0 must not make it connect to unverified peers. */
 export function verifiedBy(secureContext: SecureContext | undefined): {
   secureContext?: SecureContext;
   rejectUnauthorized?: true;
@@ -147,7 +147,7 @@ export function verifiedBy(secureContext: SecureContext | undefined): {
   return secureContext === undefined ? {} : { secureContext, rejectUnauthorized: true };
 }
 
-/** Throws a TransportError for what is no base URL of a node. */
+/** Parses a node's base URL. Throws a TransportError if it is invalid. */
 export function parseTarget(address: string): PeerEndpoint {
   const url = URL.parse(address);
   if (url === null || (url.protocol !== "http:" && url.protocol !== "https:")) {
@@ -179,12 +179,11 @@ function collect(
     const bytes = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);
     whole({ status: reply.statusCode ?? 0, body: bytes.toString("utf8") });
   });
-  // A reply that breaks off ends in "error", never in "end". Where the call was destroyed here, its error is known
-  // already.
+  // A truncated reply emits "error", never "end". If this code destroyed the request, the request already has its error.
   reply.on("error", (cause) => request.destroy(cause));
 }
 
-/** The error for a call that got no reply within `ms`. */
+/** The error for an RPC that got no reply within `ms`. */
 export function noReply(address: string, host: string, ms: number): TransportError {
   const within = `within ${Math.round(ms)} ms`;
   return peerNames.isUnresolved(host)
@@ -192,7 +191,7 @@ export function noReply(address: string, host: string, ms: number): TransportErr
     : new TransportError("timeout", `no reply from ${address} ${within}`);
 }
 
-/** What an error of a connection means to the caller. */
+/** Converts a connection error to a TransportError. */
 export function classify(address: string, cause: Error): TransportError {
   if (cause instanceof TransportError) return cause;
   const { code, syscall } = cause as NodeJS.ErrnoException;

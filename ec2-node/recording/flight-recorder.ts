@@ -15,14 +15,14 @@ export interface FlightRecorderOptions {
   readonly onNotice: (message: string) => void;
   /** The limit on the total size of the node's files. */
   readonly limitBytes?: number;
-  /** A file of this length is full. */
+  /** The file size at which a new file is started. */
   readonly segmentBytes?: number;
   /** Time between a failure and the next attempt. */
   readonly retryMs?: number;
 }
 
 export interface FlightRecorder extends NodeRecorder {
-  /** Writes what is left, if the disk takes it in time, and closes the file. May be called again. */
+  /** Flushes the remaining records, within a timeout, and closes the file. May be called more than once. */
   close(): Promise<void>;
 }
 
@@ -43,11 +43,11 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
   const { clock, release, segmentBytes = SEGMENT_BYTES, limitBytes = LIMIT_BYTES } = options;
   const recorder = new Recorder({ clock, release, onRecord: wake });
   let directory: RecordingDirectory | null = null;
-  /** null: the next record's place has to be read from the files. */
+  /** Null while the position of the next record must still be read from the files. */
   let lines: LineWriter | null = null;
   let file: FileHandle | null = null;
   let fileBytes = 0;
-  /** The file that the present write has made; it is empty until then. */
+  /** The file that the current write has created. It is empty until that write completes. */
   let newFile: string | null = null;
   /** Size of all files of this node; null: not known. */
   let total: number | null = null;
@@ -72,7 +72,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
     },
   };
 
-  /** Makes a call of the node to the recorder. An error of the recorder must not reach the node. */
+  /** Runs a method of the recorder and catches its errors, which must not reach the node. */
   function guard(call: () => void): void {
     if (isBroken) return;
     try {
@@ -172,7 +172,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
 
   // ---- failures ----
 
-  /** After a failure, or because the queue was full during a slow write. */
+  /** Resumes recording after a failure, or after the queue overflowed during a slow write. */
   function resume(): void {
     if (!isFailing) {
       notice(`${options.directory} takes records too slowly; ${recorder.dropped} are lost`);
@@ -186,7 +186,8 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
     lines = null;
     total = null;
     await closeFile().catch(() => {});
-    // Otherwise each attempt would leave an empty file, and older files with records would be removed for it.
+    // Delete the new file. Otherwise each attempt would leave an empty file, and older files with records would be pruned
+    // for it.
     if (newFile !== null) await unlink(newFile).catch(() => {});
     newFile = null;
     const { code, message } = error as NodeJS.ErrnoException;

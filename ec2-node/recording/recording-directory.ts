@@ -54,7 +54,7 @@ export class RecordingDirectory {
     return total;
   }
 
-  /** Numbers of the files of this recording, rising. */
+  /** Returns the numbers of this recording's files, in ascending order. */
   async #segments(): Promise<number[]> {
     const names = await readdir(this.#path);
     return names
@@ -64,7 +64,7 @@ export class RecordingDirectory {
       .sort((a, b) => a - b);
   }
 
-  /** null when the file holds no whole line. */
+  /** Returns the sequence number and checksum of the file's last complete line, or null if it has none. */
   async #lastPlace(segment: number): Promise<{ seq: number; crc: string } | null> {
     const file = await open(this.fileOf(segment), "r");
     try {

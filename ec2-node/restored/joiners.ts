@@ -7,7 +7,7 @@ import { LOCAL_HOST } from "../defaults.ts";
 import { ownAddresses } from "../options/self.ts";
 import type { RestoredCluster } from "./restored-cluster.ts";
 
-/** Works out, from the settings of a restored node, those of the nodes that are to join it. */
+/** Derives the settings for the nodes that must join a restored node from that node's own settings. */
 
 /** A part of `NodeSettings`. */
 export interface StartedNode {
@@ -23,15 +23,15 @@ export interface StartedNode {
 }
 
 export interface Joiner extends Omit<StartedNode, "peers" | "joins" | "tls"> {
-  /** Name or address of its machine. */
+  /** The host name or IP address of the joining node's machine. */
   readonly machine: string;
-  /** Base URL by which it reaches the restored node. */
+  /** The base URL at which the joining node reaches the restored node. */
   readonly join: string;
 }
 
 const EVERYWHERE = ["0.0.0.0", "::"];
 
-/** `ownAddress`: an entry of the list that has turned out to be the restored node. */
+/** Returns the settings with which each of `peers` can join. `ownAddress` is a listed address that leads to the restored node. */
 export function joinersFor(
   peers: readonly ListedPeer[],
   node: StartedNode,
@@ -117,7 +117,7 @@ export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || (isIP(host) === 4 && host.startsWith("127."));
 }
 
-/** Without the brackets of an IPv6 address. */
+/** Returns a URL's host, without the brackets of an IPv6 address. */
 export function hostOf(address: string): string {
   return URL.parse(address)?.hostname.replace(/^\[|\]$/g, "") ?? "";
 }

@@ -19,7 +19,10 @@ export interface RestoredCluster {
 const FOUNDING = "SELECT idx FROM entries WHERE idx = 1 AND kind = ?";
 const CONFIGURATIONS = `SELECT ${ENTRY_COLUMNS} FROM entries WHERE kind = ? ORDER BY idx`;
 
-/** null: `restore` did not fill this storage for node `id`. Writes nothing. Throws `storage-damaged` and `storage-too-new`. */
+/**
+ * Reads the nodes of a restored cluster. Returns null if `restore` did not fill this storage for node `id`. Writes nothing.
+ * Throws `storage-damaged` and `storage-too-new`.
+ */
 export function readRestoredCluster(sql: SqlStorage, id: string): RestoredCluster | null {
   if (!existingTables(sql).has("meta")) return null;
   const meta = readMeta(sql);

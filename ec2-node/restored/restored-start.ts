@@ -12,9 +12,9 @@ import { readRestoredCluster } from "./restored-cluster.ts";
 
 const LOOKUP_WITHIN_MS = 3000;
 
-/** A restored directory was started as one of several. The message is for a caller of `startNode`. */
+/** Thrown when a restored directory is started as one of several nodes. The message is worded for a caller of `startNode`. */
 export class RestoredStartError extends RaftLiteError {
-  /** How the listed nodes that are no members become members. Empty: this node itself was to join. */
+  /** The settings with which the listed non-members can join. Empty if this node itself was started to join. */
   readonly joiners: readonly Joiner[];
 
   constructor(message: string, joiners: readonly Joiner[]) {
@@ -24,8 +24,9 @@ export class RestoredStartError extends RaftLiteError {
 }
 
 /**
- * Each restore makes a cluster of its own. So a restored directory must not serve where its settings say that it is one of several
- * nodes, until these have joined it. Call it before the node opens its log or a port. Throws `RestoredStartError`.
+ * Throws `RestoredStartError` if a restored directory is configured with peers that have not joined it. Each restore creates
+ * a separate cluster, so the node must not serve as if it were one of them. Must be called before the node opens its log or
+ * a port.
  */
 export async function checkRestoredStart(sql: SqlStorage, node: StartedNode): Promise<void> {
   const { id, peers, dataDirectory } = node;
@@ -82,7 +83,7 @@ async function resolvesToSelf({ id, address }: ListedPeer, node: StartedNode): P
     return { id, address: url.href };
   });
   const self = { ...node, host: bound[0] ?? node.host, interfaces: ownAddresses(), hasTls: !!node.tls };
-  // A name that also leads to other machines stands for other nodes.
+  // A name that also resolves to other machines is treated as another node's name.
   const others = withoutSelf(resolved, self).map((one) => hostOf(one.address));
   return (
     others.length < resolved.length && others.every((ip) => isLoopback(ip) || self.interfaces.includes(ip))

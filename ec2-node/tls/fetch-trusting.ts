@@ -3,8 +3,8 @@ import { readAll } from "../http/read-all.ts";
 import { sendRequest } from "./send-request.ts";
 
 /**
- * As `fetch`, which cannot be given CAs; undefined stands for Node's own. It follows no redirect. Unless `isStreamed`, it
- * reads the whole body first, and refuses a long one.
+ * Like `fetch`, but trusts the CAs in `ca`, or Node's own if `ca` is undefined. It follows no redirects. Unless
+ * `isStreamed`, it reads the whole body first, and rejects a long one.
  */
 export async function fetchTrusting(
   ca: string[] | undefined,

@@ -1,6 +1,6 @@
 const MIN_COUNT = 3;
 const MIN_SPAN_MS = 3000;
-/** A longer pause ends a series. */
+/** Aborted handshakes that are further apart than this do not count as one series. */
 const MAX_PAUSE_MS = 15_000;
 
 /**
@@ -8,7 +8,7 @@ const MAX_PAUSE_MS = 15_000;
  * and also when a busy machine answers too late. Only a refusal keeps recurring.
  */
 export class HangUps {
-  /** The series of each caller's address, ordered by its last hang-up. */
+  /** The current series of aborted handshakes for each remote address, ordered by the time of the last one. */
   readonly #series = new Map<string, { count: number; firstAt: number; lastAt: number }>();
 
   /** Records a hang-up. Returns whether the caller's series is long enough to be reported. */
@@ -24,7 +24,7 @@ export class HangUps {
     return count + 1 >= MIN_COUNT && now - firstAt >= MIN_SPAN_MS;
   }
 
-  /** A node at this address has completed its handshake. */
+  /** Resets the count for an address, as when a node there has completed a handshake. */
   forget(from: string): void {
     this.#series.delete(from);
   }

@@ -16,14 +16,14 @@ export interface Identity {
   readonly pem: { readonly cert: string; readonly key: string; readonly ca?: string[] };
   /** The earliest expiry of the certificate and its signers, in milliseconds since 1970. */
   readonly endsAt: number;
-  /** Why nodes with the same CA file will refuse this one; null: no reason is known. */
+  /** Why nodes with the same CA file will reject this certificate, or null if no problem is known. */
   readonly flaw: string | null;
 }
 
 /** RFC 5280, 4.2.1.12: serverAuth and clientAuth. */
 export const NODE_USAGES: readonly string[] = ["1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2"];
 
-/** Throws `bad-tls-file`. */
+/** Reads the certificate, key and CA files. Throws `bad-tls-file`. */
 export function readTlsFiles({ certFile, keyFile, caFile }: TlsSettings): TlsFiles {
   return {
     cert: readPem("--tls-cert", certFile),
@@ -32,7 +32,7 @@ export function readTlsFiles({ certFile, keyFile, caFile }: TlsSettings): TlsFil
   };
 }
 
-/** Throws `bad-tls-file`. */
+/** Parses and validates the TLS files. Throws `bad-tls-file`. */
 export function identityOf(files: TlsFiles): Identity {
   const chain = certificatesOf(files.cert);
   const own = chain[0]!;

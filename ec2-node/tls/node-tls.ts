@@ -5,11 +5,11 @@ import type { Identity } from "./identity.ts";
 import { identityOf, readTlsFiles, withdrawsTrust } from "./identity.ts";
 import type { TlsSettings } from "./settings.ts";
 
-/** The files are read, not watched: a watch misses files that are replaced through a link. */
+/** How often the TLS files are polled. A file watcher would miss files that are replaced through a link. */
 const READ_EVERY_MS = 1000;
 const WARN_EVERY_MS = 24 * 3_600_000;
 
-/** A node's newest good certificate, key and CAs. It outlives the starts of a node whose disk is full. */
+/** Holds a node's newest valid certificate, key and CAs. It is kept across the node's restarts after a full disk. */
 export class NodeTls {
   readonly isOptional: boolean;
   /**
@@ -26,7 +26,7 @@ export class NodeTls {
   #reportedProblem = "";
   #warnedAt = 0;
 
-  /** Throws `bad-tls-file`. */
+  /** Loads the TLS files, and starts polling them for changes. Throws `bad-tls-file`. */
   constructor(settings: TlsSettings, report: (trace: NodeTrace) => void) {
     this.#settings = settings;
     this.#report = report;
@@ -55,7 +55,7 @@ export class NodeTls {
     clearInterval(this.#timer);
   }
 
-  /** Reads the files now, as it is done every second. */
+  /** Reloads the TLS files now. A timer also does so every second. */
   reread(): void {
     try {
       const files = readTlsFiles(this.#settings);

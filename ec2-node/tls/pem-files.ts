@@ -14,7 +14,7 @@ export function badFile({ name }: Pick<PemFile, "name">, problem: string): RaftL
   return new RaftLiteError("bad-tls-file", `${name} ${problem}`);
 }
 
-/** Throws `bad-tls-file`, as the other functions here do. No error shows the content. */
+/** Reads a PEM file. Throws `bad-tls-file`, like the other functions here. No error message includes the file's content. */
 export function readPem(flag: string, path: string): PemFile {
   if (path.includes("-----BEGIN")) throw badFile({ name: flag }, "takes the path of a file, not its text");
   const name = `${flag} ${path}`;
@@ -45,7 +45,7 @@ function blocksOf(file: PemFile, label: "CERTIFICATE" | "PRIVATE KEY"): string[]
   throw badFile(file, `holds no ${label.toLowerCase()}, but: ${other}`);
 }
 
-/** At least one, in the order of the file. */
+/** Returns the file's certificates in order. There is always at least one. */
 export function certificatesOf(file: PemFile): X509Certificate[] {
   return blocksOf(file, "CERTIFICATE").map((block, at) => {
     try {
@@ -72,7 +72,7 @@ export function keyText(key: KeyObject): string {
   return String(key.export({ type: "pkcs8", format: "pem" }));
 }
 
-/** Milliseconds since 1970. */
+/** Returns the certificate's expiry time, in milliseconds since 1970. */
 export function endOf(certificate: X509Certificate): number {
   return certificate.validToDate.getTime();
 }

@@ -3,7 +3,10 @@ export interface TlsSettings {
   /** The node's certificate, then any intermediate ones. */
   readonly certFile: string;
   readonly keyFile: string;
-  /** Nodes must show each other a certificate of one of these CAs. Default: callers show none, and Node's own CAs count. */
+  /**
+   * Nodes must present each other a certificate from one of these CAs. By default no client certificate is required, and
+   * Node's own CAs are trusted.
+   */
   readonly caFile?: string | undefined;
   /** While a cluster changes to TLS: plain HTTP is served too, and spoken to peers that have no TLS yet. */
   readonly optional?: boolean | undefined;

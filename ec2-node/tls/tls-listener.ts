@@ -21,12 +21,12 @@ interface Arrival {
   readonly admit: (socket: Socket) => void;
 }
 
-/** TLS on one port: makes the handshakes, and knows which callers have proven that they are nodes. */
+/** Terminates TLS on one port, and tracks which connections have authenticated as nodes. */
 export class TlsListener {
   readonly #tls: NodeTls;
   readonly #asksForCertificates: boolean;
   #server: Server;
-  /** Connections before the end of their handshake, by `endsOf`. */
+  /** The connections whose handshake is in progress, keyed by `endsOf`. */
   readonly #arrivals = new Map<string, Arrival>();
   readonly #proven = new Set<Socket>();
   readonly #hangUps = new HangUps();
@@ -41,7 +41,7 @@ export class TlsListener {
     tls.onRenewed.add(this.#renew);
   }
 
-  /** Calls `serve` with the decrypted connection, or with this one if it is plain: see `refusalOf`. */
+  /** Calls `serve` with the decrypted connection, or with `socket` itself if the client uses no TLS (see `refusalOf`). */
   take(socket: Socket, serve: (socket: Socket) => void): void {
     const ends = endsOf(socket);
     const from = socket.remoteAddress ?? "";
@@ -58,7 +58,7 @@ export class TlsListener {
       serve(ready);
     };
     this.#arrivals.set(ends, { socket, admit });
-    // Until it is served, a connection ends as soon as its caller has ended it.
+    // Until a connection is passed to `serve`, it closes as soon as the client ends its side.
     socket.allowHalfOpen = false;
     socket.on("error", drop);
     socket.once("close", () => {
@@ -92,7 +92,7 @@ export class TlsListener {
     return httpError(400, TLS_REQUIRED, message, { outcome: "none" });
   }
 
-  /** Why this caller may not use the nodes' routes; null when it may. */
+  /** Returns why this connection may not use the Raft routes, or null if it may. */
   peerRefusal(socket: Socket | undefined): RaftLiteError | null {
     if (socket !== undefined && this.mayBePeer(socket)) return null;
     const problem = (socket && this.#problems.get(socket)) ?? NO_CERTIFICATE;
@@ -126,7 +126,7 @@ export class TlsListener {
 
   #newServer(): Server {
     const { identity } = this.#tls;
-    // Clients need no certificate, so the handshake succeeds without one, and the nodes' routes refuse.
+    // Clients need no certificate, so the handshake succeeds without one. The Raft routes reject such connections later.
     const options = { ...identity.pem, requestCert: this.#asksForCertificates, rejectUnauthorized: false };
     const server = createServer(options, (socket) => {
       socket.on("error", () => socket.destroy());
@@ -140,7 +140,7 @@ export class TlsListener {
       arrival.admit(socket);
     });
     return server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {
-      // The caller has sent an alert, or something that is no TLS.
+      // The remote side has sent a TLS alert, or data that is not TLS.
       if (error.code?.startsWith("ERR_SSL_")) this.#hasSslError = true;
       socket.destroy();
     });
@@ -165,7 +165,7 @@ export class TlsListener {
   }
 }
 
-/** The same text for a TCP connection and for the TLS connection on it. */
+/** Returns a key that is the same for a TCP connection and for the TLS connection on top of it. */
 function endsOf({ localAddress, remoteAddress, remotePort }: Socket): string {
   return `${localAddress} ${remoteAddress} ${remotePort}`;
 }

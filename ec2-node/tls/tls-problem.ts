@@ -1,6 +1,6 @@
 import { fieldsOf } from "../../shared/util/json.ts";
 
-/** The code of the answer to plain HTTP at a port with TLS. */
+/** The error code for a plain HTTP request to a TLS port. */
 export const TLS_REQUIRED = "tls-required";
 
 const UNTRUSTED = /SELF_SIGNED|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^CERT_(SIGNATURE_FAILURE|UNTRUSTED)$/;

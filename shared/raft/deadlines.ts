@@ -32,7 +32,7 @@ function promisedDeadline(core: Core): number {
 export function onDeadline(core: Core): void {
   const { state, settings } = core;
   if (giveUpIfDue(core)) return;
-  // The request to become quiet is a heartbeat that comes early.
+  // The leader sends its request to become quiet in a heartbeat, so the next heartbeat is due now.
   if (state.role.type === "leader" && quiescenceAt(core, state.role) <= state.now)
     state.role.heartbeatDeadline = Math.min(state.role.heartbeatDeadline, state.now);
   const lateMs = state.now - promisedDeadline(core);

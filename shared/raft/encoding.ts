@@ -40,7 +40,7 @@ export function encodeState(state: RaftState): string {
   });
 }
 
-/** 53 bits by two rounds of FNV-1a over UTF-16 code units with different offsets. */
+/** Returns a 53-bit hash, from two FNV-1a rounds with different offsets over the UTF-16 code units. */
 export function hashText(text: string): number {
   let low = 0x811c9dc5;
   let high = 0x9747b28c;

@@ -8,30 +8,30 @@ import type { LogIndex, NodeId, ReadIndexRequest, RequestVote } from "./types.ts
  * A hibernating cluster (`RaftSettings.hibernates`) loses its members' memory whenever it is quiet, so a restart is the
  * normal way to wake. Each member stores the leader of its term, and that leader resumes the term without an election.
  *
- * A term has one leader, and Raft needs no more of it than that it never gives one index two entries, and forgets none
- * that it has sent. The paper gets this by ending a term with its leader's memory. Here it follows from these rules:
+ * Raft requires only that a term's single leader never creates two entries for one index, and never forgets an entry that it
+ * has sent. The paper ensures this by ending the leadership at a restart. Here it follows from these rules:
  *
- * 1. A leader stores that it leads with the first entry of its term. Its vote for itself does not prove that it won.
- * 2. It sends, names and counts only entries that are durable here. That also holds for a replaced instance that still
+ * 1. A leader persists its leadership with the first entry of its term. Its vote for itself does not prove that it won.
+ * 2. It sends, refers to and counts only locally durable entries. That also holds for a replaced instance that still
  *    runs, because the host lets such an instance write nothing and gives it no new requests.
- * 3. A resumed leader knows nothing of its followers. It would take one that was away for one that lost data otherwise.
+ * 3. A resumed leader assumes nothing about its followers' logs, or it would mistake a lagging follower for data loss.
  * 4. It serves reads and runs timers only when its whole log is committed. The stored commit index may be old.
  * 5. Each start has its own range of rounds, so a late response to an earlier start confirms no read.
  *
- * Storage that was set back breaks the first premise. Members detect that (node/peers/identity/divergence-detector.ts).
+ * Storage that was rolled back breaks the requirement. Members detect that (node/peers/identity/divergence-detector.ts).
  */
 
 /** What a node has stored about the leader of its term. */
 export interface StoredLeader {
   readonly id: NodeId;
-  /** How often the node has started since it stored this, the present start included. */
+  /** How many times the node has started since it stored the leader, including the current start. */
   readonly starts: number;
 }
 
 export const roundsPerStart = 2 ** 30;
 /** After this many starts the leader needs a new term, so that round numbers stay below 2^53. */
 const maxStarts = 2 ** 22;
-/** Far more rounds than fit between two heartbeats. */
+/** The safety margin at the end of a start's range of rounds. It is far more than can be used between two heartbeats. */
 const spareRounds = 2 ** 20;
 
 /** A member without a leader and without clients becomes quiet after this time. */
@@ -43,7 +43,7 @@ export function mayResume(core: Core, { id, starts }: StoredLeader): boolean {
   return state.commitIndex > 0 && lastTerm(state.log) === state.term && isPromotable(core);
 }
 
-/** Whether the leader must give up its term, because its rounds approach those of its next start. */
+/** Whether the leader must step down, because its round numbers approach the range reserved for its next start. */
 export function hasUsedUpRounds({ settings }: Core, leader: LeaderState): boolean {
   return settings.hibernates === true && leader.round % roundsPerStart >= roundsPerStart - spareRounds;
 }
@@ -78,13 +78,16 @@ export function confirmsLeader(
 
 // ---- without a leader ----
 
-/** Called after the events of each turn. */
+/** Updates the time at which a node without a leader gives up and becomes quiet. Called after the events of each turn. */
 export function trackLeaderless({ settings, state }: Core): void {
   if (!settings.hibernates || state.leader !== null) state.giveUpAt = Number.POSITIVE_INFINITY;
   else if (!state.quiet) state.giveUpAt = Math.min(state.giveUpAt, state.now + leaderlessMs);
 }
 
-/** A member that has found no leader becomes quiet. The next client, or the leader's call, wakes it. */
+/**
+ * Makes a member quiet if it has found no leader in time, and returns whether it did. A client's request or the leader's RPC
+ * wakes it.
+ */
 export function giveUpIfDue(core: Core): boolean {
   const { state } = core;
   if (state.quiet || state.leader !== null || state.now < state.giveUpAt) return false;

@@ -27,7 +27,7 @@ import type { ChangeRefusal, Configuration, Learner, Member, NodeId } from "./ty
 /** A member that has not answered for this many election timeouts counts as away. */
 const AWAY_TIMEOUTS = 5;
 
-/** Adds a learner. null: the node is already a learner or a voter. */
+/** Adds a learner. Returns why that is not possible, or null if the node was added or is already a member. */
 export function addLearner(core: Core, learner: Learner): ChangeRefusal | null {
   const configuration = configurationFor(core);
   if (typeof configuration === "string") return configuration;
@@ -40,7 +40,7 @@ export function addLearner(core: Core, learner: Learner): ChangeRefusal | null {
   return null;
 }
 
-/** Removes a voter or a learner. null: the configuration has no such node. */
+/** Removes a voter or a learner. Returns why that is not possible, or null if the node was removed or is not a member. */
 export function removeNode(core: Core, id: NodeId): ChangeRefusal | null {
   const configuration = configurationFor(core);
   if (typeof configuration === "string") return configuration;
@@ -48,7 +48,10 @@ export function removeNode(core: Core, id: NodeId): ChangeRefusal | null {
   return remove(core, core.state.role as LeaderState, configuration, id);
 }
 
-/** Stores another address of a voter or a learner. null: the configuration has that address, or no such member. */
+/**
+ * Changes a member's stored address. Returns why that is not possible, or null if it is done, unchanged, or there is no such
+ * member.
+ */
 export function setAddress(core: Core, id: NodeId, address: string): ChangeRefusal | null {
   const configuration = configurationFor(core);
   if (typeof configuration === "string") return configuration;
@@ -119,8 +122,8 @@ function rollCall(core: Core, leader: LeaderState, left: readonly Member[]): Cha
   const { round } = leader.rollCall;
   const hasAnswered = (id: NodeId) => leader.progress.some((one) => one.id === id && one.ackedRound >= round);
   if (isMajority(hasAnswered)) return null;
-  // A hibernating cluster stays awake during the check. Each wake restarts the wait for a silent voter, so it would
-  // never end.
+  // Keep a hibernating cluster awake during the check. Each wake restarts the wait for a silent voter, so the check would
+  // otherwise never end.
   if (core.settings.hibernates) recordActivity(core);
   return "busy";
 }

@@ -110,7 +110,10 @@ export function windowIsOpen(
   return bytes < share * limits.maxInflightBytes;
 }
 
-/** Entries up to `last` were sent. `bytes` undefined: their size is not known, and such messages go one at a time. */
+/**
+ * Records that entries up to `last` were sent. `bytes` is undefined if their size is unknown. Such messages are sent one at
+ * a time.
+ */
 export function recordSent(progress: Progress, last: LogIndex, bytes: number | undefined, now: number): void {
   if (progress.inflight.length === 0 && !progress.paused) progress.movedAt = now;
   if (progress.state === "probe" || bytes === undefined) {
@@ -122,8 +125,8 @@ export function recordSent(progress: Progress, last: LogIndex, bytes: number | u
 }
 
 /**
- * The follower has acknowledged the log up to `matchIndex`. Returns whether that is new to the leader. `maxBytes`: the
- * largest message on a fast link.
+ * Records that the follower has acknowledged the log up to `matchIndex`. Returns whether that is new to the leader.
+ * `maxBytes`: the largest message on a fast link.
  */
 export function recordAcknowledged(
   progress: Progress,
@@ -154,7 +157,7 @@ export function recordAcknowledged(
   return advanced;
 }
 
-/** The follower must learn without delay when the log is committed up to `index`. */
+/** Records that the follower must learn without delay when the log is committed up to `index`. */
 export function recordAwaited(progress: readonly Progress[], follower: NodeId, index: LogIndex): void {
   for (const one of progress) {
     if (one.id === follower) one.awaitedCommit = Math.max(one.awaitedCommit, index);
@@ -162,8 +165,8 @@ export function recordAwaited(progress: readonly Progress[], follower: NodeId, i
 }
 
 /**
- * The follower refused a message whose previous index was `rejected`. `hint`: the last index where the logs may agree.
- * Returns false for an outdated refusal, which changes nothing.
+ * Records that the follower refused a message whose previous index was `rejected`. `hint`: the last index where the logs may
+ * agree. Returns false for an outdated refusal, which changes nothing.
  */
 export function recordRejected(progress: Progress, rejected: LogIndex, hint: LogIndex): boolean {
   if (rejected <= progress.matchIndex) return false;

@@ -68,8 +68,8 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
 }
 
 /**
- * When the leader of a hibernating cluster asks its followers to become quiet. It does not wait for its next heartbeat,
- * because the time awake is billed. Infinity: something else must happen first.
+ * Returns when the leader of a hibernating cluster asks its followers to become quiet, or Infinity if it cannot ask yet. It
+ * does not wait for its next heartbeat, because the time awake is billed.
  */
 export function quiescenceAt(core: Core, leader: LeaderState): number {
   const { settings, state } = core;
@@ -102,7 +102,7 @@ function areSettled(core: Core, leader: LeaderState): boolean {
       (state === "replicate" &&
         matchIndex === commitIndex &&
         contactAt > since &&
-        // In a hibernating cluster the request itself brings the commit index, which saves a round trip.
+        // In a hibernating cluster the request to become quiet carries the commit index, which saves a round trip.
         (sentCommit === commitIndex || core.settings.hibernates)),
   );
 }
@@ -224,7 +224,7 @@ function askLeader(core: Core, leader: NodeId): void {
   });
 }
 
-/** The leader that this node asked cannot be reached, or says that it leads no more. */
+/** Called when the probed leader is unreachable, or responds that it is no longer the leader. */
 export function onLeaderAbsent(core: Core, peer: NodeId): void {
   const { state } = core;
   if (state.leader === peer && (state.now < state.leaderAskedUntil || distrustsLeader(core)))

@@ -56,7 +56,10 @@ export function registerWaitingReads(core: Core): void {
   answerConfirmedReads(core);
 }
 
-/** All reads of one turn share a round. Its messages leave when the turn's work is taken. */
+/**
+ * Assigns a read its index and the heartbeat round that confirms it. All reads of one turn share a round, which `takeWork`
+ * sends.
+ */
 function startConfirmation(core: Core, leader: LeaderState, read: PendingRead): void {
   if (!leader.roundOpen && !read.isConfirmed) {
     leader.round++;

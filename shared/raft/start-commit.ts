@@ -4,7 +4,7 @@ import type { Configuration, LogIndex } from "./types.ts";
 interface StoredLog {
   readonly clusterId: string | null;
   readonly applied: LogIndex;
-  /** At least 1 if the log is bound to a cluster, or holds a client's entry. */
+  /** The highest index that the storage takes as committed. At least 1 if the log has a cluster id or a client's entry. */
   readonly knownCommitted: LogIndex;
   readonly configurations: readonly { readonly configuration: Configuration }[];
 }

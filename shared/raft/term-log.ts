@@ -25,7 +25,7 @@ export function createTermLog(runs: readonly TermRun[], start: LogIndex, lastInd
   return { runs: [...runs], start, lastIndex, durableIndex, sizesFirst: lastIndex + 1, sizes: [] };
 }
 
-/** 0 before the first entry; undefined past the last one. */
+/** Returns the term of the entry at `index`: 0 for index 0, and undefined past the last entry. */
 export function termAt(log: Pick<TermLog, "runs" | "lastIndex">, index: LogIndex): Term | undefined {
   if (index === 0) return 0;
   if (index < 0 || index > log.lastIndex) return undefined;
@@ -36,7 +36,7 @@ export function lastTerm(log: TermLog): Term {
   return log.runs.at(-1)?.term ?? 0;
 }
 
-/** Paper 5.4.1: the later last term wins; within one term the longer log. */
+/** Whether the other log is at least as up to date as this one (paper 5.4.1): the later last term wins, then the longer log. */
 export function isUpToDate(log: TermLog, otherLastTerm: Term, otherLastIndex: LogIndex): boolean {
   const own = lastTerm(log);
   return otherLastTerm > own || (otherLastTerm === own && otherLastIndex >= log.lastIndex);
@@ -98,7 +98,7 @@ export function bytesOf(log: TermLog, range: EntryRange): number | undefined {
 function runAt(log: Pick<TermLog, "runs">, index: LogIndex): number {
   let low = 0;
   let high = log.runs.length - 1;
-  // Nearly all calls are about the newest run.
+  // Fast path: nearly all lookups are for the newest term.
   if (high >= 0 && (log.runs[high] as TermRun).first <= index) return high;
   while (low <= high) {
     const middle = (low + high) >> 1;

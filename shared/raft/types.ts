@@ -26,7 +26,10 @@ export interface Learner extends Member {
   readonly stays?: true;
 }
 
-/** A listed voter that has not been identified yet. It never votes, and counts until the cluster is founded. */
+/**
+ * A listed voter that has not been identified yet. It never votes, but counts towards the quorum size until the first entry
+ * is committed.
+ */
 export interface OpenSlot {
   readonly id: null;
   readonly address: string;
@@ -119,7 +122,7 @@ interface AppendEntriesHeader extends Envelope {
   readonly snapshot?: true;
 }
 
-/** Paper 5.3, as a follower receives it: with the entries. */
+/** AppendEntries (paper 5.3) as a follower receives it, with the entries. */
 export interface AppendEntries extends AppendEntriesHeader {
   readonly entries: readonly Entry[];
   /** The leader's commit index one election timeout ago. The node loop adds and reads it, for health checks alone. */
@@ -131,7 +134,7 @@ export interface AppendEntries extends AppendEntriesHeader {
   readonly differsAt?: LogIndex;
 }
 
-/** Paper 5.3, as the leader's core emits it: with a range, which the node loop replaces with the entries at once. */
+/** AppendEntries as the leader's core emits it, with an index range. The node loop replaces the range with the entries at once. */
 export interface AppendEntriesRange extends AppendEntriesHeader {
   readonly range: EntryRange;
   /** The core does not know the sizes of these entries, so the loop may send a shorter, non-empty prefix of the range. */
@@ -171,7 +174,7 @@ export interface ReadIndexRequest extends Envelope {
 export interface ReadIndexResponse extends Envelope {
   readonly type: "ReadIndexResponse";
   readonly readId: number;
-  /** null: the receiver of the request is not the leader. The follower asks another node. */
+  /** The read index, or null if the responder is not the leader. The follower then asks another node. */
   readonly readIndex: LogIndex | null;
 }
 
@@ -197,7 +200,7 @@ export type RaftEvent =
   | { readonly type: "message"; readonly message: Message }
   /** `Work.deadline` has been reached. Early or repeated events of this type do nothing. */
   | { readonly type: "deadline" }
-  /** `awaitedBy`: the follower whose client waits for these entries. */
+  /** Proposes entries. `awaitedBy` is the follower whose client waits for them. */
   | { readonly type: "propose"; readonly proposals: readonly Proposal[]; readonly awaitedBy?: NodeId }
   /** Appends an empty entry. It is refused like a proposal. */
   | { readonly type: "noop" }
@@ -219,7 +222,7 @@ export type RaftEvent =
   | { readonly type: "remove"; readonly id: NodeId }
   /** Stores the address at which a voter or a learner has answered. Leader only. */
   | { readonly type: "address"; readonly id: NodeId; readonly address: string }
-  /** `knownBy`: the members that understand `level`, this node included. Leader only. */
+  /** Raises the cluster's level if enough members support it. `knownBy` lists those members, including this node. Leader only. */
   | { readonly type: "level"; readonly level: number; readonly knownBy: readonly NodeId[] }
   /** A client needs the next level, so the leader raises it without waiting for open slots. Leader only. */
   | { readonly type: "level-needed" }
@@ -235,14 +238,14 @@ export type RaftEvent =
   | { readonly type: "withdraw" }
   /** The connection with the current leader closed, and a new one was refused. */
   | { readonly type: "peer-lost"; readonly peer: NodeId }
-  /** A call to this peer failed, so its messages may not have arrived. */
+  /** An RPC to this peer failed, so its messages may not have arrived. */
   | { readonly type: "unreachable"; readonly peer: NodeId }
-  /** A call with entries to this peer is in flight, so they do not count as lost yet. */
+  /** An RPC with entries to this peer is in flight, so the entries do not count as lost yet. */
   | { readonly type: "sending"; readonly peer: NodeId }
   /** A write has been pending for longer than the minimum election timeout. */
   | { readonly type: "storage-stalled" };
 
-/** `founding`: the cluster's first entry is not committed yet. */
+/** Why a proposal is rejected. `founding` means that the cluster's first entry is not committed yet. */
 export type ProposeRefusal = "not-leader" | "founding" | "transferring" | "overloaded" | "stalled";
 
 /**
@@ -266,9 +269,9 @@ export interface Persist {
   readonly number: number;
   /** Present when term or vote changed. */
   readonly hardState?: HardState;
-  /** In a hibernating cluster, once in a term: its leader. It must be written atomically with the entries. */
+  /** The term's leader. Set once per term, and only in a hibernating cluster. It must be written atomically with the entries. */
   readonly leader?: NodeId;
-  /** Consecutive. They replace all entries of the log from the index of the first one on. */
+  /** Consecutive entries to write. They replace all log entries from the first one's index on. */
   readonly entries: readonly Entry[];
 }
 
@@ -328,16 +331,16 @@ export type RaftTrace =
 
 export interface ReadOutcome {
   readonly readId: number;
-  /** null: refused. There is no leader, or it lost leadership before a majority confirmed the read. */
+  /** The read index, or null if there is no leader or it lost leadership before a majority confirmed the read. */
   readonly readIndex: LogIndex | null;
 }
 
 /** Everything that the core asks for after the events since the last call of `takeWork`. */
 export interface Work {
-  /** May be sent at once, in parallel with the write. */
+  /** Messages that may be sent at once, in parallel with the write. */
   readonly send: readonly OutgoingMessage[];
   readonly persist: Persist | null;
-  /** May be sent only when every `persist` so far, this one included, is durable. */
+  /** Messages that may be sent only when every `persist` so far, this one included, is durable. */
   readonly sendAfter: readonly OutgoingMessage[];
   /** The entries that are newly committed, to apply in order. null: there are none. */
   readonly commit: EntryRange | null;
@@ -373,7 +376,7 @@ export interface RaftView {
     readonly state: "probe" | "replicate";
     /** Milliseconds since the last answer. null: none in this term. */
     readonly contactMs: number | null;
-    /** It refused entries that it had acknowledged. It does not count until it has them again. */
+    /** The follower has rejected entries that it had acknowledged. It does not count towards a quorum until it has them again. */
     readonly lostEntries: boolean;
   }[];
 }

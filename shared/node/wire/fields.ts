@@ -4,7 +4,7 @@ import { jsonFault } from "../../util/json-fault.ts";
 
 const MAX_NAME_LENGTH = 256;
 
-/** Reads the fields of a message that came from outside; every refusal names the field and what it should be. */
+/** Validates and reads the fields of an untrusted message. Every error names the field and the expected value. */
 export class MessageFields {
   readonly #values: Readonly<Record<string, unknown>>;
   readonly #where: string;
@@ -22,7 +22,7 @@ export class MessageFields {
     return new MessageFields(value as Record<string, unknown>, where);
   }
 
-  /** The same object with one field set. */
+  /** Returns a copy with one field set. */
   with(name: string, value: unknown): MessageFields {
     return new MessageFields({ ...this.#values, [name]: value }, this.#where);
   }
@@ -62,7 +62,7 @@ export class MessageFields {
     return value;
   }
 
-  /** A name or an address, which errors and log lines repeat. All of ours are much shorter than the limit. */
+  /** Reads a name or an address. Its length is limited because errors and log lines quote it. Real names are much shorter. */
   name(name: string): string {
     const text = this.text(name);
     if (text.length > MAX_NAME_LENGTH)
@@ -111,7 +111,7 @@ export function badMessage(message: string): RaftLiteError {
   return new RaftLiteError("bad-message", message, { status: 400 });
 }
 
-/** A JSON object; anything else is a RaftLiteError `bad-message`, 400. */
+/** Parses a JSON object. Throws `bad-message` (400) for anything else. */
 export function parseObject(text: string): MessageFields {
   const value = parseJson(text);
   if (value === undefined) throw badMessage(`the body is not JSON: ${jsonFault(text).message}`);

@@ -7,9 +7,9 @@ import type { PackedReader, PackedWriter } from "./packed.ts";
 import { decodeEntries, decodePayload, packEntries, unpackEntries } from "./wire-entry.ts";
 
 /**
- * The form of every message: its fields, in the order in which they are packed. Reading JSON, packing and unpacking
- * follow from it. A packed form never changes, because nodes of earlier releases read it: a new field goes behind the last
- * one, if that is always there, or into a new kind.
+ * The schema of every message: its fields, in the order of the binary (packed) encoding. JSON decoding, packing and
+ * unpacking are derived from it. A packed form never changes, because earlier releases read it. A new field goes after the
+ * last field, if that field is always present, or into a new message kind.
  */
 
 /** A message of any type, while it is read or packed. */
@@ -31,12 +31,12 @@ interface MessagePart {
   readonly unpack: (reader: PackedReader, draft: Draft) => void;
 }
 
-/** A message must not bring a term near 2^53, where counting ends. Elections, at one term each, never reach this. */
+/** The highest accepted term, well below 2^53, where integers lose precision. Real elections never reach it. */
 const MAX_TERM = 2 ** 48;
-/** A longer interval would keep the followers from ever electing another leader. */
+/** The longest accepted heartbeat interval. A longer interval would keep the followers from ever electing another leader. */
 const MAX_HEARTBEAT_MS = 60_000;
 
-/** A whole number from 0. `absent`: its value where JSON leaves it out, or the name of the field that has that value. */
+/** A non-negative integer field. `absent` is its default in JSON, or the name of the field that supplies the default. */
 function count(name: string, absent?: number | string): MessagePart {
   return {
     read: (fields, draft) => {
@@ -78,8 +78,8 @@ function sender(name: string): MessagePart {
 }
 
 /**
- * Yes or no: together they are one packed byte, the first its lowest bit. `must`: JSON has to say it; `may`: it is false
- * where JSON does not; `only`: the field is there only when it is true.
+ * A boolean field. A message's flags are packed into one byte, starting at the lowest bit. `must`: required in JSON. `may`:
+ * defaults to false. `only`: the field is present only when it is true.
  */
 type MessageFlag = readonly [presence: "must" | "may" | "only", name: string];
 
@@ -123,13 +123,13 @@ function last(name: string, kind: "name" | "count"): MessagePart {
   };
 }
 
-/** The end of a packed message, as `last`. It has as many of its numbers as are known. */
+/** An optional fingerprint at the end of a packed message, like `last`. Only its known fields are written. */
 const fingerprint: MessagePart = {
   read: (fields, draft) => {
     if (fields.has("fingerprint")) draft.fingerprint = readFingerprint(fields.object("fingerprint"));
   },
   pack: ({ type, pastCommit, fingerprint: given }, writer) => {
-    // A reader would take its first number for the missing field before it.
+    // Without `pastCommit` the fingerprint is omitted, because a reader would mistake its first number for that field.
     if (given === undefined || (type === "AppendEntries" && pastCommit === undefined)) return;
     writer.number(given.index);
     writer.number(given.term);
@@ -153,7 +153,7 @@ const HAS_CLUSTER = 0x1;
 const QUIESCE = 0x2;
 const SNAPSHOT = 0x4;
 
-/** One byte that says which of the three are there, and the cluster's id after it. */
+/** One byte with flags for `logClusterId`, `quiesce` and `snapshot`, followed by the cluster id if there is one. */
 const clusterAndRequests: MessagePart = {
   read: (fields, draft) => {
     if (fields.has("logClusterId")) draft.logClusterId = fields.text("logClusterId");
@@ -210,7 +210,7 @@ const bytes: MessagePart = {
   },
 };
 
-/** Items that are read in their own way. */
+/** A list field whose items have their own functions for reading, packing and unpacking. */
 function listOf<Item>(
   name: string,
   read: (value: unknown, position: number) => Item | null,
@@ -272,7 +272,7 @@ const results = listOf<ForwardResult>(
       return { sequence, outcome, index: fields.count("index"), term: fields.count("term") };
     if (outcome === "applied") return { sequence, outcome };
     if (outcome === "refused") return { sequence, outcome, reason: fields.textOr("reason", "not-leader") };
-    // An outcome that this release does not know says nothing: the command may be in a log.
+    // An unknown outcome is ignored and not treated as a rejection, because the command may be in a log.
     return null;
   },
   (result, writer) => {
@@ -290,19 +290,19 @@ const results = listOf<ForwardResult>(
     const outcome = OUTCOMES[reader.byte()];
     if (outcome === "appended") return { sequence, outcome, index: reader.count(), term: reader.count() };
     if (outcome === "applied") return { sequence, outcome };
-    // How long it is, and so where the next one begins, is not known either.
+    // An unknown outcome cannot be skipped in the packed form, because its length is unknown too.
     if (outcome === undefined) throw badMessage(`result ${sequence} has an outcome that is not known here`);
     return { sequence, outcome, reason: reader.text() };
   },
 );
 
 interface PackedForm {
-  /** The byte before the message. */
+  /** The byte that precedes the message and identifies its type. */
   readonly kind: number;
   readonly parts: readonly MessagePart[];
 }
 
-/** Messages that carry commands, or come with every group of them. */
+/** The messages with a binary encoding: those that carry commands or accompany every batch of commands. */
 const PACKED_FORMS: Readonly<Record<string, PackedForm>> = {
   AppendEntries: {
     kind: 1,
@@ -363,7 +363,7 @@ function field(name: string, kind: "nameOrNull" | "countOrNull" | "texts"): Pick
   };
 }
 
-/** The others travel as JSON in packed exchanges too. */
+/** The remaining messages, which are encoded as JSON even inside a packed exchange. */
 const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[] | undefined } = {
   RequestVote: [
     term,
@@ -376,7 +376,7 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
   RequestVoteResponse: [
     term,
     flags(["must", "voteGranted"], ["may", "preVote"]),
-    // The term that was asked about, which the first release does not say.
+    // The term of the vote request. Release 0.1 does not send it.
     count("requestTerm", "term"),
   ],
   TimeoutNow: [term],
@@ -396,7 +396,7 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
   LogsDiffer: [term, count("index"), fingerprint],
 };
 
-/** null for a type of message that this version does not know. */
+/** Decodes a JSON message. Returns null if this release does not know its type. */
 export function decodeMessage(fields: MessageFields, from: NodeId, to: NodeId): NodeMessage | null {
   const type = fields.text("type");
   const form = own(PACKED_FORMS, type)?.parts ?? own(JSON_FORMS, type);
@@ -410,11 +410,11 @@ function own<Form>(forms: { readonly [type: string]: Form | undefined }, type: s
   return Object.hasOwn(forms, type) ? forms[type] : undefined;
 }
 
-/** Whether the message has a packed form; it is written then. */
+/** Writes the message in its packed form. Returns false, and writes nothing, if it has no packed form. */
 export function packMessage(message: NodeMessage, writer: PackedWriter): boolean {
   const form = PACKED_FORMS[message.type];
   if (form === undefined) return false;
-  // The packed form has no place for a call.
+  // The packed form has no field for a command's call id.
   if (message.type === "Forward" && message.commands.some(({ call }) => call !== undefined)) return false;
   writer.byte(form.kind);
   writer.section(() => {
@@ -427,7 +427,7 @@ const FORMS_BY_KIND = new Map(
   Object.entries(PACKED_FORMS).map(([type, form]) => [form.kind, { type, ...form }]),
 );
 
-/** null for a kind of message that this version does not know. */
+/** Decodes a packed message. Returns null if this release does not know its kind. */
 export function unpackMessage(
   kind: number,
   reader: PackedReader,

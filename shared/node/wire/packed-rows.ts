@@ -33,13 +33,13 @@ function writeValue(writer: PackedWriter, value: SqlBinding): void {
   }
 }
 
-/** Throws `bad-message`. */
+/** Reads the rows that `writeRows` wrote. Throws `bad-message`. */
 export function readRows(reader: PackedReader, isTagged: boolean): TableRows {
   const table = reader.text();
   const columns = reader.list(() => reader.text());
   // Rows without columns take no bytes, so a false number of them would fill the memory.
   if (columns.length === 0) throw badMessage("it has a table without columns");
-  // The numbers in the tables of the node and of the store are whole ones from 0.
+  // The built-in tables of the node and the store contain no numbers other than non-negative integers.
   const hasCounts = !isTagged && isBuiltIn(table);
   const rows = reader.list(() => columns.map(() => readValue(reader, hasCounts)));
   return { table, columns, rows, ...(isTagged && { isTagged }) };
@@ -59,7 +59,7 @@ function bytesOf(value: ArrayBuffer | ArrayBufferView): Uint8Array {
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
 }
 
-/** Rows as bytes that stand by themselves. */
+/** Encodes rows as a self-contained byte array. */
 export function encodeRows(rows: TableRows): Uint8Array {
   const writer = new PackedWriter(64 << 10);
   writer.byte(rows.isTagged ? 1 : 0);

@@ -1,8 +1,8 @@
 import { badMessage } from "./fields.ts";
 
 /**
- * Bytes as packed messages are made of: numbers as eight-byte floats (every count of ours is a safe integer), lengths
- * in four bytes, text in UTF-8; all little-endian.
+ * The binary encoding of packed messages: numbers as eight-byte floats (every count is a safe integer), lengths in four
+ * bytes, and text in UTF-8. Everything is little-endian.
  */
 
 const utf8 = new TextEncoder();
@@ -18,13 +18,13 @@ export class PackedWriter {
   #view: DataView;
   #at = 0;
 
-  /** `expected`: how long it will be at least, so that it seldom grows. */
+  /** `expected` is the initial buffer size in bytes. A good estimate avoids reallocation. */
   constructor(expected: number) {
     this.#bytes = allocate(expected);
     this.#view = new DataView(this.#bytes.buffer);
   }
 
-  /** What was written. The writer must not be used again. */
+  /** Returns the written bytes. The writer must not be used again. */
   finish(): Uint8Array<ArrayBuffer> {
     return this.#bytes.subarray(0, this.#at);
   }
@@ -46,7 +46,7 @@ export class PackedWriter {
     this.#at += 4;
   }
 
-  /** Bytes with their length before them. */
+  /** Writes bytes with a length prefix. */
   sized(bytes: Uint8Array): void {
     this.length(bytes.length);
     this.raw(bytes);
@@ -60,21 +60,21 @@ export class PackedWriter {
     this.#at += 4 + written;
   }
 
-  /** Bytes as they are. */
+  /** Writes bytes without a length prefix. */
   raw(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#at);
     this.#at += bytes.length;
   }
 
-  /** What `write` writes, also as a view. */
+  /** Runs `write`, and returns a view of the bytes that it wrote. */
   written(write: () => void): Uint8Array {
     const start = this.#at;
     write();
     return this.#bytes.subarray(start, this.#at);
   }
 
-  /** What `write` writes, with its length before it. */
+  /** Runs `write`, and prefixes its output with the length. */
   section(write: () => void): void {
     this.length(0);
     const start = this.#at;
@@ -91,7 +91,7 @@ export class PackedWriter {
   }
 }
 
-/** Reads what came from outside: everything that cannot be right is a RaftLiteError `bad-message`, 400. */
+/** Reads an untrusted packed message. Throws `bad-message` (400) for malformed input. */
 export class PackedReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
@@ -135,7 +135,7 @@ export class PackedReader {
     return this.#view.getUint32(this.#take(4), true);
   }
 
-  /** A view of the bytes that are read, not a copy. */
+  /** Reads length-prefixed bytes. Returns a view, not a copy. */
   sized(): Uint8Array {
     const length = this.length();
     const at = this.#take(length);
@@ -153,7 +153,7 @@ export class PackedReader {
     return items;
   }
 
-  /** A reader of the section that comes next; this one goes on behind it. */
+  /** Returns a reader for the next length-prefixed section, and advances this reader past that section. */
   section(): PackedReader {
     const length = this.length();
     const at = this.#take(length);
@@ -168,7 +168,7 @@ export class PackedReader {
   }
 }
 
-/** Throws a RaftLiteError `bad-message`, 400, for what is not UTF-8. */
+/** Decodes UTF-8. Throws `bad-message` (400) for invalid bytes. */
 export function decodeUtf8(bytes: Uint8Array): string {
   try {
     return strictUtf8.decode(bytes);

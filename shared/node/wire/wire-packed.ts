@@ -13,31 +13,31 @@ import { decodeUtf8, PackedReader, PackedWriter } from "./packed.ts";
 import { decodeRequestHead, decodeResponseHead, encodeMessage } from "./wire.ts";
 
 /**
- * The exchange in fewer bytes and far fewer objects, for nodes that keep a connection with each other: what is sent
- * once in a while stays JSON, and the messages that carry commands, or come with every group of them, are packed.
+ * The binary encoding of an exchange, for nodes with a persistent connection. It needs fewer bytes and far fewer allocations
+ * than JSON. Messages that carry commands, or accompany every batch of commands, are packed. Rare messages stay JSON.
  *
- *     exchange = MAGIC, who speaks (JSON, as text), message …
+ *     exchange = MAGIC, header (JSON text), message …
  *     message  = kind, length, content
  *
- * A kind that is not known is skipped, as an unknown type is in JSON.
+ * A message of an unknown kind is skipped, like an unknown type in JSON.
  */
 
-/** The first byte: no JSON begins with it. */
+/** The first byte of a packed exchange. No JSON text begins with this byte. */
 const MAGIC = 0xb1;
 
 const JSON_MESSAGE = 0;
-/** What an entry or a command takes beside its bytes. */
+/** The estimated overhead of an entry or a command, beyond its payload. */
 const headerBytes = 64;
 const messageBytes = 192;
 
 const utf8 = new TextEncoder();
 
-// ---- out ----
+// ---- encoding ----
 
 /** The encoded heads. The same head is sent with many exchanges. */
 const packedHeads = new WeakMap<ExchangeHead, Uint8Array>();
 
-/** The packed form of `head` is kept: a changed head must be another object. */
+/** Encodes an exchange. The encoding of `head` is cached by identity, so `head` must not be mutated. */
 export function packExchange(head: ExchangeHead, messages: readonly NodeMessage[]): Uint8Array<ArrayBuffer> {
   let packedHead = packedHeads.get(head);
   if (packedHead === undefined) {
@@ -52,7 +52,7 @@ export function packExchange(head: ExchangeHead, messages: readonly NodeMessage[
   for (const message of messages) {
     if (packMessage(message, writer)) continue;
     writer.byte(JSON_MESSAGE);
-    // A text too has its length before it.
+    // `text` writes the length prefix that every message needs.
     writer.text(encodeMessage(message));
   }
   return writer.finish();
@@ -70,23 +70,21 @@ function expectedBytes(message: NodeMessage): number {
   return expected;
 }
 
-// ---- in ----
+// ---- decoding ----
 
-/** Throws a RaftLiteError `bad-message`, 400, as the JSON decoder does. */
+/** Decodes a packed request. Throws a RaftLiteError `bad-message`, 400, as the JSON decoder does. */
 export function unpackRequest(bytes: Uint8Array, self: NodeId, known?: KnownHeads): ExchangeRequest {
   return unpack(bytes, self, decodeRequestHead, known) as ExchangeRequest;
 }
 
-/** The same for a reply. */
+/** Like `unpackRequest`, for a response. */
 export function unpackResponse(bytes: Uint8Array, self: NodeId, known?: KnownHeads): ExchangeResponse {
   return unpack(bytes, self, decodeResponseHead, known);
 }
 
-/**
- * Heads that were read before, of requests or of replies: every peer sends the same one with exchange after exchange.
- */
+/** A cache of decoded request or response headers. A peer sends the same header with many exchanges in a row. */
 export class KnownHeads {
-  /** The newest first, because those are in use. */
+  /** The cached headers, newest first, because the newest are the most likely to be in use. */
   readonly #heads: { readonly bytes: Uint8Array; readonly head: Introduction }[] = [];
 
   find(bytes: Uint8Array): Introduction | undefined {
@@ -94,7 +92,7 @@ export class KnownHeads {
     return undefined;
   }
 
-  /** A long head is not cached: an unknown caller may have chosen its length. */
+  /** A long head is not cached: an unknown sender may have chosen its length. */
   add(bytes: Uint8Array, head: Introduction): void {
     if (bytes.length > maxKnownHeadBytes) return;
     if (this.#heads.unshift({ bytes: bytes.slice(), head }) > maxKnownHeads) this.#heads.pop();
@@ -105,9 +103,9 @@ export class KnownHeads {
   }
 }
 
-/** As many as a cluster has nodes, and some that come and go. */
+/** The cache's capacity: enough for a cluster's nodes and a few transient senders. */
 const maxKnownHeads = 16;
-/** In bytes; names and addresses take a few hundred. */
+/** The size of the largest header that is cached. Names and addresses take a few hundred bytes. */
 const maxKnownHeadBytes = 4096;
 
 function areEqual(a: Uint8Array, b: Uint8Array): boolean {

@@ -2,8 +2,8 @@ import type { Uses } from "../../context/node-context.ts";
 import type { Discovery } from "./discovery.ts";
 
 /**
- * Schedules the calls that find out which node is at which address. An address is not asked again once a matching node
- * has answered there.
+ * Schedules the RPCs that find out which node is at which address. An address is not asked again once a matching node has
+ * answered there.
  */
 
 type DialingContext = Uses<"clock" | "schedule">;
@@ -27,14 +27,14 @@ export class Dialing {
   readonly #askAt: (address: string) => Promise<unknown>;
   readonly #dials = new Map<string, Dial>();
 
-  /** `ask`: asks which node is at `address`, and records the answer. Rejects if there was none. */
+  /** `ask` sends an RPC to identify the node at `address`, and records the response. It rejects if there is no response. */
   constructor(context: DialingContext, discovery: Discovery, ask: (address: string) => Promise<unknown>) {
     this.#context = context;
     this.#discovery = discovery;
     this.#askAt = ask;
   }
 
-  /** Asks the addresses that are due. Returns when the next one is; Infinity if none is. */
+  /** Contacts the addresses that are due. Returns the time of the next attempt, or Infinity if none is planned. */
   dial(now: number): number {
     let nextAt = Number.POSITIVE_INFINITY;
     for (const address of this.#discovery.addressesToAsk()) {
@@ -58,11 +58,11 @@ export class Dialing {
       dial.isInFlight = false;
       if (!answered) dial.pauseMs = Math.min(2 * dial.pauseMs, maxPauseMs);
       else dial.pauseMs = discovery.isSizePendingAt(address) ? sizePendingPauseMs : maxPauseMs;
-      // It is asked again when that node calls.
+      // If one node has no slot in the other's cluster, the address is retried only after an RPC from that node.
       const nextAt = discovery.hasNoSlotAt(address)
         ? Number.POSITIVE_INFINITY
         : this.#context.clock.now() + dial.pauseMs;
-      // `askSoon` during a call that fails still counts: the node may have started after the call began.
+      // After a failure, keep an earlier time that `askSoon` set meanwhile: the peer may have started after the RPC began.
       dial.nextAt = answered ? nextAt : Math.min(dial.nextAt, nextAt);
       if (discovery.isDiscovering) this.askSoon();
       else this.#context.schedule();
@@ -76,7 +76,7 @@ export class Dialing {
     );
   }
 
-  /** A node has started, perhaps at an address that did not answer a moment ago: asks them all soon. */
+  /** Retries all addresses soon. Called when a node has started, perhaps at an address that did not respond a moment ago. */
   askSoon(): void {
     const soon = this.#context.clock.now() + minPauseMs;
     for (const dial of this.#dials.values()) dial.nextAt = Math.min(dial.nextAt, soon);

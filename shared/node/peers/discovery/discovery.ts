@@ -20,9 +20,9 @@ export interface DiscoveryOptions extends MembershipOptions {
 }
 
 /**
- * A node starts with a list of addresses, and asks which node answers at each. This class says which addresses to ask, and
- * what follows from the answers. Until the log holds a configuration, the identified nodes form a provisional one. After
- * that the list supplies addresses and the claimants of open slots.
+ * Peer discovery: a node starts with a list of addresses, and must identify the node at each. This class decides which
+ * addresses to contact, and evaluates the responses. Until the log holds a configuration, the identified nodes form a
+ * provisional one. After that the list supplies addresses, and the nodes that may fill open slots.
  */
 export class Discovery {
   /** See `PeerDirectory.setPlan`. */
@@ -36,7 +36,7 @@ export class Discovery {
   #discoveries = 0;
   /** The store ids whose current incarnation this node has recorded (rollback-detector.ts). */
   readonly #recorded = new Set<string>();
-  /** The members that are not in `#recorded`. This node calls them, although followers do not call each other otherwise. */
+  /** The members that are not in `#recorded`. This node contacts them, although followers otherwise exchange no RPCs. */
   #unrecorded: readonly Member[] = [];
 
   constructor(
@@ -54,12 +54,12 @@ export class Discovery {
     this.#self = self;
   }
 
-  /** Addresses to ask which node is there. Rarely any, once every member is known. */
+  /** Returns the addresses whose node must still be identified. Usually empty once every member is known. */
   addressesToAsk(): string[] {
-    // Called in every turn: no address is computed while there is none to ask.
+    // This runs in every turn of the loop, so it computes an address only if that address must be contacted.
     const addresses: string[] = [];
     if (this.plan?.action === "wait") return addresses;
-    // An object's name is its address, and its incarnation never changes, so there is nothing to ask a member.
+    // A Durable Object's name is its address, and its incarnation never changes, so such members need no discovery.
     const trustsLog = this.#options.dialsMembers?.() === false && this.#own.isBoundVoter;
     for (const listed of this.#list.all) {
       if (trustsLog && listed.problem === null && this.isMember(listed.expectedId ?? "")) continue;
@@ -81,7 +81,7 @@ export class Discovery {
       const address = this.#known.asDialled(slot.address);
       if (this.#list.at(address) === undefined) addresses.push(address);
     }
-    // A removed learner gets no more messages, so it asks why.
+    // A removed learner gets no more messages. So a learner without a leader contacts its peers to find out why.
     if (this.#own.mustAskAgain || (this.#own.isLearner && this.#options.hasLeader?.() === false))
       for (const { address } of [...this.#known.peers(), ...this.#list.others])
         if (!addresses.includes(address)) addresses.push(address);
@@ -94,17 +94,17 @@ export class Discovery {
     return addresses;
   }
 
-  /** Whether one of the two nodes still waits to be added to the other's cluster. */
+  /** Whether this node or the listed node still waits to be added to the other's cluster. */
   #isUnclaimed(listed: ListedAddress): boolean {
     if (listed.found === null) return false;
-    // This node is in no cluster, and the other is in one. It keeps asking until it is added or refused.
+    // If only the listed node is in a cluster, this node keeps contacting it until this node is added or rejected.
     if (this.#known.configuration === null) return this.#own.clusterId === null && listed.clusterId !== null;
     return findNode(this.#known.configuration, listed.found.id) === undefined;
   }
 
   /**
-   * Whether the node found there counts as many nodes as this one, or is already in a cluster. A node that has not
-   * checked its own peer list yet is asked again before it gets a slot, because its list may be wrong.
+   * Whether the listed node expects the same cluster size as this node, or is already in a cluster. A node that has not
+   * checked its own peer list yet is contacted again before it gets a slot, because its list may be wrong.
    */
   #countsSameSize({ clusterId, size }: ListedAddress): boolean {
     return clusterId !== null || size === this.#known.clusterSize();
@@ -112,7 +112,8 @@ export class Discovery {
 
   /** Whether the node at this listed address is identified, but has not yet reported the same cluster size. */
   isSizePendingAt(address: string): boolean {
-    // A waiting node reports no size, and may wait for a long time.
+    // Under auto-join, a node that waits for its peers reports no size, possibly for a long time, so fast retries do not
+    // help.
     if (this.#options.autoJoins && this.plan?.action !== "found") return false;
     const listed = this.#list.at(address);
     return (
@@ -131,12 +132,15 @@ export class Discovery {
     return this.#discoveries;
   }
 
-  /** Whether an address must be asked at once, because the peer list cannot be used before that. */
+  /** Whether the peer list is still unusable because some address has not been tried. Such an address is contacted at once. */
   get isDiscovering(): boolean {
     return this.#isUnfounded() && !this.#list.isAllTried && this.outside === null;
   }
 
-  /** Why this node takes no part: it is in no cluster, and the one that it found has no open slot. */
+  /**
+   * The rejection that keeps this node out: it is in no cluster, and the cluster that it found has no open slot. Otherwise
+   * null.
+   */
   get outside(): PeerRefusal | null {
     if (!this.#isUnfounded()) return null;
     return this.#list.all.find(hasNoSlot)?.problem ?? null;
@@ -147,25 +151,25 @@ export class Discovery {
     return this.outside !== null || hasNoSlot(this.#list.at(address));
   }
 
-  /** No node answered at `address`. `asked`: the value of `discoveries` when the call began. */
+  /** Records that no node responded at `address`. `asked` is the value of `discoveries` when the RPC began. */
   recordNoAnswer(address: string, asked = this.#discoveries): void {
     const listed = this.#list.at(address);
     if (listed && (asked === this.#discoveries || !this.#isUnfounded())) listed.tried = true;
   }
 
-  /** A peer was identified at a listed address for the first time. */
+  /** Records that a peer was identified at a listed address for the first time. */
   recordDiscovery(): void {
     if (!this.#isUnfounded()) return;
     this.#discoveries++;
     this.#list.resetUnanswered();
   }
 
-  /** This node is not bound, and its log has no configuration. */
+  /** Whether this node has neither a cluster id nor a configuration in its log. */
   #isUnfounded(): boolean {
     return this.#own.clusterId === null && this.#known.configuration === null;
   }
 
-  /** The node at `address` refused this one. `clusterId`: its cluster, where it is known to be in one. */
+  /** Records that the node at `address` rejected this node. `clusterId` is that node's cluster, if known. */
   recordRefusedBy(address: string, refusal: PeerRefusal, clusterId?: string | null): void {
     const listed = this.#list.at(address);
     if (!listed) return;
@@ -174,7 +178,7 @@ export class Discovery {
     listed.clusterId = clusterId ?? listed.clusterId;
   }
 
-  /** `isKnown`: whether this node has recorded the current incarnation of this data directory. */
+  /** Sets whether this node has recorded the current incarnation of the data directory `storeId`. */
   setIncarnationKnown(storeId: string, isKnown: boolean): void {
     if (isKnown === this.#recorded.has(storeId)) return;
     if (isKnown) this.#recorded.add(storeId);
@@ -182,7 +186,7 @@ export class Discovery {
     this.findUnrecorded();
   }
 
-  /** Call it when the configuration has changed. */
+  /** Recomputes which members' incarnations are still unknown. Must be called after each change of the configuration. */
   findUnrecorded(): void {
     const { configuration } = this.#known;
     // A configuration from before this node joined may have addresses that are long out of use.
@@ -193,8 +197,8 @@ export class Discovery {
   }
 
   /**
-   * For a node that was started to join: the first listed address, if all nodes that answer belong to another cluster
-   * than its data. undefined: not all addresses have been asked yet.
+   * Checks whether a joining node was pointed at the wrong cluster. Returns the first responding address if all responding
+   * nodes belong to another cluster than this node's data, null if not, and undefined until all addresses have been tried.
    */
   foreignCluster(): string | null | undefined {
     if (!this.#list.isAllTried) return undefined;
@@ -204,14 +208,14 @@ export class Discovery {
       : null;
   }
 
-  /** The provisional configuration while the log has none. null: take no part yet. */
+  /** Returns the configuration to use while the log has none, or null if this node must not take part in an election yet. */
   provisional(): Configuration | null {
     const { id, storeId, candidateClusterId } = this.#options;
     if (this.#own.clusterId !== null || !this.#list.isAllTried || this.#list.hasDuplicate) return null;
     if (this.#options.neverFounds) return null;
     const others = this.#list.others;
     if (this.findsOnlyItself()) return null;
-    // A listed node that is in a cluster proves that there is one: this node is to join it, not to found another.
+    // If a listed node is already in a cluster, this node must join that cluster instead of founding another.
     if (others.some(({ clusterId }) => clusterId !== null)) return null;
     const self: Member = { id, storeId, address: this.#known.asDialled(this.#self.peerAddress) };
     const slots = others.map((listed): Slot => {
@@ -244,18 +248,18 @@ export class Discovery {
     return null;
   }
 
-  /** Whether the log's configuration has this id, or the provisional one while the log has none. */
+  /** Whether `id` is in the log's configuration or, while the log has none, in the provisional configuration. */
   isMember(id: NodeId): boolean {
     const configuration = this.#known.configuration ?? this.provisional();
     return configuration !== null && findNode(configuration, id) !== undefined;
   }
 
-  /** Why this node does not take part, or takes part without a peer, in one line. */
+  /** Returns one line on why discovery keeps this node or one of its peers out of the cluster, or null. */
   problem(): string | null {
     if (this.plan?.action === "wait") return this.plan.reason;
     const [first] = this.#list.all;
     if (first && this.findsOnlyItself()) return onlyItselfRefusal(this.#options.id, first.address).message;
-    // At a member, a listed address beyond the cluster's size is harmless.
+    // If this node is a member, a listed node for which the cluster has no slot is harmless and is not reported.
     const problems = this.#list.all.flatMap((one) =>
       one.problem === null || this.#isOutdated(one) ? [] : one.problem,
     );
@@ -270,16 +274,17 @@ export class Discovery {
   #isOutdated({ address, expectedId, found, problem, isHint }: ListedAddress): boolean {
     if (!this.#own.isCommittedMember) return false;
     if (isHint || problem?.code === REMOVED) return true;
-    // An earlier member with this node's id was there, and had not heard of its removal.
+    // The address led to an earlier member with this node's id, which had not learned of its removal.
     if (this.#own.generation && problem?.code === "duplicate-id") return true;
     const id = found?.id ?? expectedId;
     if (id === null || !this.#known.wasRemoved(id)) return false;
-    // The earlier member with that id was refused here, and the later one is neither stored nor was found here.
+    // The rejection was about the removed member, if the member that now has its id is neither stored nor found at this
+    // address.
     const later = this.#known.configuration && findNode(this.#known.configuration, id);
     const isElsewhere =
       later && later.storeId !== found?.storeId && this.#known.asDialled(later.address) !== address;
     if (problem?.code === "wrong-store" && isElsewhere) return true;
-    // A later member with that id may be elsewhere.
+    // A member that has reused the id may have another address, so a different id at this address is not an error.
     return !this.isMember(id) || problem?.code === "wrong-id" || problem?.code === "two-ids-at-one-address";
   }
 
@@ -293,8 +298,8 @@ export class Discovery {
 }
 
 /**
- * Whether this node and the one at a listed address have no slot in each other's cluster. A hinted address proves
- * nothing: another cluster may have got the address of a dead member.
+ * Whether this node and the one at a listed address have no slot in each other's cluster. An address from a leader hint
+ * proves nothing: another cluster may have got the address of a dead member.
  */
 function hasNoSlot(listed: ListedAddress | undefined): boolean {
   return listed?.problem?.code === NOT_A_MEMBER && !listed.isHint;

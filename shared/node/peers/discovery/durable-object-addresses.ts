@@ -1,13 +1,16 @@
 import { baseUrlOf } from "./moved-peers.ts";
 
-/** The placeholder for the URL of a Worker that does not know its own. Its objects reach each other without one. */
+/** The placeholder base URL of a Worker that does not know its own URL. Its Durable Objects reach each other without one. */
 export const DURABLE_OBJECT_BASE = "http://object";
 
 export function isDurableObjectAddress(address: string): boolean {
   return address.startsWith(`${DURABLE_OBJECT_BASE}/`);
 }
 
-/** `address` for a caller that has reached node `self` at `dialled`: the Worker's URL in place of its placeholder. */
+/**
+ * Replaces the placeholder in `address` with the Worker's real URL, derived from `dialled`, the URL at which a peer reached
+ * the node `self`.
+ */
 export function asSeenFrom(dialled: string, self: string, address: string): string {
   const reachedAt = isDurableObjectAddress(address) ? baseUrlOf(dialled) : null;
   if (reachedAt === null) return address;

@@ -6,7 +6,10 @@ import { asSeenFrom, isDurableObjectAddress } from "./durable-object-addresses.t
 import { announcedAddress, baseUrlOf } from "./moved-peers.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
-/** The addresses that a leader stores in the configuration. Nodes that join have no others, so each must have answered. */
+/**
+ * Chooses the addresses that a leader stores in the configuration. Joining nodes know no other addresses, so each must be
+ * verified first.
+ */
 
 type AddressContext = Uses<"id" | "options" | "raft" | "log" | "fail">;
 
@@ -15,12 +18,12 @@ const MAX_CANDIDATES = 16;
 export type MemberAddress = Pick<Member, "id" | "address">;
 
 /**
- * Resolves with why the data directory `storeId` does not answer at `address`, as text that follows the address. null:
- * it answers.
+ * Checks that the node with `storeId` responds at `address`. Resolves with null if it does, and otherwise with the problem,
+ * worded to follow the address in a sentence.
  */
 export type AddressProbe = (address: string, storeId: string) => Promise<string | null>;
 
-/** Where a joining node may be, the best address first. `from`: the IP address that its call came from. */
+/** Returns the possible addresses of a joining node, best first. `from` is the IP address that its RPC came from. */
 export function candidatesOf(
   directory: PeerDirectory,
   other: Introduction,
@@ -35,8 +38,8 @@ export function candidatesOf(
 }
 
 /**
- * The stored addresses that a node which has reached this leader at `dialled` could not use, with better ones. A node that was
- * alone, or was restored, has stored a guess.
+ * Returns replacements for the stored addresses that a joining node could not use. `dialled` is where that node reached this
+ * leader. A node that was alone, or was restored, has only guessed the address that it stored.
  */
 export async function correctionsFor(
   dialled: string,
@@ -66,18 +69,18 @@ export async function correctionsFor(
 }
 
 const CHECK_EVERY_MS = 1000;
-/** This many calls in a row may fail for other reasons. */
+/** A stored address is replaced after this many failed probes in a row. Fewer failures may be transient. */
 const FAILURES_TO_REPLACE = 3;
 /**
- * A leader stays awake for this many attempts under one configuration. A check never ends if the new address leads to the
- * member only now and then, as that of a balancer does.
+ * How many address checks may keep a leader awake under one configuration. A check would never end if the new address leads
+ * to the member only sometimes, as a load balancer's does.
  */
 const MAX_ATTEMPTS_IN_DOUBT = 20;
 
 interface AddressCheck extends MemberAddress {
   readonly stored: string;
   state: "open" | "probing" | "valid";
-  /** null: the first probe has not ended. */
+  /** The number of failed probes, or null until the first probe has ended. */
   failures: number | null;
 }
 
@@ -108,7 +111,7 @@ export class OutdatedAddresses {
     return this.#inDoubt.attempts <= MAX_ATTEMPTS_IN_DOUBT && this.#checks.some(isInDoubt);
   }
 
-  /** A member with the address that is to be stored for it. */
+  /** Returns the next member whose stored address must be updated, with its new address. */
   next(configuration: Configuration, now: number): MemberAddress | undefined {
     if (now >= this.#checkAt) {
       this.#checkAt = now + CHECK_EVERY_MS;
@@ -149,7 +152,10 @@ export class OutdatedAddresses {
     check.state = isValid ? "valid" : "open";
   }
 
-  /** Any other address in use may be that of a proxy between two of the members. */
+  /**
+   * Returns the address at which the member is reached if the member announces that same address, and otherwise null. Any
+   * other address may belong to a proxy between two members.
+   */
   #reachedAsAnnounced(id: NodeId): string | null {
     const directory = this.#directory;
     if (id !== this.#context.id) {

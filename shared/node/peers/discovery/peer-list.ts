@@ -11,21 +11,21 @@ import { refuse } from "../identity/peer-refusals.ts";
 export interface ListedAddress {
   readonly address: string;
   readonly expectedId: NodeId | null;
-  /** Whether the address was called after the last time that a new peer was identified. */
+  /** Whether the address has been contacted since a new peer was last identified. */
   tried: boolean;
   isSelf: boolean;
   found: { readonly id: NodeId; readonly storeId: string } | null;
   /**
-   * How many nodes the node found there counts. undefined: it has not checked its own peer list yet, or is in a
-   * cluster.
+   * The cluster size that the node at this address expects. Undefined if that node has not checked its own peer list yet, or
+   * is already in a cluster.
    */
   size: number | undefined;
-  /** The cluster that the one found there belongs to; null while it has none. */
+  /** The cluster id of the node at this address, or null while it has none. */
   clusterId: string | null;
   problem: PeerRefusal | null;
   /** Another entry of the list leads to the same node. */
   isDuplicate: boolean;
-  /** A member named it as the leader's. It may be a second address of a listed node, and is then no mistake of the list. */
+  /** The address came from a member's leader hint. It may be a second address of a listed node, which is not an error. */
   readonly isHint?: true;
   /** A node joins through this address, and several members have answered there: it is a load balancer. */
   isShared?: true;
@@ -49,12 +49,12 @@ export class PeerList {
     if (this.at(address) === undefined) this.all.push({ ...newlyListed(address, null, false), isHint: true });
   }
 
-  /** Without entries that have turned out to be this node itself. */
+  /** The listed addresses, except those that lead to this node itself. */
   get others(): ListedAddress[] {
     return this.all.filter(({ isSelf }) => !isSelf);
   }
 
-  /** How many nodes it makes, this one included. */
+  /** The cluster size that the list implies, including this node. */
   get size(): number {
     return 1 + this.others.filter(({ isHint }) => !isHint).length;
   }
@@ -68,7 +68,7 @@ export class PeerList {
     return this.all.find((listed) => listed.found?.id === id)?.found ?? null;
   }
 
-  /** `size` is valid only after all addresses were called, because an entry may lead to this node itself. */
+  /** Whether every address has been contacted. `size` is valid only then, because an address may lead to this node itself. */
   get isAllTried(): boolean {
     return this.all.every(({ tried }) => tried);
   }
@@ -112,7 +112,7 @@ export class PeerList {
         );
   }
 
-  /** The id has passed to the data directory `storeId`. What was found of an earlier one no longer holds. */
+  /** Forgets what was discovered about the earlier member with this id, which has passed to the data directory `storeId`. */
   forgetPredecessor(id: NodeId, storeId: string): void {
     for (const listed of this.all) {
       if ((listed.found?.id ?? listed.expectedId) !== id || listed.found?.storeId === storeId) continue;
@@ -121,7 +121,7 @@ export class PeerList {
     }
   }
 
-  /** Forgets what a survey has outdated. A node may wait for so long that its peers lose their disks or get a cluster. */
+  /** Updates the list from an auto-join survey. While a node waits, its peers may lose their disks or form a cluster. */
   followPlan({ action, answers }: AutoJoinPlan): void {
     // Hints are at the end of the list.
     while (action !== "join" && this.all.at(-1)?.isHint) this.all.pop();

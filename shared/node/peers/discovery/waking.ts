@@ -3,11 +3,11 @@ import type { Introduction } from "../../wire/messages.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
 /**
- * Wakes this node for a caller that looks for its peers or for a leader.
+ * Wakes this node for a sender that is looking for its peers or for a leader.
  *
- * Learners and nodes that are not yet members make such calls themselves, so without a leader they could wake each other
- * forever. One that has given up therefore stays quiet, unless it does not accept the caller's messages yet. It still
- * answers, and votes. A bound voter makes no such calls without a leader, so it always wakes.
+ * Learners and non-members send such RPCs themselves, so without a leader they could wake each other forever. If such a node
+ * has given up looking for a leader, it therefore stays quiet, unless it does not accept the sender's messages yet. It still
+ * responds and votes. A voter that knows its cluster sends no such RPCs without a leader, so it always wakes.
  */
 export function wakeForSender(
   context: Uses<"raft" | "wake">,

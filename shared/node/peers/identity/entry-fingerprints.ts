@@ -6,28 +6,31 @@ import type { Fingerprint } from "../../wire/messages.ts";
 
 type FingerprintContext = Uses<"log" | "raft" | "tail">;
 
-/** One entry is named in several messages: to each follower, in their responses, and before the next entries. */
+/**
+ * How many fingerprints are cached. Each is used several times: for each follower, for the responses, and with the next
+ * entries.
+ */
 const CACHED = 8;
 
 /**
- * The fingerprints of this node's entries. The time alone does not tell two entries apart, because the log's time may
- * be ahead of the clock. Neither does the origin, because boot numbers are set back with the storage.
+ * The fingerprints of this node's entries. The time alone does not tell two entries apart, because the log's time may be
+ * ahead of the clock. Neither does the origin, because boot numbers are rolled back with the storage.
  */
 export class EntryFingerprints {
   readonly #context: FingerprintContext;
-  /** The newest first. Index and term identify an entry within one log. */
+  /** Recent fingerprints, newest first. Index and term are the key, because they identify an entry within one log. */
   readonly #cached: Fingerprint[] = [];
 
   constructor(context: FingerprintContext) {
     this.#context = context;
   }
 
-  /** An entry is about to be replaced by one of the same term. */
+  /** Clears the cache. Must be called before an entry is replaced by another of the same term. */
   forget(): void {
     this.#cached.length = 0;
   }
 
-  /** undefined: the log has no such entry. */
+  /** Returns the fingerprint of the entry at `index`, or undefined if the log has no such entry. */
   at(index: LogIndex): Fingerprint | undefined {
     const { raft, log, tail } = this.#context;
     const term = raft.termAt(index);
@@ -40,7 +43,7 @@ export class EntryFingerprints {
     }
     for (const known of this.#cached) if (known.index === index && known.term === term) return known;
     const entry = raft.untakenEntryAt(index) ?? tail.read(index, index, 0)[0]!;
-    // The core's own entries get their time at the end of the turn.
+    // Entries that Raft creates itself get their timestamp only at the end of the turn.
     if (entry.data === undefined) return { index, term };
     const fingerprint = fingerprintOf(entry);
     if (this.#cached.unshift(fingerprint) > CACHED) this.#cached.pop();
@@ -52,7 +55,7 @@ export function fingerprintOf({ index, term, kind, data }: Entry): Fingerprint {
   return { index, term, time: (data as Payload).time, checksum: entryChecksum(kind, data as Payload) };
 }
 
-/** Compares the parts that both have. */
+/** Whether two fingerprints match. A field that one of them lacks is ignored. */
 export function areSame(a: Fingerprint, b: Fingerprint): boolean {
   return (
     a.term === b.term &&

@@ -1,9 +1,9 @@
 import { DIFFERS, isDivergence } from "../../../protocol/released-texts.ts";
 import type { LogIndex, NodeId } from "../../../raft/types.ts";
 
-/** What is said about a member that takes no part. A problem is stored, in words that follow "its data directory". */
+/** Messages about a quarantined member. Its problem is stored as text that continues the phrase "its data directory". */
 
-/** The members of a group are fixed. */
+/** The advice for a group, whose members are fixed and cannot be replaced. */
 export const GROUP_ADVICE =
   "The group serves while its two other members do. To have three members again, copy its data to a group with a new name";
 

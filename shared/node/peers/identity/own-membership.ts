@@ -10,17 +10,17 @@ export interface MembershipOptions extends Pick<SelfOptions, "id" | "storeId" | 
   readonly neverFounds?: boolean | undefined;
   /** See `NodeOptions.autoJoin`. */
   readonly autoJoins?: boolean;
-  /** Whether a leader was heard lately. */
+  /** Whether this node has recently heard from a leader. */
   readonly hasLeader?: () => boolean;
 }
 
-/** How far this node has become a member, by its own log. */
+/** This node's membership status, according to its own log. */
 export class OwnMembership {
-  /** The cluster that this node is bound to; null before it is bound. */
+  /** The id of this node's cluster, or null until the entry with that id is known to be committed. */
   clusterId: string | null;
   /** A committed configuration names this node. */
   isCommittedMember = false;
-  /** null until the entry that added this node is known to be committed. */
+  /** How many removed members had this node's id. Null until the entry that added this node is known to be committed. */
   generation: number | null = null;
   readonly #options: MembershipOptions;
   #configuration: Configuration | null = null;
@@ -32,7 +32,7 @@ export class OwnMembership {
 
   setConfiguration(configuration: Configuration | null): void {
     this.#configuration = configuration;
-    // A node gets its vote only after the entry that added it is committed.
+    // A node becomes a voter only after the entry that added it is committed.
     if (configuration && this.#isVoter(configuration))
       this.generation = generationOf(configuration, this.#options.id);
   }
@@ -47,7 +47,10 @@ export class OwnMembership {
     return findMember(configuration, id)?.storeId === storeId;
   }
 
-  /** The entry that added this node may be lost with its leader, after the node has received a part of the log. */
+  /**
+   * Whether this node must repeat its join request. The entry that added it may have been lost in a leader change, after the
+   * node received a part of the log.
+   */
   get mustAskAgain(): boolean {
     const { joins, hasLeader } = this.#options;
     if (this.isCommittedMember || joins === undefined || this.#configuration === null) return false;
@@ -71,7 +74,7 @@ export class OwnMembership {
     return this.#configuration?.learners?.some((learner) => learner.storeId === storeId) === true;
   }
 
-  /** Whether this node is bound to a cluster in which it votes. */
+  /** Whether this node knows its cluster id and is a voter in that cluster. */
   get isBoundVoter(): boolean {
     return this.clusterId !== null && this.isCommittedMember && !this.isLearner;
   }

@@ -3,17 +3,17 @@ import type { NodeId } from "../../../raft/types.ts";
 import { RELEASE } from "../../../release.ts";
 import type { Histories, Introduction, JoinOptions } from "../../wire/messages.ts";
 
-/** The most unidentified callers whose dialled address is kept. No peer list is longer. */
+/** For how many unidentified senders this node remembers the address that they dialled. No peer list is longer than this. */
 const maxUnknownSenders = 32;
 
 export interface SelfOptions {
   readonly id: NodeId;
   readonly storeId: string;
-  /** What `--advertise` says; wins over what is learned. */
+  /** The value of `--advertise`. It takes precedence over an address learned from peers. */
   readonly advertise: string | null;
-  /** How this node would be reached if no peer said. */
+  /** Returns the address to assume for this node until it has learned one from a peer. */
   readonly fallbackAddress: () => string;
-  /** What this node says of its address: `Introduction.address`. */
+  /** Returns the address that this node announces in `Introduction.address`. */
   readonly announcedAddress?: (() => string | undefined) | undefined;
   /** See `Introduction.otherAddresses`. */
   readonly otherAddresses?: (() => readonly string[]) | undefined;
@@ -21,7 +21,7 @@ export interface SelfOptions {
   readonly run?: string;
   /** The rollback detector's announcement; the same object until it changes. */
   readonly histories?: () => Histories;
-  /** Of this node's state machine; 1 unless given. */
+  /** The version of this node's state machine. Default: 1. */
   readonly stateMachineVersion?: number;
   /** The highest level that this node's state machine knows. */
   readonly knownLevel?: number;
@@ -37,7 +37,7 @@ export class SelfIntroduction {
   #learnedAddress: string | null = null;
   #made: Introduction | null = null;
   #histories: Histories | undefined;
-  /** How nodes that are not found yet have addressed this one. */
+  /** The addresses at which not yet identified peers have contacted this node. */
   readonly #dialledBy = new Map<NodeId, string>();
 
   constructor(options: SelfOptions) {
@@ -48,12 +48,15 @@ export class SelfIntroduction {
     return this.#options.advertise ?? this.#learnedAddress ?? this.#options.fallbackAddress();
   }
 
-  /** For the configuration. `--advertise` may be for clients only, so the address at which a peer has called comes first. */
+  /**
+   * This node's address for the configuration. An address that a peer has dialled is preferred, because `--advertise` may be
+   * for clients only.
+   */
   get peerAddress(): string {
     return this.#learnedAddress ?? this.likelyAddress;
   }
 
-  /** For the list of members: as advertised, unless that is the clients' port. */
+  /** This node's address for the member list: the advertised address, unless that is the clients' port. */
   get memberAddress(): string {
     const { advertise } = this.#options;
     return advertise === null || advertise === this.likelyAddress ? this.advertisedAddress : this.peerAddress;
@@ -66,7 +69,7 @@ export class SelfIntroduction {
     return announced === null || announced.startsWith(":") ? fallbackAddress() : announced;
   }
 
-  /** Returns the same object until a field changes. `isJoining`: the introduction includes the join request. */
+  /** Builds this node's introduction, and reuses it until a field changes. With `isJoining` it includes the join request. */
   make(
     version: number,
     clusterId: string | null,
@@ -113,7 +116,7 @@ export class SelfIntroduction {
     return this.#made;
   }
 
-  /** `peer` has called this node at `address`. An unknown caller's address counts only once that caller is identified. */
+  /** Records that `peer` contacted this node at `address`. The address is used only once that peer is identified. */
   recordDialled(peer: NodeId, address: string, isKnown: () => boolean): void {
     if (this.#learnedAddress !== null || !URL.canParse(address)) return;
     if (isKnown()) this.#learnedAddress = address;

@@ -12,7 +12,7 @@ type CommitWatchContext = Uses<
 /** Entries that wait for this many election timeouts, while none is committed, are stuck. */
 const STUCK_AFTER_TIMEOUTS = 2;
 
-/** What the leader's last call said, and the address that it went to. */
+/** The diagnostics in the leader's last RPC, and the address to which the leader sent it. */
 interface LeaderRpc {
   readonly id: NodeId;
   readonly to: string;
@@ -21,18 +21,18 @@ interface LeaderRpc {
 }
 
 /**
- * Explains why writes cannot commit although there is a leader: a majority answers heartbeats, but accepts no entries.
- * Only the leader sees that. Its calls carry the cause to the followers, so that each node can show it.
+ * Explains why writes cannot commit although there is a leader: a majority answers heartbeats, but accepts no entries. Only
+ * the leader sees that. Its RPCs carry the cause to the followers, so that each node can show it.
  */
 export class CommitWatch {
   readonly #context: CommitWatchContext;
   readonly #known: KnownPeers;
   readonly #health: PeerHealth;
-  /** Since when this node leads and is awake; null while it does not. */
+  /** The time since which this node has been leader and not quiet, or null if it is not. */
   #leadsSince: number | null = null;
-  /** Since when entries wait while the commit index stays at `index`; null while none waits. */
+  /** The time since which uncommitted entries have waited with the commit index at `index`. Null if all entries are committed. */
   #waiting: { readonly since: number; readonly index: LogIndex } | null = null;
-  /** The problem that outgoing calls report. It is computed once for each heartbeat, not for each call. */
+  /** The problem that outgoing RPCs report. It is computed once for each heartbeat, not for each RPC. */
   #announced: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
   #lastLeaderRpc: LeaderRpc | null = null;
 
@@ -42,7 +42,7 @@ export class CommitWatch {
     this.#health = health;
   }
 
-  /** To be called in every turn. */
+  /** Updates the check for stuck writes. Must be called in every turn of the loop. */
   poll(now: number): void {
     const { view, options } = this.#context;
     const { role, quiet, commitIndex, lastIndex } = view;
@@ -54,7 +54,7 @@ export class CommitWatch {
       this.#announced = { at: now, problem: this.#ownProblem() };
   }
 
-  /** The notes that this node, if it leads, sends to the peer at `address`. */
+  /** The diagnostics that this node, if it leads, sends to the peer at `address`. */
   notesFor(address: string): LeaderNotes {
     if (this.#leadsSince === null) return {};
     const writeProblem = this.#announced.problem;
@@ -62,19 +62,19 @@ export class CommitWatch {
     return { ...(writeProblem !== null && { writeProblem }), ...(callProblem !== null && { callProblem }) };
   }
 
-  /** A member has called with messages. */
+  /** Records the diagnostics in an incoming RPC, if it comes from the leader. */
   recordRpc(head: RequestHead): void {
     if (head.id !== this.#context.raft.leader) return;
     const { id, to, writeProblem, callProblem } = head;
     this.#lastLeaderRpc = { id, to, writeProblem, callProblem };
   }
 
-  /** Why writes cannot commit, in one line; null when nothing is known against it. */
+  /** Returns why writes cannot commit, in one line, or null if no problem is known. */
   writeProblem(): string | null {
     return this.#ownProblem() ?? this.#notes()?.writeProblem ?? null;
   }
 
-  /** Calls to or from this node that an intermediary refuses, in one line; null when there are none. */
+  /** Describes in one line which RPCs to or from this node an intermediary, such as a proxy, rejects. Null if there are none. */
   callProblem(): string | null {
     const refused = this.#known.peers().flatMap(({ id, address }) => {
       const problem = this.#health.refusalAt(address);

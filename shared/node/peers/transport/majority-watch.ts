@@ -9,9 +9,9 @@ type MajorityWatchContext = Uses<"options" | "raft" | "reporter">;
 
 /** How often a node without a leader logs which peers it waits for. */
 const REPORT_EVERY_MS = 10_000;
-/** Not earlier: the nodes of a cluster are started one after the other. */
+/** The delay before the first report. It leaves time to start the nodes of a cluster one after the other. */
 const FIRST_REPORT_AFTER_MS = 5_000;
-/** Of a peer that can be called. With its vote, or that of another such peer, this node would be the leader. */
+/** The text for a reachable peer. If enough reachable peers had voted for this node, it would be the leader. */
 const NO_VOTE = "answers, but does not vote for this node";
 const NOT_ADDED = "answers, but no leader has added and reached this node";
 
@@ -39,7 +39,7 @@ export class MajorityWatch {
     this.#rollbackDetector = rollbackDetector;
   }
 
-  /** To be called in every turn. */
+  /** Logs the missing peers if a report is due. Must be called in every turn of the loop. */
   poll(now: number): void {
     if (!this.#isLeaderless()) {
       this.#reportAt = null;
@@ -50,7 +50,7 @@ export class MajorityWatch {
     this.#reportAt ??= now + Math.max(FIRST_REPORT_AFTER_MS, 2 * electionTimeoutMaxMs);
     if (now < this.#reportAt) return;
     this.#reportAt += REPORT_EVERY_MS;
-    // After a pause of the process, the lines that it missed are not made up for.
+    // After a pause of the process, the missed reports are skipped.
     if (this.#reportAt <= now) this.#reportAt = now + REPORT_EVERY_MS;
     const { neverFounds } = this.#context.options;
     // A node that joins asks for no votes.
@@ -71,26 +71,26 @@ export class MajorityWatch {
     );
   }
 
-  /** `problem`: why calls to the peer fail; null while they do not. */
+  /** Returns all peers, each with the reason why RPCs to it fail, or with null if they do not. */
   #others(): (Omit<AwaitedPeer, "problem"> & { readonly problem: string | null })[] {
     const peers = this.#directory.known.peers();
     return peers.map((peer) => ({ ...peer, problem: this.#health.problemAt(peer.address) }));
   }
 
-  /** Why there can be no leader, as text for parentheses; null where enough peers can be called. */
+  /** Describes the unreachable peers that prevent an election, for use in parentheses. Null if a majority is reachable. */
   cause(): string | null {
     const unreached = this.#unreached();
     return unreached && awaitedText(unreached);
   }
 
-  /** The peers that cannot be called; null where the others are a majority. */
+  /** Returns the unreachable peers, or null if the reachable nodes form a majority. */
   #unreached(): AwaitedPeer[] | null {
     const size = this.#directory.known.clusterSize();
     const unreached = this.#others().flatMap(({ id, address, problem }) =>
       problem === null ? [] : [{ id, address, problem }],
     );
     if (!this.#context.raft.isFounded) return size - unreached.length > size / 2 ? null : unreached;
-    // From the founding on, open slots do not count.
+    // Once the cluster's first entry is committed, only identified voters count towards a majority, not open slots.
     const voters = this.#directory.known.memberIds();
     const reached = voters.filter((voter) => !unreached.some(({ id }) => id === voter));
     return reached.length > voters.length / 2 ? null : unreached;

@@ -5,24 +5,24 @@ import type { PeerLink, ReplySlot } from "./peer-link.ts";
 import { laneOf } from "./peer-link.ts";
 
 /**
- * Replies to peers' calls. Each is held until the loop has processed the call's messages, and until the writes that its
+ * Replies to peers' RPCs. Each is held until the loop has processed the RPC's messages, and until the writes that its
  * responses depend on are durable.
  */
 export class OpenReplies {
   readonly #links: ReadonlyMap<NodeId, PeerLink>;
   readonly #clock: Clock;
   readonly #holdMs: number;
-  /** Replies whose messages the loop has not processed yet. */
+  /** The replies to RPCs whose messages the loop has not processed yet. */
   #fresh: { readonly link: PeerLink; readonly slot: ReplySlot; readonly peer: NodeId }[] = [];
 
-  /** `holdMs`: how long a reply is held for the disk. */
+  /** `holdMs` is the longest time that a reply waits for a disk write. */
   constructor(links: ReadonlyMap<NodeId, PeerLink>, clock: Clock, holdMs: number) {
     this.#links = links;
     this.#clock = clock;
     this.#holdMs = holdMs;
   }
 
-  /** `peer` has called with messages, over `link`; `send` is given the answers, once. */
+  /** Opens the reply to an RPC from `peer`. `send` is called once, with the responses to `messages`. */
   open(peer: NodeId, link: PeerLink, messages: readonly NodeMessage[], send: ReplySlot["send"]): void {
     const slot: ReplySlot = {
       lane: messages.some((one) => laneOf(one) === "entries") ? "entries" : "control",
@@ -36,8 +36,8 @@ export class OpenReplies {
   }
 
   /**
-   * The loop has processed all delivered messages. Sends the replies, except those with a response that waits for the
-   * write `writeNumber`.
+   * Called when the loop has processed all delivered messages. Sends the replies, except those with a response that waits
+   * for the write `writeNumber`.
    */
   endTurn(waiting: readonly NodeMessage[], writeNumber: number): void {
     const fresh = this.#fresh;
@@ -70,7 +70,7 @@ export class OpenReplies {
     }
   }
 
-  /** When a reply that is held has to leave. */
+  /** The earliest deadline of a pending reply. */
   get nextAt(): number {
     let nextAt = Number.POSITIVE_INFINITY;
     for (const link of this.#links.values()) {
@@ -79,7 +79,7 @@ export class OpenReplies {
     return nextAt;
   }
 
-  /** Sends all replies as they are. */
+  /** Sends all pending replies with the messages that they have so far. */
   close(): void {
     for (const link of this.#links.values()) for (const slot of [...link.slots]) link.close(slot);
     this.#fresh = [];

@@ -7,33 +7,33 @@ import { TransportError } from "../../ports.ts";
 import type { KnownPeers } from "../discovery/known-peers.ts";
 
 /**
- * Tracks which peers are unreachable, and why. An intermediary may pass heartbeats and block calls with entries or
- * commands. So a failure of such calls ends only when one of them succeeds.
+ * Tracks which peers are unreachable, and why. An intermediary may pass heartbeats and block RPCs with entries or commands.
+ * So a failure of such RPCs ends only when one of them succeeds.
  */
 
 type PeerHealthContext = Uses<"clock" | "reporter">;
 
-/** Long enough for a peer to be restarted, and for the nodes of a cluster to be started one after the other. */
+/** An outage is logged after this time, which is enough to restart a peer or to start a cluster's nodes one by one. */
 const REPORTED_AFTER_MS = 5_000;
-/** The same for an answer that a restart does not explain. */
+/** The shorter delay before logging an error response that a peer's restart cannot explain. */
 const REFUSAL_REPORTED_AFTER_MS = 1_000;
-/** Failures further apart than this are not one persistent failure: a node rarely calls peers that it does not lead. */
+/** Failures further apart than this count as separate outages. A node that is not the leader rarely contacts its peers. */
 const FORGOTTEN_AFTER_MS = 30_000;
-/** A refusal that is not repeated within this time is no longer shown: the call that met it was given up. */
+/** A rejection is no longer shown if it does not recur within this time, because the rejected RPC is no longer retried. */
 const REFUSAL_SHOWN_MS = 10_000;
 
 export interface RpcFailure {
-  /** To follow the address in a sentence: "refuses connections". */
+  /** The problem, worded to follow the address in a sentence, such as "refuses connections". */
   readonly problem: string;
-  /** There was a response, and it is not the usual one for a node that is down. */
+  /** The RPC got an error response other than those that indicate a stopped node (502 to 504). */
   readonly isRefusal: boolean;
   readonly isAnswer: boolean;
 }
 
 export interface FailedRpc {
-  /** It had entries or commands. */
+  /** The RPC carried entries or commands. */
   readonly hasPayload: boolean;
-  /** Of its request. */
+  /** Returns the size of the RPC's request. */
   readonly bytes: () => number;
 }
 
@@ -42,9 +42,9 @@ interface Outage {
   lastAt: number;
   problem: string;
   isAnswer: boolean;
-  /** Only calls with entries or commands have failed. */
+  /** Only RPCs with entries or commands have failed. */
   isOfPayload: boolean;
-  /** Another call has succeeded since the last failure. */
+  /** Another RPC has succeeded since the last failure. */
   isPassed: boolean;
   isReported: boolean;
 }
@@ -52,7 +52,7 @@ interface Outage {
 export class PeerHealth {
   readonly #context: PeerHealthContext;
   readonly #known: KnownPeers;
-  /** By address. */
+  /** The current outages, by peer address. */
   readonly #outages = new Map<string, Outage>();
 
   constructor(context: PeerHealthContext, known: KnownPeers) {
@@ -60,7 +60,7 @@ export class PeerHealth {
     this.#known = known;
   }
 
-  /** A call has reached the node at `address`, and its reply has come back. */
+  /** Records a successful RPC to the node at `address`. */
   recordSuccess(address: string, hasPayload: boolean): void {
     const outage = this.#outages.get(address);
     if (outage === undefined) return;
@@ -98,7 +98,7 @@ export class PeerHealth {
     this.#context.reporter.report({ type: "peer-unreached", peer, address, problem: outage.problem });
   }
 
-  /** The id of the peer that is called at `address`, null while it is not known; undefined: no peer is. */
+  /** Returns the id of the peer at `address`: null if the peer is not identified yet, undefined if no peer has that address. */
   #peerAt(address: string): NodeId | null | undefined {
     return this.#known.peers().find((peer) => peer.address === address)?.id;
   }
@@ -108,12 +108,12 @@ export class PeerHealth {
     return outage !== undefined && this.#context.clock.now() - outage.lastAt <= withinMs ? outage : undefined;
   }
 
-  /** Why calls to `address` fail at present; null when they do not, or none is made. */
+  /** Returns why RPCs to `address` currently fail, or null if they succeed or none was sent recently. */
   problemAt(address: string): string | null {
     return this.#outageAt(address)?.problem ?? null;
   }
 
-  /** Whether the last call to `address` succeeded, or none is made. */
+  /** Whether the last RPC to `address` succeeded. Also true if none was sent recently. */
   answersAt(address: string): boolean {
     return this.#outageAt(address)?.isPassed ?? true;
   }
@@ -125,24 +125,24 @@ export class PeerHealth {
   }
 }
 
-/** The code of a node's error; null for the reply of something else. */
+/** Returns the error code in a node's reply, or null if the reply has none, as when it comes from a proxy. */
 export function errorCodeOf({ body }: TransportReply): string | null {
   const { code } = fieldsOf(typeof body === "string" ? parseJson(body) : undefined);
   return typeof code === "string" && /^[a-z-]{1,40}$/.test(code) ? code : null;
 }
 
-/** For a reply that is no exchange. */
+/** Describes the failure of an RPC whose reply is an error or is unreadable. */
 export function failureOfReply(reply: TransportReply): RpcFailure {
   const { status } = reply;
   const problem = `answers with status ${status}`;
-  // A proxy's answer for a node that is gone, or that of a node that does not run.
+  // These statuses mean that the node is down. They come from a proxy, or from a node that is not running.
   if (status >= 502 && status <= 504) return { problem, isRefusal: false, isAnswer: true };
   const code = errorCodeOf(reply);
   const detail = status === 200 ? ", but not as a node" : code === null ? "" : `, ${code}`;
   return { problem: problem + detail, isRefusal: true, isAnswer: true };
 }
 
-/** For a call that ended without a reply. */
+/** Describes the failure of an RPC that got no reply. */
 export function failureOfError(error: unknown): RpcFailure {
   return { problem: problemOf(error), isRefusal: false, isAnswer: false };
 }

@@ -12,15 +12,15 @@ import { PartSender } from "./rpc-parts.ts";
 
 export type RpcContext = Uses<"id"> & PartContext;
 
-/** `refusal`: a node refuses this one. `error`: any other status but 200, from a node or from an intermediary. */
+/** The result of an RPC. `refusal`: the peer rejects this node. `error`: any other status except 200, from a node or a proxy. */
 export type RpcEnd =
   | { readonly type: "exchange"; readonly response: ExchangeResponse }
   | { readonly type: "refusal" | "error"; readonly reply: TransportReply }
   | { readonly type: "unreadable"; readonly reply: TransportReply; readonly error: unknown };
 
 /**
- * Makes one call to a peer and reads the reply. Records whether it got through, and has later calls split if that
- * helps.
+ * Sends RPCs to peers and parses the replies. Records each success or failure, and has later RPCs split if their size may be
+ * the cause of a failure.
  */
 export class PeerRpcs {
   readonly #context: RpcContext;
@@ -35,7 +35,7 @@ export class PeerRpcs {
     this.#parts = new PartSender(context);
   }
 
-  /** Rejects with a TransportError when there was no reply. `timeoutMs`: without the time that the call's size takes. */
+  /** Sends one RPC. Rejects with a TransportError if there is no reply. The transfer time of the body is added to `timeoutMs`. */
   async post(
     head: RequestHead,
     messages: readonly NodeMessage[],
@@ -57,14 +57,14 @@ export class PeerRpcs {
     try {
       reply = await this.#parts.post(head, body, timeoutMs, lane);
     } catch (error) {
-      // After a timeout the leader sends fewer entries at once by itself.
+      // A timeout does not lead to splitting, because the leader already sends smaller batches after one.
       await fail(failureOfError(error), error instanceof TransportError && error.failure === "broken");
       throw error;
     }
     const end = this.#read(reply);
     if (end.type === "exchange" || end.type === "refusal")
       this.#health.recordSuccess(address, rpc.hasPayload);
-    // A call that a node has answered was not too large.
+    // An error from the node itself, other than 413, shows that the RPC was not too large.
     else await fail(failureOfReply(reply), reply.status === 413 || errorCodeOf(reply) === null);
     return end;
   }
@@ -89,7 +89,7 @@ export class PeerRpcs {
     this.#knownReplies.clear();
   }
 
-  /** Calls that fail from now on say nothing about their peers. */
+  /** Stops recording failures, because RPCs that fail during shutdown say nothing about a peer's health. */
   close(): void {
     this.#closed = true;
   }

@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../../errors.ts";
 import { problemText } from "../../../protocol/problem-text.ts";
 import type { ExchangeReply } from "../../api.ts";
 
-/** An error as the problem+json that a caller's node, or a person with curl, can read. */
+/** Converts an error to a problem+json reply, which both a peer and a curl user can read. */
 export function problemReply(error: unknown): ExchangeReply {
   const known =
     error instanceof RaftLiteError

@@ -1,13 +1,19 @@
 import type { Lane } from "../../ports.ts";
 import { MAX_PIPELINED_RPCS } from "../../ports.ts";
 
-/** To a nearer peer calls go one at a time: the wait is short, and it fills the calls, which saves processor time. */
+/**
+ * RPCs are pipelined from this round-trip time on. A nearer peer gets one RPC at a time: the wait is short, and the larger
+ * batches save processor time.
+ */
 const FAR_ROUND_TRIP_MS = 4;
-/** A lane spreads its calls over the round trip, so a message waits an eighth of it at most. */
+/** A lane spreads its RPCs over the round trip, so a message waits an eighth of it at most. */
 const RPCS_PER_ROUND_TRIP = 8;
-/** Behind more payload no call is pipelined. On a slow link it would wait for seconds. */
+/** No RPC is pipelined while more payload than this is in flight. On a slow link it would wait for seconds. */
 export const MAX_BYTES_AHEAD = 256 << 10;
-/** The round trip is that of the quickest call in this period and the one before. Slower calls waited for a disk or a processor. */
+/**
+ * The round-trip time is estimated from the fastest RPC in the current and the previous period of this length. Slower RPCs
+ * waited for a disk or a processor.
+ */
 const ROUND_TRIP_PERIOD_MS = 1000;
 
 export interface RpcInFlight {
@@ -19,15 +25,15 @@ export interface RpcInFlight {
 interface LaneState {
   rpcs: number;
   bytes: number;
-  /** When the newest call began. */
+  /** When the newest RPC began. */
   sentAt: number;
-  /** The newest call went on a stream that takes further ones, in order. */
+  /** The newest RPC used a stream that delivers further RPCs in order. */
   isOrdered: boolean;
-  /** A call has failed since the newest one began. */
+  /** An RPC has failed since the newest one began. */
   hasFailed: boolean;
 }
 
-/** The calls in flight to one peer. Decides when a lane may begin another. */
+/** The RPCs in flight to one peer. Decides when a lane may begin another. */
 export class RpcWindow {
   readonly #lanes: Record<Lane, LaneState> = { entries: idleLane(), control: idleLane() };
   #quickestMs = Number.POSITIVE_INFINITY;
@@ -42,7 +48,7 @@ export class RpcWindow {
     return this.#lanes[lane].rpcs > 0;
   }
 
-  /** From when on the lane may begin a call. Infinity: only after one has ended. */
+  /** Returns the earliest time at which the lane may start an RPC, or Infinity if an RPC must end first. */
   opensAt(lane: Lane): number {
     const { rpcs, bytes } = this.#lanes[lane];
     if (rpcs === 0) return Number.NEGATIVE_INFINITY;
@@ -52,8 +58,8 @@ export class RpcWindow {
   }
 
   /**
-   * The end of the pause between two pipelined calls. -Infinity: calls go one at a time. Infinity: the round trip is not
-   * known, because no call has succeeded since the last failure.
+   * The end of the pause between two pipelined RPCs. -Infinity: RPCs go one at a time. Infinity: the round trip is not
+   * known, because no RPC has succeeded since the last failure.
    */
   pacedUntil(lane: Lane): number {
     const { sentAt, isOrdered } = this.#lanes[lane];
@@ -63,7 +69,7 @@ export class RpcWindow {
     return sentAt + roundTripMs / RPCS_PER_ROUND_TRIP;
   }
 
-  /** `isOrdered`: see `Transport.pipelines`. */
+  /** Records the start of an RPC. For `isOrdered`, see `Transport.pipelines`. */
   begin({ lane, startedAt, bytes }: RpcInFlight, isOrdered: boolean): void {
     const state = this.#lanes[lane];
     state.rpcs++;
@@ -73,7 +79,7 @@ export class RpcWindow {
     state.hasFailed = false;
   }
 
-  /** Whether the lane's calls in flight were all sent before its last failure. */
+  /** Whether the lane's RPCs in flight were all sent before its last failure. */
   hasFailed(lane: Lane): boolean {
     return this.#lanes[lane].hasFailed;
   }

@@ -3,7 +3,7 @@ import type { NodeMessage } from "../../wire/messages.ts";
 import type { DivergenceDetector } from "../identity/divergence-detector.ts";
 import { payloadBytes } from "./peer-link.ts";
 
-/** A smaller message is cheap, and still brings its round and the commit index. */
+/** Smaller messages are not trimmed: they are cheap, and still deliver their round and the commit index. */
 const MIN_BYTES = 16 << 10;
 
 /**
