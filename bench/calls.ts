@@ -40,7 +40,7 @@ function httpRequest(line: string, body: string): string {
   return `${line} HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
 }
 
-/** The calls of each function since the last time, the most frequent first. */
+/** Returns how often each function was called since the previous count, the most frequent first. */
 async function takeCounts(): Promise<[name: string, count: number][]> {
   const { result } = await inspector.post("Profiler.takePreciseCoverage");
   return result

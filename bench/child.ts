@@ -10,11 +10,11 @@ interface Call {
   readonly args: never[];
 }
 
-/** Functions of a file in this folder, called in a process of their own, one after the other. */
+/** Runs a file of this folder in a child process, and calls its functions one at a time. */
 export class Child<Own extends Functions> {
   readonly #process: ChildProcess;
 
-  /** `wrapper`: a command that replaces itself by the words after it, such as `unshare`. */
+  /** `wrapper` is a command that execs its arguments, such as `unshare`. */
   constructor(file: string, wrapper: readonly string[] = []) {
     const [execPath, ...execArgv] = [...wrapper, process.execPath, ...process.execArgv];
     this.#process = fork(join(import.meta.dirname, file), { execPath: execPath!, execArgv });
@@ -25,7 +25,7 @@ export class Child<Own extends Functions> {
     return this.#process.pid!;
   }
 
-  /** Rejects when the process ends, as it does after an error that no code caught. */
+  /** Calls a function in the child. Rejects if the child exits, for example after an uncaught error. */
   async call<Name extends keyof Own & string>(
     name: Name,
     ...args: Parameters<Own[Name]>
@@ -48,7 +48,7 @@ export class Child<Own extends Functions> {
     }
   }
 
-  /** A process without a call does not keep this one alive, and ends with it. */
+  /** Unrefs the idle child, so that it does not keep the parent alive. The child exits with the parent. */
   #rest(): void {
     this.#process.unref();
     this.#process.channel?.unref();
@@ -59,7 +59,7 @@ export class Child<Own extends Functions> {
   }
 }
 
-/** In the other process: answers the calls. */
+/** Runs in the child process, and serves the parent's function calls. */
 export function answerCalls(functions: Functions): void {
   process.on("disconnect", () => process.exit());
   process.on("message", async ({ name, args }: Call) => {

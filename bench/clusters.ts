@@ -43,7 +43,7 @@ export interface Library {
   close?(): void;
 }
 
-/** A cluster of three processes on this machine, which end with it (`await using`). Members are numbers from 0. */
+/** A cluster of three local processes, which are killed on disposal (`await using`). Members are numbered from 0. */
 export abstract class BenchCluster {
   abstract readonly name: System;
   abstract readonly dialect: Dialect;
@@ -52,7 +52,7 @@ export abstract class BenchCluster {
   readonly directory: string;
   readonly #processes: ChildProcess[] = [];
   readonly #relays: Disposable[] = [];
-  /** Three each: for clients, for peers, for relays, and for elections. */
+  /** Three ports each for clients, peers, relays and elections. */
   #reserved: ReservedPorts | undefined;
   #isDistant = false;
 
@@ -72,12 +72,12 @@ export abstract class BenchCluster {
   /** Absent if no library of the product is measured. */
   library?(member: number): Promise<Library>;
 
-  /** Whether the product has such requests. */
+  /** Whether the product supports the workload's requests. */
   serves(workload: Workload): boolean {
     return workload !== BATCH;
   }
 
-  /** For a product whose puts need keys that exist. */
+  /** Creates the keys in advance, for a product whose puts need existing keys. */
   async createKeys(_count: number): Promise<void> {}
 
   /** One write through a member. Rejects when it was not acknowledged in time. */
@@ -100,7 +100,7 @@ export abstract class BenchCluster {
     return this.#isDistant ? this.#reserved!.ports[6 + member]! : this.peerPort(member);
   }
 
-  /** For a product that elects on a port of its own. No relay delays it. */
+  /** The member's election port, for a product that has a separate one. No relay delays this port. */
   protected electionPort(member: number): number {
     return this.#reserved!.ports[9 + member]!;
   }
@@ -110,7 +110,7 @@ export abstract class BenchCluster {
     return sum(MEMBERS.map((member) => cpuUsOf(this.pid(member))));
   }
 
-  /** Waits until the members have finished what they do after an answer. */
+  /** Waits until the members stop using processor time. Some of their work follows the response. */
   async idle(): Promise<void> {
     const endAt = performance.now() + IDLE_WITHIN_MS;
     for (let before = -1; before !== this.cpuUs() && performance.now() < endAt; ) {
@@ -174,7 +174,7 @@ export abstract class BenchCluster {
     await gone(this.#processes[member]!);
   }
 
-  /** Starts a member that was signalled again, after its end. */
+  /** Waits for a signalled member to exit, and starts it again. */
   async restart(member: number): Promise<void> {
     await this.ended(member);
     this.spawn(member);

@@ -12,7 +12,7 @@ export interface Line {
   readonly name: string;
   readonly load: Load;
   readonly figure: keyof Figures;
-  /** Its name in the plot and in the README, if it is there. */
+  /** The line's name in the plot and in the README, if it appears there. */
   readonly headline: string | undefined;
 }
 
@@ -82,7 +82,7 @@ export const HEADLINES: readonly Line[] = Object.values(SECTIONS)
   .flat()
   .filter(({ headline }) => headline !== undefined);
 
-/** From the products' change logs. A version that is missing here is shown without a year. */
+/** Release years, from the products' change logs. A version that is missing here is shown without a year. */
 const RELEASE_YEARS: Readonly<Record<string, number>> = {
   "etcd 3.4.16": 2021,
   "etcd 3.4.23": 2022,
@@ -91,14 +91,14 @@ const RELEASE_YEARS: Readonly<Record<string, number>> = {
   "Consul 1.7.3": 2020,
 };
 
-/** As in "etcd 3.4.23 (2022)". */
+/** Returns a column title such as "etcd 3.4.23 (2022)". */
 export function titleOf({ name, version }: Results["systems"][number]): string {
   if (version === null) return name;
   const year = RELEASE_YEARS[`${name} ${version}`];
   return year === undefined ? `${name} ${version}` : `${name} ${version} (${year})`;
 }
 
-/** Without the other states of Raft Lite that `--with` added. */
+/** Returns the results without the other versions of Raft Lite that `--with` added. */
 export function productsOnly(results: Results): Results {
   return {
     ...results,
@@ -106,12 +106,12 @@ export function productsOnly(results: Results): Results {
   };
 }
 
-/** undefined: it was not measured. */
+/** Returns a system's median and range for a line, or undefined if the line was not measured. */
 export function spreadOf({ loads }: Results, { load, figure }: Line, system: System): Spread | undefined {
   return loads[load]?.[system]?.[figure];
 }
 
-/** A line has one unit: milliseconds in place of microseconds when all its times are long. */
+/** Returns the formatter for a line's values. All share one unit: milliseconds replace microseconds if all times are long. */
 export function formatOf(results: Results, line: Line): (value: number) => string {
   const { figure } = line;
   const isLong = mediansOf(results, line).every((value) => value === undefined || value >= 10_000);
@@ -129,7 +129,7 @@ function mediansOf(results: Results, line: Line): (number | undefined)[] {
   return results.systems.map(({ name }) => spreadOf(results, line, name)?.median);
 }
 
-/** No row if nothing was measured. The best figure is bold, and so is one that reads the same. */
+/** Returns the line's table row, or no row if nothing was measured. The best figure is bold, including ties after rounding. */
 function rowsOf(results: Results, line: Line, name: string, withRatios = false): string[][] {
   const values = mediansOf(results, line);
   const measured = values.filter((value) => value !== undefined);

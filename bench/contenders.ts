@@ -11,7 +11,7 @@ import { ZooKeeperCluster, zooKeeperVersion } from "./systems/zookeeper.ts";
 
 export interface Contender {
   readonly name: System;
-  /** Of another product. */
+  /** Set only for products other than Raft Lite. */
   readonly version?: string;
   /** A fresh cluster that has not started. */
   create(): BenchCluster;
@@ -22,7 +22,7 @@ export const HOW_TO_INSTALL =
 
 interface Product {
   readonly name: System;
-  /** null: it is not installed. */
+  /** Returns the installed version, or null if the product is not installed. */
   version(): string | null;
   create(version: string): BenchCluster;
 }
@@ -67,7 +67,7 @@ function raftLite(name: System, source: string): Contender {
 
 interface StartOptions {
   readonly roundTripMs?: number;
-  /** Hears of a cluster that does not start, and the work goes on without it. Otherwise the error is thrown. */
+  /** Called when a cluster fails to start. The work then continues without that cluster. If unset, the error is thrown. */
   readonly onFailure?: (name: System, error: unknown) => void;
 }
 

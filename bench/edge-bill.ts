@@ -4,10 +4,10 @@
  */
 
 interface Price {
-  /** A month, in the price of the plan. */
+  /** The monthly amount that the paid plan includes. */
   readonly included: number;
   readonly usdPerMillion: number;
-  /** What the free plan allows. */
+  /** The daily limit of the free plan. */
   readonly freeADay: number;
 }
 
@@ -18,16 +18,16 @@ interface Price {
 const PRICES = {
   /** Requests that the Worker answers. */
   workerRequests: { included: 10_000_000, usdPerMillion: 0.3, freeADay: 100_000 },
-  /** Requests and calls to objects, and alarms that ring. */
+  /** Requests and RPCs to Durable Objects, and alarms that fire. */
   objectRequests: { included: 1_000_000, usdPerMillion: 0.15, freeADay: 100_000 },
-  /** The time in which objects are awake, times their memory. */
+  /** The time in which Durable Objects are awake, multiplied by their memory. */
   gbSeconds: { included: 400_000, usdPerMillion: 12.5, freeADay: 13_000 },
   rowsRead: { included: 25_000_000_000, usdPerMillion: 0.001, freeADay: 5_000_000 },
-  /** To set or delete an alarm counts as a row. */
+  /** Setting or deleting an alarm counts as one written row. */
   rowsWritten: { included: 50_000_000, usdPerMillion: 1, freeADay: 100_000 },
 } as const satisfies Record<string, Price>;
 
-/** The memory that is billed for each object. */
+/** The memory that is billed for each Durable Object. */
 export const OBJECT_GB = 0.128;
 
 /** 30 days. */
@@ -36,14 +36,14 @@ const MONTH_SECONDS = 2_592_000;
 type Item = keyof typeof PRICES;
 const items = Object.keys(PRICES) as Item[];
 
-/** The billed items, used in some time. */
+/** The amount of each billed item that was used in some period. */
 export type Usage = Readonly<Record<Item, number>>;
 
-/** USD. */
+/** A monthly bill in USD. */
 interface Bill {
   /** What an account without other Workers pays. */
   readonly billed: number;
-  /** All usage at the prices, without included amounts and rounding: about what it adds to the bill of a large account. */
+  /** The price of all usage, without included amounts or rounding. A large account's bill grows by about this much. */
   readonly listPrice: number;
 }
 
@@ -79,15 +79,15 @@ export function freeTimesADay(usage: Usage): { readonly times: number; readonly 
   return limits.reduce((least, one) => (one.times < least.times ? one : least));
 }
 
-/** The usage of a month, if it goes on as in these `seconds`. */
+/** Extrapolates the usage of `seconds` to a month. */
 export function monthOf(usage: Usage, seconds: number): Usage {
   const factor = MONTH_SECONDS / seconds;
   return Object.fromEntries(items.map((item) => [item, usage[item] * factor])) as Usage;
 }
 
 /**
- * The usage of a month in which a quiet cluster is woken every `everySeconds`. Throws when it would not be quiet again by then:
- * that load was not measured.
+ * Returns the usage of a month in which a quiet cluster is woken every `everySeconds`. Throws if the cluster needs longer
+ * than that to become quiet again, because such a load was not measured.
  */
 export function monthOfCycles(cycle: Usage, cycleSeconds: number, everySeconds: number): Usage {
   if (cycleSeconds <= everySeconds) return monthOf(cycle, everySeconds);

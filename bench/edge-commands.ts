@@ -13,7 +13,7 @@ export class EdgeCommands {
   sent = 0;
 
   constructor(edge: MiniflareEdge, connections: number) {
-    // On a busy machine the election of a cluster that was woken may take a while.
+    // The timeout is long, because the election after a wake may be slow on a busy machine.
     this.#url = `${edge.url}/command?timeout=30s`;
     this.#connections = connections;
     this.#agent = new Agent({ keepAlive: true, maxSockets: connections });
@@ -25,7 +25,7 @@ export class EdgeCommands {
     if (status !== 200) throw new Error(`a command was answered with ${status} ${text}`);
   }
 
-  /** One after the other on each connection. */
+  /** Sends `count` commands, one at a time on each connection. */
   async sendMany(count: number): Promise<void> {
     await eachAtOnce(Array.from({ length: count }), this.#connections, () => this.send());
   }

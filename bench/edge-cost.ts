@@ -39,7 +39,7 @@ const {
 } = readFlags(USAGE, { only: "", quick, ...defaults });
 if (only !== "" && !PARTS.includes(only))
   refuse(`--only takes one of ${PARTS.join(", ")}, not ${only}`, USAGE);
-/** Many, because keys are written to the store's tables 1,024 entries at a time. */
+/** Counting rows takes many commands, because keys are flushed to the store's tables 1,024 entries at a time. */
 const rowCommands = quick ? 1024 : 4096;
 
 function progress(line: string): void {
@@ -70,7 +70,7 @@ async function measure(): Promise<Measurements> {
   const load = await measureLoad(edge, COMMANDS_A_SECOND, loadSeconds);
   progress(`rows of ${rowCommands} commands`);
   const rowsPerCommand = await measureRows(edge, rowCommands);
-  // These come last, because a new cluster has few rows to read at a wake.
+  // The wake cycles are measured last, because a new cluster has few rows to read when it wakes.
   const cycles: Measured[] = [];
   for (let n = 1; n <= cycleCount; n++) {
     progress(`quiet until no object is in memory, then one command: ${n} of ${cycleCount}`);

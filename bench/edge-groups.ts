@@ -12,12 +12,12 @@ import { median, sum, whole } from "./figures.ts";
 import { WeighedGroups } from "./group-memory.ts";
 import type { Table } from "./tables.ts";
 
-/** What groups cost. */
+/** Measures the cost of groups of Durable Objects. */
 
 type Row = Table["rows"][number];
 
 const DELAY_MS = 300;
-/** A group compacts its log after this many. */
+/** A group compacts its log after this many puts. */
 const COMPACTION_PUTS = 1000;
 const SAMPLES = 5;
 const OLD_KEYS = 100;
@@ -38,7 +38,7 @@ export async function groupsTable(
     rows.push(...more);
   };
   const groups = await CountedGroups.open(sandbox);
-  // The first requests of a runtime wait for the compiler.
+  // Warm up, because the first requests to a runtime include compile time.
   await groups.put("warm", "value");
   add(await roundTrips(groups));
   add(await oldGroup(groups));
@@ -60,7 +60,7 @@ function billRow(name: string, month: Usage): Row {
   return [`${name}, a month: billed (list price)`, `$${billed.toFixed(2)} ($${listPrice.toFixed(2)})`];
 }
 
-/** One request to an evicted group, until the group is quiet again. */
+/** Measures one request to an evicted group, until the group is quiet again. */
 async function wake(groups: CountedGroups, name: string, request: "put" | "read") {
   const before = await groups.evict([name]);
   const startedAt = performance.now();
@@ -88,7 +88,7 @@ async function roundTrips(groups: CountedGroups): Promise<Row[]> {
   return rows;
 }
 
-/** A short run has no compaction, and a new group has few rows to read at a wake. So the bill is that of an old group. */
+/** Measures the bill of a group with a long history. A new group has had no compaction, and reads few rows when it wakes. */
 async function oldGroup(groups: CountedGroups): Promise<Row[]> {
   let puts = 0;
   const fill = async (count: number) => {

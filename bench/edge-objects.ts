@@ -33,7 +33,7 @@ class RecordGroup {
     return this.#send(`fill/${this.#records}`);
   }
 
-  /** One after another, each at another record. */
+  /** Sends `count` commands one at a time, each for a different record. */
   async visit(count: number): Promise<void> {
     for (let n = 0; n < count; n++) await this.#send(`visit/${(7919 * this.#visits++) % this.#records}`);
   }
@@ -89,7 +89,7 @@ export async function objectsTable(sandbox: Sandbox, progress: (line: string) =>
   };
   const afterEviction = async (group: RecordGroup) => {
     await group.evict();
-    // The followers finish after the answer.
+    // Measure until the group is quiet, because the followers finish after the response.
     return await cpuMsOf(() => group.visit(1).then(() => group.quiet()));
   };
   const figures = [

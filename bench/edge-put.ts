@@ -10,12 +10,15 @@ import { inTurn, sum, whole } from "./figures.ts";
 import { cpuUsOf } from "./process-usage.ts";
 import type { Table } from "./tables.ts";
 
-/** The processor time of a put at three objects, and at one plain object. Both run behind one Worker, and take turns. */
+/**
+ * Compares the processor time of a put at a cluster of three Durable Objects and at one plain Durable Object. Both run
+ * behind one Worker, and are measured alternately.
+ */
 
 const ROUTES = ["/plain/", "/v1/kv/"];
 const WARM_UP_PUTS = 1000;
 const PUTS_PER_ROUND = 200;
-/** The followers finish after the answer. */
+/** Time for the followers to finish their work after the response. */
 const SETTLE_MS = 100;
 
 export async function putTable(sandbox: Sandbox, rounds: number): Promise<Table> {
@@ -32,7 +35,7 @@ export async function putTable(sandbox: Sandbox, rounds: number): Promise<Table>
       RAFT: { className: "RaftObject", useSQLite: true },
       PLAIN: { className: "PlainObject", useSQLite: true },
     },
-    // Miniflare's own Worker would add the same time to both sides, and so flatter the ratio.
+    // Bypass Miniflare's own Worker. It would add the same time to both sides, and make the ratio look better.
     unsafeDirectSockets: [{ host: "127.0.0.1", port: 0 }],
     handleStructuredLogs: () => {},
   });

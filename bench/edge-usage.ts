@@ -16,11 +16,11 @@ import { EdgeCommands } from "./edge-commands.ts";
 /** What a cluster of Durable Objects used of the billed items. */
 export interface Measured extends Usage {
   readonly seconds: number;
-  /** How many objects were created, at first or after an eviction. */
+  /** How many Durable Objects were constructed, for the first time or after an eviction. */
   readonly constructions: number;
 }
 
-/** No requests. */
+/** Measures the usage of a cluster that gets no requests. */
 export async function measureIdle(edge: MiniflareEdge, seconds: number): Promise<Measured> {
   const before = await countsOf(edge);
   const startedAt = performance.now();
@@ -28,7 +28,7 @@ export async function measureIdle(edge: MiniflareEdge, seconds: number): Promise
   return measured(before, await countsOf(edge), startedAt, 0);
 }
 
-/** One command to a quiet cluster without an object in memory, until it is quiet again. */
+/** Measures one command to a cluster whose Durable Objects are all evicted, until the cluster is quiet again. */
 export async function measureCycle(edge: MiniflareEdge): Promise<Measured> {
   const before = await evictAll(edge);
   const startedAt = performance.now();
@@ -38,14 +38,14 @@ export async function measureCycle(edge: MiniflareEdge): Promise<Measured> {
   return measured(before, await quietCounts(edge), startedAt, client.sent);
 }
 
-/** This many commands a second, at equal distances, whether the last one was answered or not. */
+/** Measures `perSecond` commands a second, sent at equal intervals without waiting for responses. */
 export async function measureLoad(
   edge: MiniflareEdge,
   perSecond: number,
   seconds: number,
 ): Promise<Measured> {
   const client = new EdgeCommands(edge, 64);
-  // Then the cluster is awake, and the Worker knows the leader.
+  // Warm up, so that the cluster is awake and the Worker knows the leader.
   for (let n = 0; n < 10; n++) await client.send();
   const warmUp = client.sent;
   const before = await countsOf(edge);
@@ -65,8 +65,8 @@ export async function measureLoad(
 export type Rows = Pick<Usage, "rowsRead" | "rowsWritten">;
 
 /**
- * Rows that a command reads and writes at all objects together. It takes many commands, because keys are written some thousand entries at
- * a time: a short load may have none of these rows, or all.
+ * Measures the rows that a command reads and writes, summed over all Durable Objects. This needs many commands: keys are
+ * flushed only every thousand entries or so, and a short load may include a whole flush or none.
  */
 export async function measureRows(edge: MiniflareEdge, commands: number): Promise<Rows> {
   const client = new EdgeCommands(edge, 16);
@@ -99,7 +99,7 @@ export function usageOf(spent: ObjectCounts, startedAt: number, workerRequests: 
   };
 }
 
-/** Miniflare does not tell the id of its runtime's process (proc(5), children). */
+/** Returns the ids of the child processes (proc(5), children). Miniflare does not expose the process id of its runtime. */
 export function childPids(): number[] {
   const list = readFileSync(`/proc/${process.pid}/task/${process.pid}/children`, "latin1");
   return list.split(" ").filter(Boolean).map(Number);

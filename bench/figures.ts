@@ -1,6 +1,6 @@
-/** How figures are measured in turn, their arithmetic, and how they are shown. */
+/** Helpers to measure, summarise and format benchmark figures. */
 
-/** Measures each way once a round, so that changes of the machine's speed affect all of them. */
+/** Measures each alternative once a round, so that changes in the machine's speed affect all alternatives. */
 export async function inTurn<Way, Result>(
   ways: readonly Way[],
   rounds: number,
@@ -29,7 +29,7 @@ export function median(numbers: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-/** The values below which these shares of the numbers lie; 0 where there are no numbers. */
+/** Returns the quantile for each of `shares`, or zeros if `numbers` is empty. */
 export function quantiles(numbers: readonly number[], ...shares: readonly number[]): number[] {
   const sorted = Float64Array.from(numbers).sort();
   return shares.map((share) => sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? 0);
@@ -44,7 +44,7 @@ export function rangeText({ median, min, max }: Spread, text: (value: number) =>
   return `${text(median)} (${text(min)} … ${text(max)})`;
 }
 
-/** With commas, as in "12,345". */
+/** Formats a number as an integer with commas, such as "12,345". */
 export function whole(value: number): string {
   return Math.round(value).toLocaleString("en");
 }

@@ -8,7 +8,7 @@ import { FEW_KEYS, PUT } from "./requests.ts";
 import type { Figures } from "./results.ts";
 import { measureOnce } from "./speed.ts";
 
-/** From starting three members without data to their first acknowledged write, and what a put costs right after. */
+/** Measures the time from starting three empty members to their first acknowledged write, and the cost of a put right after. */
 
 const PUT_EVERY_MS = 20;
 const ANSWER_WITHIN_MS = 1000;
@@ -31,7 +31,10 @@ export async function measureStarts(
   });
 }
 
-/** Puts do not wait for each other, because a member without a leader may hold a put for long. */
+/**
+ * Launches the cluster and times its first write. The puts overlap, because a member without a leader may block a put for a
+ * long time.
+ */
 async function firstWrite(cluster: BenchCluster): Promise<FirstWrite> {
   await cluster.prepare();
   const startedAt = performance.now();
@@ -51,7 +54,7 @@ async function firstWrite(cluster: BenchCluster): Promise<FirstWrite> {
   return first;
 }
 
-/** Node writes its compile cache at a clean end. Without this, start time and memory would depend on earlier runs. */
+/** Fills Node's compile cache, which is written at a clean exit. Otherwise start time and memory would depend on earlier runs. */
 export async function fillCompileCache(contender: Contender): Promise<void> {
   await using cluster = contender.create();
   if (!(cluster instanceof RaftLiteCluster)) return;

@@ -1,6 +1,6 @@
 import { parseArgs } from "node:util";
 
-/** Numbers that may have a fraction; all others are counts. */
+/** The numeric flags that accept a fraction. All others must be integers. */
 const FRACTIONS = ["seconds", "scale", "minutes"];
 
 /**

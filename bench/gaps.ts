@@ -13,7 +13,7 @@ const PUT_EVERY_MS = 5;
 /** Puts are sent for this long before the leader ends, and again after the first later put is acknowledged. */
 const STEADY_MS = 500;
 const ANSWER_WITHIN_MS = 1000;
-/** The pause doubles, because the retries of a long gap would take the processor from the election. */
+/** The pause between retries doubles. Otherwise the retries of a long gap would take processor time from the election. */
 const RETRY_PAUSE_MS = { first: 10, most: 500 };
 /** A put without an acknowledgement by then counts as hanging. */
 const HANGS_AFTER_MS = 15_000;

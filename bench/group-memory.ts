@@ -3,11 +3,11 @@ import { CountedGroups, eachAtOnce, MEMBERS } from "../test/system/edge/support/
 import { median } from "./figures.ts";
 import { Isolate } from "./isolate.ts";
 
-/** workerd evicts an object by itself after this time without an event. */
+/** workerd evicts a Durable Object after this time without an event. */
 const EVICTED_AFTER_MS = 10_000;
 const ROUNDS = 3;
 
-/** Counted groups whose isolate can be weighed. The figures include the counters, which outlive an eviction. */
+/** Measures the memory of the isolate that runs `CountedGroups`. The figures include the counters, which survive an eviction. */
 export class WeighedGroups {
   readonly groups: CountedGroups;
   readonly #inspectorPort: number;
@@ -30,8 +30,8 @@ export class WeighedGroups {
   }
 
   /**
-   * The memory that an eviction frees of a member, when these groups have each been used, by default for a put, and are quiet again.
-   * It is the median of three rounds.
+   * Returns the bytes that evicting one idle member frees, as the median of three rounds. Before the eviction each group is
+   * used once, by default for a put, and becomes quiet again.
    */
   async bytesOfIdleMember(
     names: readonly string[],
@@ -44,7 +44,7 @@ export class WeighedGroups {
       await eachAtOnce(names, 8, use);
       await this.groups.quiet();
       const inMemory = await this.#bytes();
-      // On a busy machine some members may have been evicted before they were weighed.
+      // Skip a slow round: workerd may have evicted some members before their memory was measured.
       if (performance.now() - startedAt > EVICTED_AFTER_MS) continue;
       await this.groups.evict(names);
       freed.push(inMemory - (await this.#bytes()));

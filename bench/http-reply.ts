@@ -1,18 +1,18 @@
 /** Reads the replies of an HTTP/1.1 connection with one request at a time. */
 export class HttpReplyReader {
   #kept: Buffer | null = null;
-  /** The head of the last reply, and its body if the status was another than 200. */
+  /** The head of the last response, and its body if the status was not 200. */
   head = "";
   text = "";
 
-  /** Takes the next bytes. Returns the reply's status when it is complete, null before. */
+  /** Parses the next bytes. Returns the response's status, or null while the response is incomplete. */
   take(buffer: Buffer, bytes: number): number | null {
     const part = buffer.subarray(0, bytes);
     const whole = this.#kept === null ? part : Buffer.concat([this.#kept, part]);
     const headEnd = whole.indexOf("\r\n\r\n");
     if (headEnd >= 0) this.head = whole.toString("latin1", 0, headEnd);
     if (headEnd < 0 || !isComplete(whole, this.head)) {
-      // The next read overwrites the buffer.
+      // Copy the bytes, because the next read overwrites the buffer.
       this.#kept = this.#kept === null ? Buffer.from(whole) : whole;
       return null;
     }

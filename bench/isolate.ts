@@ -3,11 +3,11 @@ import { until } from "../test/support/process/until.ts";
 
 interface HeapUsage {
   readonly usedSize: number;
-  /** Of buffers, which are not on the heap. */
+  /** The size of buffers, which are not on the heap. */
   readonly backingStorageSize?: number;
 }
 
-/** The isolate that all objects of a Worker share under Miniflare, through its debugger. */
+/** A debugger connection to the isolate that all Durable Objects of a Worker share under Miniflare. */
 export class Isolate implements Disposable {
   readonly #socket: WebSocket;
   readonly #answers: ((result: never) => void)[] = [];
@@ -20,7 +20,7 @@ export class Isolate implements Disposable {
     };
   }
 
-  /** `inspectorPort`: Miniflare's option. */
+  /** Connects to the port that was passed to Miniflare as `inspectorPort`. */
   static async attach(inspectorPort: number): Promise<Isolate> {
     const targets = await (await fetch(`http://127.0.0.1:${inspectorPort}/json`)).json();
     const [target] = targets as [{ readonly webSocketDebuggerUrl: string }];
@@ -29,9 +29,12 @@ export class Isolate implements Disposable {
     return new Isolate(socket);
   }
 
-  /** The memory in bytes without garbage. `poke` makes the isolate run, without which it collects nothing. */
+  /**
+   * Returns the bytes in use after garbage collection. `poke` must make the isolate run, because an idle isolate does not
+   * collect.
+   */
   async liveMemory(poke: () => Promise<unknown>): Promise<number> {
-    // The first collection frees the runtime's own objects, and the second what they have held.
+    // Collect twice: the first pass frees the runtime's own objects, and the second frees the memory that they referenced.
     for (let round = 0; round < 2; round++) {
       let isCollected = false;
       void this.#call("HeapProfiler.collectGarbage").then(() => {

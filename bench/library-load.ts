@@ -28,7 +28,7 @@ export async function measureLibraries(
   }
 }
 
-/** As `measureOnce`, through the library. It runs in this process. */
+/** Like `measureOnce`, but sends the load from this process, through the product's client library. */
 export async function measureLibrary(
   cluster: BenchCluster,
   { workload, clients, at }: Scenario,

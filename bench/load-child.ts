@@ -26,7 +26,7 @@ export interface Job {
 }
 
 export interface LoadResult {
-  /** Requests that succeeded during the measurement, and its length. */
+  /** The number of requests that succeeded during the measurement, and the measurement's duration. */
   readonly count: number;
   readonly elapsedMs: number;
   readonly failed: number;
@@ -37,22 +37,22 @@ export interface LoadResult {
   readonly cpuUs: number;
 }
 
-/** The reads of all sockets go here: their bytes are not needed after the read. */
+/** One read buffer for all sockets. Its bytes are not needed after each read. */
 const received = Buffer.allocUnsafe(256 << 10);
 
 /** The clients of etcd and ZooKeeper share connections, as in etcd's own benchmark tool. An HTTP/1.1 client has one of its own. */
 const CLIENTS_PER_CONNECTION = 8;
 
-/** A measurement without any reply goes on until the first one, for this long at most. */
+/** A measurement that has had no response is extended until the first response, by at most this time. */
 const STALL_MS = 10_000;
 
 interface Tally {
-  /** Counts a reply; `problem` is null for a success. Returns whether the client goes on. */
+  /** Counts a response; `problem` is null for a success. Returns whether the client should send another request. */
   answered(sentAt: number, problem: string | null): boolean;
   fail(problem: string): void;
 }
 
-/** Of the job that was begun last. */
+/** The result of the most recent job. */
 let result: Promise<LoadResult>;
 
 /** Resolves after the warm-up, when the measurement begins. */
@@ -120,13 +120,13 @@ function begin(job: Job): Promise<void> {
   return warm.promise;
 }
 
-/** Gives the requests in turn, from a random one on. */
+/** Returns a function that cycles through the requests, starting at a random one. */
 function cycle<Request>(requests: readonly Request[]): () => Request {
   let next = Math.floor(Math.random() * requests.length);
   return () => requests[next++ % requests.length]!;
 }
 
-/** Returns the function that closes them. */
+/** Starts the job's clients, and returns a function that closes them. */
 function openClients(job: Job, tally: Tally): () => void {
   const { dialect, workload } = job;
   if (dialect === "etcd") return openSharingClients(job, tally, etcdCallsOf(workload), GrpcConnection);

@@ -8,7 +8,7 @@ import { warmUpOf } from "./speed.ts";
 
 /** Contenders that take one lock in a loop and release it at once. Each has a session or a lease of its own, at the leader. */
 
-/** So that the first turn of each contender, which may set up its session, is a small part of a round. */
+/** The minimum number of acquisitions in a round. Each contender's first one may set up a session, and should count for little. */
 const MIN_TURNS = 10 * LOCK_CONTENDERS;
 
 export async function measureLocks(

@@ -7,7 +7,7 @@ import { send } from "./speed.ts";
 
 const CLIENTS = 16;
 
-/** Resident memory of a fresh leader, and after many puts. A quick run has only the first. */
+/** Measures the leader's resident memory after the start, and after many puts. A quick run skips the puts. */
 export async function measureMemory(
   recorder: Recorder,
   contenders: readonly Contender[],

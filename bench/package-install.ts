@@ -13,14 +13,14 @@ import { join, resolve } from "node:path";
 import { CHECKOUT } from "../test/support/process/sandbox.ts";
 import { sum } from "./figures.ts";
 
-/** The package of one state of the project, installed as a user installs it. */
+/** The package of one commit or checkout, installed as a user installs it. */
 export interface InstalledPackage {
   /** The package's own folder. It holds bin/raft-lite.js, as a checkout does. */
   readonly folder: string;
   readonly tarballBytes: number;
-  /** Of the package and all its dependencies. */
+  /** The size of the package and all its dependencies. */
   readonly installedBytes: number;
-  /** The same in blocks of the file system, as du counts. */
+  /** The installed size rounded up to file system blocks, as du counts it. */
   readonly diskBytes: number;
 }
 
@@ -56,7 +56,7 @@ export function installPackage(source: string, project: string): InstalledPackag
   };
 }
 
-/** A build writes into its folder, so it gets a copy. A commit is built with the tools of this checkout. */
+/** Copies the sources, because a build writes into their folder. A commit is built with the tools of this checkout. */
 function copySources(source: string, to: string): void {
   const checkout = isCheckout(source) ? resolve(source) : null;
   if (checkout === null) {

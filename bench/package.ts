@@ -17,7 +17,7 @@ first acknowledged write, and the memory of its fresh nodes. The two take turns.
 --keep leaves the installed packages in DIR/this and DIR/other. Linux only.`;
 
 const flags = readFlags(USAGE, { with: "HEAD", rounds: 7, keep: "" });
-/** The nodes finish what follows their first write meanwhile. */
+/** Time for the nodes to finish the work that follows their first write. */
 const SETTLE_MS = 1000;
 const ASK_EVERY_MS = 10;
 const WRITE_WITHIN_MS = 30_000;
@@ -40,7 +40,7 @@ interface Start {
   readonly firstWriteMs: number;
   /** The median of the three nodes. */
   readonly nodeMiB: number;
-  /** The process of `start` itself. */
+  /** The memory of the `raft-lite start` process itself. */
   readonly startMiB: number;
 }
 
@@ -73,7 +73,7 @@ async function writes(port: number): Promise<boolean> {
   return (await reply?.text()) !== undefined && reply?.status === 200;
 }
 
-// The first `fetch` of this process loads much, which no round is to pay for.
+// Warm up `fetch`. Its first use loads a lot of code, which would distort a round.
 await fetch("data:,");
 // The first round fills Node's compile cache, as the first start after an installation does.
 const cache = scratch.folder("compile-cache");

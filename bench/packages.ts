@@ -26,7 +26,7 @@ function packageOfCommit(commit: string): string {
   if (!existsSync(kept)) {
     mkdirSync(KEPT, { recursive: true });
     const { project } = install(commit, KEPT);
-    // Another run may have built it meanwhile.
+    // Another run may have built the same package meanwhile.
     if (!existsSync(kept)) renameSync(project, kept);
   }
   return join(kept, "node_modules/raft-lite");
@@ -44,7 +44,7 @@ function commitOf(name: string): string | null {
   return git("rev-parse", "--verify", "--quiet", "--end-of-options", `${name}^{commit}`);
 }
 
-/** null: the command failed. */
+/** Runs git and returns its output, or null if the command failed. */
 function git(...args: readonly string[]): string | null {
   const { status, stdout } = spawnSync("git", args, { cwd: CHECKOUT, encoding: "utf8" });
   return status === 0 ? stdout.trim() : null;

@@ -11,7 +11,7 @@ const COLUMNS = 3;
 const PANEL_WIDTH = 330;
 const HEAD_HEIGHT = 60;
 const ROW_HEIGHT = 20;
-/** Within a panel. */
+/** The position and size of a bar within its panel. */
 const BAR = { left: 90, top: 28, maxWidth: 165, height: 14 };
 
 export function plotOf(results: Results): string {

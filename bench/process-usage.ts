@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
 
-/** Ticks a second of the times in /proc: USER_HZ, which is 100 on every Linux that Node runs on. */
+/** The length of a clock tick in /proc. USER_HZ is 100 on every Linux that Node runs on. */
 const TICK_US = 10_000;
 
 /** User and system time of a process since its start, all its threads, in microseconds (proc(5)). Linux only. */
 export function cpuUsOf(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
-  // The name, in brackets, may hold anything.
+  // Skip the process name, which is in parentheses and may contain any character.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) * TICK_US;
 }

@@ -7,10 +7,13 @@ interface Named {
 }
 
 const STEP_LIMIT_MS = 120_000;
-/** A step that fails after this long has waited for a cluster that hangs. Its later steps would wait too. */
+/**
+ * If a step fails after this long, its cluster counts as hung. The cluster's later steps are skipped, since they would hang
+ * too.
+ */
 const HANGS_AFTER_MS = 30_000;
 
-/** Collects the figures of a run. A step that fails costs only its own figures. */
+/** Collects the figures of a run. If a step fails, only that step's figures are lost. */
 export class Recorder {
   readonly loads: Loads = {};
   readonly problems: string[] = [];
@@ -45,7 +48,7 @@ export class Recorder {
     }
   }
 
-  /** A step that is not measured, for one system after the other. */
+  /** Runs an unmeasured step for each system, one system at a time. */
   async prepare<One extends Named>(
     what: string,
     systems: readonly One[],
@@ -54,7 +57,7 @@ export class Recorder {
     for (const system of systems) await this.attempt(`before ${what}`, system, () => step(system));
   }
 
-  /** The systems take turns in each round. */
+  /** Measures and records a load. Each round measures every system once. */
   async measure<One extends Named>(
     load: Load,
     systems: readonly One[],

@@ -9,11 +9,11 @@ type Address = number | string;
 export interface Route {
   readonly from: Address;
   readonly to: Address;
-  /** In each direction. */
+  /** The delay in each direction. */
   readonly delayMs: number;
 }
 
-/** Passes each connection on, with its bytes and its end delayed. It neither limits the bandwidth nor delays a handshake. */
+/** Opens a proxy that delays each connection's bytes and its close. It neither limits the bandwidth nor delays a handshake. */
 export async function openRelay({ from, to, delayMs }: Route): Promise<Server> {
   const options = { noDelay: true, allowHalfOpen: true };
   const server = createServer(options, (caller) => {

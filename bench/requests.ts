@@ -5,7 +5,7 @@ import { ZOOKEEPER_CALLS } from "./systems/zookeeper-calls.ts";
 
 /** The clients' requests to each system. */
 
-/** Consul gets the requests of Raft Lite. */
+/** The request format. Consul uses the same format as Raft Lite. */
 export type Dialect = "raft-lite" | "etcd" | "zookeeper";
 
 export interface Workload {
@@ -13,7 +13,7 @@ export interface Workload {
   readonly putsPerWrite: number;
   /** Several puts go to `/v1/txn`, which Consul has too, and not to Raft Lite's own route for batches. */
   readonly isTransaction?: boolean;
-  /** If not `KEY_COUNT`. */
+  /** The number of keys. Defaults to `KEY_COUNT`. */
   readonly keys?: number;
 }
 
@@ -27,14 +27,14 @@ export interface Scenario {
 export const PUT: Workload = { putsPerWrite: 1 };
 export const READ: Workload = { isRead: true, putsPerWrite: 1 };
 export const BATCH: Workload = { putsPerWrite: 64 };
-/** Consul 1.7 takes no more operations in a transaction. */
+/** Consul 1.7 accepts at most 64 operations in a transaction. */
 export const TRANSACTION: Workload = { putsPerWrite: 64, isTransaction: true };
 
 /** The number of keys, and the size of every value. */
 export const KEY_COUNT = 10_000;
 export const VALUE_BYTES = 256;
 
-/** Where writing all keys beforehand would take long, or warm the servers up. */
+/** The key count for loads where writing all keys beforehand would be too slow, or would warm the servers up. */
 export const FEW_KEYS = 640;
 export const KEY_FOLDER = "bench";
 /** The key of single writes outside a workload. */
@@ -74,9 +74,9 @@ interface Put {
 
 interface Spelling<Request> {
   put(put: Put): Request;
-  /** All of them or none. */
+  /** Builds an atomic batch of puts. */
   batch(puts: readonly Put[]): Request;
-  /** Linearizable. */
+  /** Builds a linearizable read. */
   read(key: string): Request;
 }
 

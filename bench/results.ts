@@ -4,15 +4,15 @@ import type { Spread } from "./figures.ts";
 export interface Results {
   readonly date: string;
   readonly machine: { readonly node: string; readonly system: string; readonly processors: string };
-  /** In the order of the columns. Only other products have a version. */
+  /** The systems, in column order. Only products other than Raft Lite have a version. */
   readonly systems: readonly { readonly name: System; readonly version: string | null }[];
   readonly isQuick: boolean;
   readonly loads: Loads;
-  /** A line for each round that failed. Such a round is in no figure. */
+  /** A message for each failed round. Failed rounds are left out of the figures. */
   readonly problems: readonly string[];
 }
 
-/** One of the names below, or that of another state of Raft Lite. */
+/** One of the names below, or the name of another commit or checkout of Raft Lite. */
 export type System = string;
 
 export const OURS = "Raft Lite";
@@ -20,11 +20,11 @@ export const ETCD = "etcd";
 export const ZOOKEEPER = "ZooKeeper";
 export const CONSUL = "Consul";
 
-/** Between the members, for the distant loads. */
+/** The round-trip time between the members in the "distant" loads. */
 export const ROUND_TRIP_MS = 20;
 export const WATCHERS = 1000;
 export const LOCK_CONTENDERS = 16;
-/** Before the memory is read for the second time. */
+/** The number of puts before the second memory measurement. */
 export const MEMORY_PUTS = 320_000;
 
 export type Load =
@@ -54,7 +54,7 @@ export interface Figures {
   readonly p99Ms: number;
   /** Processor time of one request, change or hand-over. */
   readonly serversUs: number;
-  /** The same in the load generator. */
+  /** Processor time of one request in the load generator. */
   readonly clientUs: number;
   /** The longest time between two acknowledged writes. */
   readonly gapMs: number;
@@ -65,5 +65,5 @@ export interface Figures {
   readonly afterMiB: number;
 }
 
-/** Each figure over the rounds of its load. */
+/** The median and range of each figure, by load and system. */
 export type Loads = { [load in Load]?: Record<System, { [figure in keyof Figures]?: Spread }> };

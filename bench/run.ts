@@ -42,8 +42,8 @@ ${HOW_TO_INSTALL}.
   --only     some of ${PARTS.join(", ")}
   --beside   the other products, or none
   --with     further contenders: commits, other checkouts or installed packages of Raft Lite
-  --rounds   of each load; --seconds is the length of one on loopback
-  --runs     of the start, and of each way to lose the leader
+  --rounds   the number of rounds of each load; --seconds is the length of a round on loopback
+  --runs     how often the start and each kind of leader failure are measured
   --json     writes the results after each load, for npm run bench -- report FILE`;
 
 const quick = process.argv.includes("--quick");
@@ -55,7 +55,7 @@ const unknown = parts.find((part) => !PARTS.includes(part as Part));
 if (unknown !== undefined) refuse(`--only knows ${PARTS.join(", ")}, not ${unknown}`, USAGE);
 
 const pace: Pace = { rounds: flags.rounds, roundMs: 1000 * flags.seconds, warmUpMs: quick ? 300 : 3000 };
-/** For the loads whose figures vary little. */
+/** The number of rounds for loads whose figures vary little. */
 const fewRounds = Math.min(flags.rounds, 3);
 const FIRST_WARM_UP_MS = quick ? 1500 : 20_000;
 
@@ -121,5 +121,5 @@ if (has("memory")) await measureMemory(recorder, contenders, quick);
 for (const table of tablesOf(results, { withRatios: true })) printTable(table);
 console.log(`${factsOf(results)}\nIn brackets: the figure divided by that of this checkout.`);
 for (const problem of results.problems) console.error(`FAILED ${problem}`);
-// A step that did not end in time may still hold a timer or a connection.
+// Exit explicitly, because a step that timed out may still hold a timer or a connection.
 process.exit(results.problems.length > 0 ? 1 : 0);

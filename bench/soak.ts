@@ -18,7 +18,7 @@ ${MIN_JUDGED_MINUTES} minutes or more, if A has grown. Linux only.`;
 
 const flags = readFlags(USAGE, { minutes: 45, seconds: 15, seed: 1 });
 
-/** Resolves with the verdict of a run that has passed, and rejects with that of one that has failed. */
+/** Runs the soak test. Resolves with the verdict if the run passes, and rejects with the verdict if it fails. */
 async function soak(sandbox: Sandbox): Promise<string> {
   const cluster = await sandbox.cluster("ABC", ["--host", "127.0.0.1", ...DEFAULT_TIMING]);
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} ${PROBE_OPTIONS}`;
@@ -64,5 +64,5 @@ try {
   process.exitCode = 1;
 }
 await sandbox.dispose();
-// An interrupted round would go on, and start a node again.
+// Exit explicitly. Otherwise an interrupted round would continue, and restart a node.
 process.exit();

@@ -7,20 +7,20 @@ import type { Scenario, Workload } from "./requests.ts";
 import { KEY_COUNT, PUT, READ, TRANSACTION } from "./requests.ts";
 import type { Figures, Load } from "./results.ts";
 
-/** It is used again, because a new one is slow until its code is compiled. */
+/** The load generator's process is reused, because a new process is slow until its code is compiled. */
 let generator: Child<typeof loadGenerator> | null = null;
 
 export interface Pace {
   readonly rounds: number;
   readonly roundMs: number;
-  /** Load before the first round, for a cluster that compiles its code under load. */
+  /** The duration of the warm-up before the first round, for a cluster with a JIT compiler. */
   readonly warmUpMs: number;
 }
 
-/** One system in one round. */
+/** The figures of one system in one round. */
 export type Sample = Pick<Figures, "perSecond" | "p50Ms" | "p99Ms" | "serversUs" | "clientUs">;
 
-/** Load before every round, while the clients connect. */
+/** The duration of the unmeasured load before every round, while the clients connect. */
 export const LEAD_IN_MS = 150;
 const SHORT_WARM_UP_MS = 300;
 const REQUESTS_WITHIN_MS = 100_000;
@@ -46,7 +46,7 @@ export async function measureSpeed(
   }
 }
 
-/** Resolves with the clusters that can take the load. */
+/** Warms up the clusters that support the workload, and resolves with them. */
 export async function warmUpWith(
   recorder: Recorder,
   name: Load,
@@ -69,10 +69,10 @@ export async function warmUp(cluster: BenchCluster, warmUpMs: number): Promise<v
   await measureOnce(cluster, BUSY, warmUpOf(cluster, warmUpMs));
 }
 
-/** Writes each of so many keys, so that reads find them. */
+/** Writes the first `keys` keys, so that reads find them. */
 export async function fillKeys(cluster: BenchCluster, keys: number): Promise<void> {
   await cluster.createKeys(keys);
-  // One more request, because the requests begin anywhere in their cycle.
+  // Send one extra request, because the generator starts at a random position in its cycle of requests.
   await send(cluster, { ...TRANSACTION, keys }, 4, Math.ceil(keys / TRANSACTION.putsPerWrite) + 1);
 }
 
@@ -92,7 +92,7 @@ export async function send(
   return result;
 }
 
-/** Throws when a request failed or there was an election: the figures would be wrong. */
+/** Measures one round. Throws if a request failed or an election happened, because the figures would be wrong. */
 export async function measureOnce(
   cluster: BenchCluster,
   { workload, clients, at }: Scenario,

@@ -13,7 +13,7 @@ import { sampleOf, send, warmUpWith } from "./speed.ts";
 
 const CLIENTS = 16;
 const PUT_CLIENTS = 128;
-/** Longer than the 100 ms for which etcd puts off the commit to its database. */
+/** Longer than the 100 ms by which etcd defers the commit to its database. */
 const DEFERRED_MS = 120;
 
 export async function measureTransactions(

@@ -8,9 +8,12 @@ import { GrpcConnection } from "./systems/grpc.ts";
 import { ZOOKEEPER_CALLS, ZOOKEEPER_ONE_KEY } from "./systems/zookeeper-calls.ts";
 import { ZooKeeperConnection } from "./systems/zookeeper-connection.ts";
 
-/** The process of the watchers of one key. Each has a connection of its own. */
+/** The child process that runs all watchers of one key. Each watcher has its own connection. */
 
-/** `onAnswer` is called when the watch stands, and then with the value of each change. Returns how to end the watch. */
+/**
+ * Starts a watch, and returns a function that cancels it. `onAnswer` is called when the watch is established, and then
+ * whenever a changed value arrives.
+ */
 type Watch = (port: number, onAnswer: (error?: Error) => void) => () => void;
 
 /** Connections that are opened at a time: the queue of a listening socket is limited. */
@@ -64,7 +67,7 @@ function onAnswer(error?: Error): void {
   if (++answers >= expected || failure) onProgress();
 }
 
-/** Resolves after this many more answers than were expected before. */
+/** Waits for `count` more responses. */
 async function answered(count: number): Promise<void> {
   expected += count;
   if (answers < expected && !failure) await new Promise<void>((resolve) => (onProgress = resolve));

@@ -8,7 +8,10 @@ import type { Pace } from "./speed.ts";
 import { warmUpOf } from "./speed.ts";
 import type { watchers } from "./watchers-child.ts";
 
-/** Changes of one key that many clients watch at the leader. A change ends when all have its value and wait again. */
+/**
+ * Measures changes of one key that many clients watch at the leader. A change is complete when all watchers have the new
+ * value and are waiting again.
+ */
 
 const PUT_WITHIN_MS = 10_000;
 const MIN_CHANGES = 3;

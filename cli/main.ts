@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { runProgram } from "./support/program.ts";
 
-/** In the order of the help. */
+/** The subcommands, in the order in which the help lists them. */
 const COMMANDS = new Map<string, () => Promise<Command>>([
   ["start", async () => (await import("./commands/start-command.ts")).startCommand()],
   ["node", async () => (await import("./commands/node-command.ts")).nodeCommand()],
@@ -22,6 +22,6 @@ const COMMANDS = new Map<string, () => Promise<Command>>([
   ["ec2", async () => (await import("./commands/ec2-command.ts")).ec2Command()],
 ]);
 
-// Loading modules is most of a start, so the other commands are loaded only for the help.
+// Load only the named command, because loading modules dominates the start time. The help needs all commands.
 const named = COMMANDS.get(process.argv[2] ?? "");
 await runProgram(await Promise.all(named ? [named()] : [...COMMANDS.values()].map((load) => load())));

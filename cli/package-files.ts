@@ -1,8 +1,8 @@
 import { extname, join } from "node:path";
 
 /**
- * Finds the files that the command line reads or starts by their path. In the package this module is part of a chunk in
- * dist/cli, so one folder up is dist/ there, and the repository in a checkout. The two have the same layout.
+ * Locates the files that the command line reads or runs. In the package this module is bundled into dist/cli, so its parent
+ * folder is dist/. In a checkout the parent is the repository's root. Both have the same layout.
  */
 
 const EXTENSION = extname(import.meta.filename);
@@ -15,7 +15,10 @@ export function packageFile(path: string): string {
   return join(import.meta.dirname, "..", path);
 }
 
-/** The same for a module, named without its extension: the source in a checkout, the compiled file in the package. */
+/**
+ * Like `packageFile`, for a module path without its extension. Returns the source in a checkout, and the compiled file in
+ * the package.
+ */
 export function packageModule(path: string): string {
   return packageFile(path + EXTENSION);
 }

@@ -15,14 +15,14 @@ interface Order {
   readonly price: number;
 }
 
-/** The command that places an order. Its result is the order's id, or null if it is no order. */
+/** Returns the command that places an order. Its result is the order's id, or null for an invalid order. */
 export function placeOrder(order: Order) {
   return { schema: ORDER_SCHEMA, bytes: new TextEncoder().encode(JSON.stringify(order)) };
 }
 
 /** A state machine in SQL: `startNode({ …, stateMachine: new Orders() })`. */
 export class Orders implements StateMachine {
-  /** This line gives it compaction, snapshots, backup and restore. */
+  /** Listing the tables enables compaction, snapshots, backup and restore. */
   readonly stateTables = ["customers", "orders"];
   #sql!: DurableStorage["sql"];
   /** The orders that are applied and not in the tables yet, by id. */

@@ -13,7 +13,7 @@ type Asked = { readonly client: string; readonly number: number } & (
 );
 type TallyOperation = Operation<Machine> & { readonly asked: Asked };
 
-/** Clients that send a request again, under its number, until they have an answer to it. */
+/** Clients that retry a request, with the same number, until they get a response. */
 class TallyClients implements Clients<Machine, TallyOperation> {
   readonly count = 4;
   readonly #numbers = new Map<number, number>();
@@ -84,7 +84,7 @@ const model: SequentialModel<Model, TallyOperation> = {
   },
 };
 
-/** Runs one seed; says what is wrong, or null. */
+/** Runs one seed. Returns a description of the violation, or null. */
 export async function trySeed(seed: number, create: () => Machine = tally.create): Promise<string | null> {
   const { violation } = await simulate(create, new TallyClients(), { seed });
   return violation && `seed ${seed}: ${violation.message}`;

@@ -11,7 +11,7 @@ const node = await startNode({
   dataDir: `.tally/${id}`,
   stateMachine: tally.create(),
   log: console.log,
-  // Beside the node's own routes, of which POST /command takes `add {"client":"me","number":1,"by":5}`.
+  // An extra route. The node's own routes remain: POST /command accepts `add {"client":"me","number":1,"by":5}`.
   async fetch({ url, method }, node) {
     if (method !== "GET" || new URL(url).pathname !== "/tally") return undefined;
     return Response.json(await node.read(({ state: { count, queue } }) => ({ count, queue })));

@@ -1,8 +1,8 @@
 import { defineObject, RaftLiteError } from "raft-lite";
 
-/** Who asks, and which of that client's requests it is: one that is sent again is executed once. */
+/** Identifies a request by its client and sequence number, so that a retry is executed only once. */
 type Ticket = { client: string; number: number };
-/** `newest`: each client's newest request and what came of it. */
+/** `newest` holds the number and result of each client's latest request. */
 export type State = {
   count: number;
   queue: string[];

@@ -1,6 +1,6 @@
 /**
- * Consensus as a pure state machine. One event in, the work it wants done out; no I/O, no clock, no timer, no randomness
- * of its own. Imports nothing.
+ * Consensus as a pure state machine: it receives one event at a time, and returns the work for its host to do. It has no
+ * I/O, clock, timer or randomness of its own, and no dependencies.
  *
  * @module raft-lite/core
  */

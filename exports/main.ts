@@ -1,6 +1,6 @@
 /**
- * What programs around a cluster share, wherever they run: state machines, commands, errors. The parts that need more have
- * entries of their own.
+ * The parts that applications need on every platform: state machines, commands and errors. Other parts have their own entry
+ * points.
  *
  * @module raft-lite
  */

@@ -1,5 +1,5 @@
 /**
- * One running node, and the ports through which it meets its host and its state machine. Runs wherever JavaScript does;
+ * A running node, and the interfaces (ports) to its host and its state machine. It runs in any JavaScript runtime;
  * `raft-lite/node-host` is the host for Node.
  *
  * @module raft-lite/node

@@ -1,6 +1,7 @@
 /**
- * Whole nodes with your own state machine in them, in virtual time, through crashes, partitions and everything else that
- * can go wrong, with checked results. The same seed is the same run. For Node: it simulates disks with SQLite.
+ * A deterministic simulator. It runs whole nodes with your state machine in virtual time, injects crashes, partitions and
+ * other faults, and checks the results. The same seed produces the same run. It needs Node, because it simulates disks with
+ * SQLite.
  *
  * @module raft-lite/sim
  */

@@ -1,6 +1,6 @@
 /**
- * Where log, term, vote and state are kept. The port is the part of a Durable Object's storage that Raft Lite uses;
- * SqliteStorage is most of an adapter to any synchronous SQLite.
+ * Storage for the log, term, vote and state. Its interface is the subset of a Durable Object's storage API that Raft Lite
+ * uses. SqliteStorage provides most of an adapter for any synchronous SQLite library.
  *
  * @module raft-lite/storage
  */

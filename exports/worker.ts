@@ -1,6 +1,6 @@
 /**
- * A cluster of Durable Objects, or a group of three for every name, in a Worker project of your own. Imports nothing of
- * the platform's: `DurableObject` is handed in by the program, which has it.
+ * Runs a cluster of Durable Objects, or a group of three for every name, in your own Worker project. It imports no platform
+ * module: your program passes in `DurableObject`.
  *
  * @module raft-lite/worker
  */

@@ -17,12 +17,12 @@ interface CommandReply {
 }
 
 const NO_NODE = "No node answers, so nothing was sent.";
-/** While the first node of a crashed cluster starts, no port answers. The start of a second one waits for it. */
+/** How long a start request is retried. While the first node of a crashed cluster starts, no port responds. */
 const START_WAIT_MS = 20_000;
 const START_AGAIN_MS = 300;
 /** The limit of a request's body. */
 const MAX_VALUE_BYTES = 1_048_576;
-/** JSON may need six bytes for one byte of a value. */
+/** Larger values are not sent in a batch, because JSON may need six bytes for one byte of a value. */
 const MAX_BATCH_VALUE_BYTES = 128 * 1024;
 
 export async function sendCommand(node: SeenNode | undefined, cmd: string, timeout = "5s"): Promise<string> {
@@ -36,7 +36,7 @@ export async function sendCommand(node: SeenNode | undefined, cmd: string, timeo
   return `${shown}: ${leader} committed ${shortened(cmd, 40)} at index ${index}, in term ${term}.`;
 }
 
-/** Sleeping nodes notice no fault. A read wakes them, and changes nothing. */
+/** Wakes quiet nodes with a harmless read, because quiet nodes notice no fault. */
 export async function wake(watcher: Watcher, except?: SeenNode): Promise<void> {
   const sleeping = watcher.reached.filter((node) => node !== except && node.report.raft.quiet);
   await Promise.all(sleeping.map(({ url }) => get(`${url}/v1/kv/lost?timeout=1s`)));
@@ -62,7 +62,10 @@ export async function causeFault(
   }
 }
 
-/** Changes a key, or with null deletes it, only if it is still as it was read. An absent key has the index 0. */
+/**
+ * Sets a key, or deletes it if `value` is null, provided that the key has not changed since it was read. An absent key has
+ * the index 0.
+ */
 export async function changeKey(
   node: SeenNode | undefined,
   read: Pick<KeyPreview, "key" | "flags" | "exactFlags" | "modifyIndex">,
@@ -77,7 +80,8 @@ export async function changeKey(
   const operation = value === null ? { delete: key, cas } : { put: key, value, flags: exactFlags, cas };
   // The node expects a JSON number, and a JavaScript number would round 64 bits.
   const batch = JSON.stringify({ ops: [operation] }).replace(/,"flags":"(\d+)"/, ',"flags":$1');
-  // A batch takes every key, but its JSON counts against the limit. A path takes every value, but not the keys . and ..
+  // Use a PUT for a large value, because a batch's JSON counts against the size limit. The keys . and .. always need a
+  // batch, because a URL path cannot hold them.
   const answer =
     value !== null && bytes > MAX_BATCH_VALUE_BYTES && !/^\.\.?$/.test(key)
       ? await upload<boolean>(

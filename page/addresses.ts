@@ -6,13 +6,16 @@ export function homeOf(href: string): string {
   return origin + pathname.replace(/(\/ui)?\/?$/, "");
 }
 
-/** Where this browser asks a member. `first`: the answer of `home`. `address`: the one that the nodes use. */
+/**
+ * Returns the URL at which this browser reaches a member. `first` is the response from `home`, and `address` is the member's
+ * address within the cluster.
+ */
 export function urlOf(home: string, first: ObserveReply, id: string, address: string): string {
   if (first.workerPath !== undefined) return `${new URL(home).origin}${first.workerPath}/${id}`;
   return id === first.node ? home : browserUrl(home, address);
 }
 
-/** A process's address, for the browser that has the page from `home`. */
+/** Translates a node's address for a browser that has loaded the page from `home`. */
 export function browserUrl(home: string, address: string): string {
   const page = new URL(home);
   const url = new URL(address);
@@ -21,7 +24,7 @@ export function browserUrl(home: string, address: string): string {
   return url.href.replace(/\/$/, "");
 }
 
-/** Whether `home` is another address than that of the process that answered there: a proxy's, a tunnel's or a load balancer's. */
+/** Whether `home` is the address of a proxy, tunnel or load balancer, and not of the node that responded. */
 export function isProxied(home: string, { workerPath, raft }: ObserveReply): boolean {
   if (workerPath !== undefined) return false;
   const [page, own] = [new URL(home), new URL(browserUrl(home, raft.address))];

@@ -1,4 +1,4 @@
-/** Why the core has done something, as the end of a sentence. */
+/** Sentence endings that explain why a node became a candidate. */
 
 export const CANDIDACIES = {
   timeout: "its election timeout ran out without a heartbeat.",

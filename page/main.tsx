@@ -4,7 +4,7 @@ import { drafts } from "./keys/drafts.ts";
 import { Page } from "./views/page.tsx";
 import { Watcher } from "./watcher.ts";
 
-/** The answers of all nodes come close together, and are drawn once. */
+/** Drawing waits this long, so that the nodes' nearly simultaneous responses cause one redraw. */
 const GATHER_MS = 20;
 
 let isDue = false;

@@ -7,9 +7,9 @@ import type { SeenNode } from "./seen-node.ts";
 const DIRECT_AGAIN_MS = 3000;
 /** A load balancer may pass a poll to a node that is down, is cut off or has not joined. So a failed poll is repeated. */
 const MAX_TRIES = 10;
-/** Three nodes can each wait 1.5 s for a member that hangs. */
+/** How long `node-unreachable` is retried: three nodes may each wait 1.5 s for a hung member. */
 const UNREACHABLE_RETRY_MS = 4000;
-/** A proxy that has shown only one node may still be a load balancer. */
+/** How long a failed poll through a proxy is retried. The proxy may be a load balancer that has shown only one node so far. */
 const PROXY_RETRY_MS = 500;
 
 type Polled = PageResponse<ObserveReply>;
@@ -38,7 +38,10 @@ export class NodePaths {
     return { url, isRelayed: this.#isProxied && url !== this.#home };
   }
 
-  /** Behind a proxy, a member's address gets no token: in the browser's network it may belong to another program. */
+  /**
+   * Whether a member must be polled through the page's own address. Behind a proxy, a member's address must not get the
+   * token, because in the browser's network it may belong to another program.
+   */
   isOnlyRelayed(id: string): boolean {
     return this.isBalanced || (this.#isProxied && hasToken() && id !== this.#first.node);
   }
@@ -78,7 +81,7 @@ export class NodePaths {
     }
     node.isRelayed = isRelayed;
     const answer = await this.#ask(node, query, isRelayed ? relay : null);
-    // The loss of a node is shown at once.
+    // If the node was up until now, skip the other path, so that the failure is shown at once.
     if (answer.ok || !canRelay || node.contact === "up" || ![0, 502].includes(answer.status)) return answer;
     const other = await this.#ask(node, query, isRelayed ? null : relay);
     if (other.ok) node.isRelayed = !isRelayed;

@@ -1,6 +1,6 @@
 import { TabTimer } from "./tab-timer.ts";
 
-/** What a node says when it refuses a request (RFC 9457). */
+/** The body of a node's error response (RFC 9457). */
 export interface Problem {
   readonly code?: string;
   readonly detail?: string;
@@ -28,13 +28,13 @@ export function hasToken(): boolean {
   return token !== null;
 }
 
-/** It is sent with every request until the tab is closed. */
+/** Stores the token, which is sent with every request until the tab is closed. */
 export function setToken(text: string): void {
   token = text;
   withStorage((storage) => storage.setItem(TOKEN_KEY, text));
 }
 
-/** A browser that blocks cookies blocks this storage too. */
+/** Runs `use` with the session storage. Returns null if the browser blocks that storage, as it does when it blocks cookies. */
 function withStorage<Result>(use: (storage: Storage) => Result): Result | null {
   try {
     return use(sessionStorage);
@@ -64,7 +64,7 @@ export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Never rejects. */
+/** Sends a request. Never rejects: a failure is part of the result. */
 async function ask<Body>(url: string, init: RequestInit, timeoutMs: number): Promise<PageResponse<Body>> {
   const aborter = new AbortController();
   const timer = new TabTimer(timeoutMs, () => aborter.abort());

@@ -5,18 +5,18 @@ import type { LogLine, PeerStatus } from "../shared/node/api.ts";
 export interface SeenNode {
   /** The node's id, or its address if it is listed but has never joined. */
   readonly id: string;
-  /** Its base URL for this browser. */
+  /** The node's base URL for this browser. */
   url: string;
   /** `crashed`: down because a user asked for it. `empty`: a member of a group that has never been written. */
   contact: "asking" | "up" | "down" | "crashed" | "empty";
-  /** This browser does not reach it, and asks through another node. */
+  /** The browser cannot reach this node directly, and polls it through another node. */
   isRelayed: boolean;
-  /** Its answer takes much longer than the last one did. A paused process is late before it counts as down. */
+  /** The pending poll is taking much longer than the previous one. A paused process is late before it counts as down. */
   isLate: boolean;
-  /** Its last response to GET /v1/observe. It is kept while the node is down. */
+  /** The node's last response to GET /v1/observe. It is kept while the node is down. */
   report: ObserveReply | null;
   answeredAt: number;
-  /** What it has answered instead. */
+  /** The error that the node has returned instead of a report. */
   refusal: string | null;
 }
 
@@ -36,17 +36,20 @@ export function roleOf(node: SeenNode): string {
   return node.report.observed?.learners.includes(node.id) ? "Learner" : node.report.state;
 }
 
-/** Once the cluster is founded, listed nodes that have never joined do not count. */
+/** Returns the number of voters. Once the cluster is founded, listed nodes that have never joined do not count. */
 export function votersOf({ raft }: ObserveReply): number {
   return raft.clusterSize - (raft.commitIndex > 0 ? raft.peers.filter(({ id }) => id === null).length : 0);
 }
 
-/** For a peer that it has not heard, a leader before 0.4 reports the length of its own log as the lag. */
+/**
+ * Returns a peer's lag, or null if unknown. For a peer that has not responded, a leader before 0.4 reports its own log
+ * length as the lag.
+ */
 export function knownLag({ matchIndex, lag }: PeerStatus): number | null {
   return matchIndex ? lag : null;
 }
 
-/** The index that its next command would get. */
+/** Returns the index that the node's next command would get. */
 export function logEnd({ logStart, log }: ObserveReply): number {
   return logStart + log.length;
 }
@@ -60,7 +63,7 @@ export function linesOf(
   return log.slice(Math.max(0, from - logStart), Math.max(0, end - logStart));
 }
 
-/** The live nodes, those with the newest knowledge first. */
+/** Returns the live nodes, the most up-to-date first. */
 export function byKnowledge(nodes: readonly SeenNode[]): LiveNode[] {
   const rank = (node: LiveNode) => [Number(!isCutOff(node)), node.report.term, node.report.raft.commitIndex];
   return nodes.filter(isLive).sort(

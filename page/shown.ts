@@ -2,22 +2,22 @@
 
 export interface ShownNode {
   readonly id: string;
-  /** Leader, Candidate, Follower or Learner; of a node that is not live, what it is instead. */
+  /** Leader, Candidate, Follower or Learner. For a node that is not live, a status such as Down. */
   readonly role: string;
   readonly isLive: boolean;
-  /** `state` is what it said before it stopped answering. */
+  /** The node has stopped responding, so `state` may be stale. */
   readonly isOutdated: boolean;
   readonly isCutOff: boolean;
   readonly isAsleep: boolean;
-  /** Its side of a partition, from 1. */
+  /** The node's side of a partition, numbered from 1. */
   readonly group?: number;
-  /** What the paper calls it. */
+  /** The node's name in the Raft paper, such as S1. */
   readonly alias?: string | undefined;
-  /** What the leader knows of its log. */
+  /** The leader's replication progress for this node. */
   readonly progress?: { readonly matchIndex: number; readonly nextIndex: number } | undefined;
-  /** In a few words, or empty. */
+  /** A short text about what the node is waiting for, or empty. */
   readonly waitsFor: string;
-  /** The part of its election timeout that has passed, from 0 to 1. */
+  /** The elapsed fraction of the node's election timeout, from 0 to 1. */
   readonly silence: number;
   /** The last known state. */
   readonly state: ShownState | null;
@@ -38,12 +38,12 @@ export interface TimelineEvent {
   readonly key: number;
   /** In milliseconds, by the browser's clock or the simulator's. */
   readonly time: number;
-  /** 0: it belongs to none. */
+  /** 0 if the event belongs to no term. */
   readonly term: number;
   readonly sentence: Sentence;
-  /** It gets a badge if the sentence begins with it. */
+  /** The node's id, which is shown as a badge if the sentence begins with it. */
   readonly node?: string | undefined;
 }
 
-/** As the chaos routes name them. */
+/** The faults, named as in the chaos routes. */
 export type FaultName = "stop" | "start" | "cut" | "reconnect";

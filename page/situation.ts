@@ -5,7 +5,7 @@ import { byKnowledge, isCutOff, isLive, logEnd, roleOf, votersOf } from "./seen-
 import type { ShownNode } from "./shown.ts";
 import { listed, majorityOf } from "./words.ts";
 
-/** What the answers of all nodes mean together. */
+/** The cluster's state, derived from the responses of all nodes. */
 export interface Situation {
   /** The leader of the newest term, unless it is cut off from its voters. */
   readonly leader: LiveNode | undefined;
@@ -13,7 +13,7 @@ export interface Situation {
   readonly majority: number;
   /** The number of voters that take part. */
   readonly working: number;
-  /** The title follows the name of `node`, where there is one. */
+  /** If `node` is set, its name is shown before the title. */
   readonly headline: Headline & { readonly node?: LiveNode };
   /** How many nodes may fail. */
   readonly margin: Headline;
@@ -28,7 +28,7 @@ interface Headline {
 
 type NodeCounts = Omit<Situation, "headline" | "margin">;
 
-/** null: no node answers. */
+/** Derives the cluster's state. Returns null if no node responds. */
 export function situationOf(nodes: readonly SeenNode[]): Situation | null {
   const live = byKnowledge(nodes);
   const best = live[0]?.report;
@@ -36,10 +36,10 @@ export function situationOf(nodes: readonly SeenNode[]): Situation | null {
   const voters = votersOf(best);
   const linked = live.filter((node) => voters === 1 || !isCutOff(node));
   const leader = linked.find(({ report }) => report.state === "Leader" && report.term === best.term);
-  // In a partition that no user has made, all nodes may answer the page, and not each other.
+  // In a real partition, all nodes may respond to the page without reaching each other.
   const reachesMajority = ({ report }: LiveNode) =>
     report.raft.clusterSize - report.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
-  // The answers are not of one moment: a new leader may be seen before its followers are.
+  // The responses are from different moments, so a new leader may be seen before its followers.
   const following = linked.filter(({ report }) => report.leader === leader?.id);
   const takesPart = (node: SeenNode) =>
     isLive(node) &&

@@ -37,7 +37,7 @@ export class Story {
   /** The newest election whose sentence does not yet say how long the change took. */
   #election: Pick<TimelineEvent, "key" | "term" | "time"> | null = null;
 
-  /** `before`: the previous report of the same node. */
+  /** Adds the events of a node's report. `before` is the same node's previous report. */
   takeReport(before: ObserveReply | null, report: ObserveReply, now: number): void {
     const skew = now - (report.observed?.time ?? now);
     if (before?.observed && before.observed.run !== report.observed?.run && !report.raft.quiet) {
@@ -65,7 +65,7 @@ export class Story {
         : [];
     if (stranded.length > 0 && (report.state === "Leader" || before?.state === "Leader")) {
       const why = "but cannot copy it to a majority. So it is not committed, and the client gets no OK.";
-      // The node took these commands as the leader, even if the page sees them only later.
+      // The node accepted these commands as leader, so date them before it stepped down.
       const end = report.observed?.events.find(({ type }) => type === "stepped-down");
       this.#addEvent(
         end ? corrected(end.time, skew) - 1 : now,
@@ -77,7 +77,10 @@ export class Story {
     this.#takeCommits(report, now);
   }
 
-  /** `last`: the node's last answer. The loss has its time, so that it stands before the election that it caused. */
+  /**
+   * Records that a node has stopped responding. The event gets the time of `last`, the node's last report, so that it
+   * precedes the election that it caused.
+   */
   takeLoss(last: ObserveReply, answeredAt: number, isCrashed: boolean): void {
     const sentAt = last.observed?.time ?? answeredAt;
     const time = corrected(sentAt, answeredAt - sentAt);
@@ -99,7 +102,10 @@ export class Story {
     );
   }
 
-  /** The page may learn of a loss and of the next election in either order. */
+  /**
+   * Adds the failover time to an election's sentence. The page may learn of the lost leader and of the election in either
+   * order.
+   */
   #timeChange(): void {
     const [loss, election] = [this.#loss, this.#election];
     if (loss === null || election === null || election.term <= loss.term || election.time <= loss.time)
@@ -146,14 +152,14 @@ function stepOf(event: NumberedEvent, report: ObserveReply): ElectionStep | unde
   return event.type === "vote-granted" ? { kind: "vote", candidate: event.to } : undefined;
 }
 
-/** Empty if the node has gone on to a later term. */
+/** Returns the node's voters in `term`, or an empty list if the node is already in a later term. */
 function votersIn(term: number, report: ObserveReply): readonly string[] {
   return term === report.term ? (report.observed?.votes ?? []) : [];
 }
 
 /**
- * An election takes milliseconds, and the nodes' clocks differ by more. So an event's time is moved until the order is that
- * of the causes: the request, the votes, the victory, its effects. Fractions of a millisecond break ties.
+ * Adjusts an event's time so that an election appears in causal order: request, votes, victory, effects. An election takes
+ * only milliseconds, and the nodes' clocks differ by more. Fractions of a millisecond break ties.
  */
 function causalTime({ time, term, node, step }: StoryEvent, all: readonly StoryEvent[]): number {
   if (step === undefined) return time;

@@ -11,14 +11,17 @@ import { byKnowledge, isCutOff } from "./seen-node.ts";
 import { Story } from "./story.ts";
 import { TabTimer } from "./tab-timer.ts";
 
-/** A change is to be seen within half a second. */
+/** The poll interval is short enough to show a change within half a second. */
 const POLL_EVERY_MS = 200;
 const QUIET_EVERY_MS = 350;
 /** An answer is late after this time, plus twice the time that the last one took. */
 const LATE_MS = 240;
-/** As long as a message and its reply travel in the picture (picture.css). */
+/** The duration of the animation of a message and its response (picture.css). */
 const MESSAGE_MS = 1800;
-/** A group's Worker tries its members for this long before it says that all are stopped. It passes a silent one after 2 s. */
+/**
+ * How long a group's Worker tries its members before it reports that all are stopped. It skips an unresponsive member after
+ * 2 s.
+ */
 const FIND_MS = 3000;
 
 /** Polls every node, and keeps the responses. */
@@ -50,7 +53,7 @@ export class Watcher {
       .sort((a, b) => delay(a) - delay(b));
   }
 
-  /** The nodes that can take a write, the best first. A write creates an empty group. */
+  /** The nodes that can accept a write, the best first. In an empty group all can, because the first write creates the group. */
   get receivers(): SeenNode[] {
     return this.isEmptyGroup ? this.nodes : this.reached;
   }
@@ -60,7 +63,7 @@ export class Watcher {
     return this.homeProblem?.code === "no-group";
   }
 
-  /** A token's rights decide what a node reports, so all earlier reports are dropped. */
+  /** Sets the token and drops all earlier reports, because a token's rights decide what a node reports. */
   giveToken(token: string): void {
     setToken(token);
     this.needsToken = false;
@@ -94,7 +97,8 @@ export class Watcher {
         this.#takeMembers(answer.body);
         return;
       }
-      // Once a node is started, `npm start` no longer answers for the others. The page looks for that node.
+      // Once one node is restarted, `npm start` stops responding on the other nodes' ports. Try the next port to find that
+      // node.
       if (answer.status === 0 && ports.length > 0) {
         base = this.#home = ports[(ports.indexOf(base) + 1) % ports.length]!;
         continue;
@@ -103,7 +107,7 @@ export class Watcher {
       this.needsToken = answer.status === 401;
       this.homeProblem = answer.problem;
       const ids = answer.problem.code === "stopped" ? (answer.problem.nodes ?? []) : [];
-      // The page of a stopped object asks the Worker in front of it.
+      // If the page's own Durable Object is stopped, query the Worker in front of it.
       const own = ids.find((id) => base.endsWith(`/${id}`));
       if (own !== undefined && base === this.#home) base = base.slice(0, -own.length - 1);
       // The first command goes to `base`, which may be the group's URL or a member's.
@@ -122,7 +126,7 @@ export class Watcher {
       if (id === null) return newNode(new URL(address).host, address, "down");
       const { url, isRelayed } = this.#paths!.pathOf(id, address);
       const known = this.nodes.find((node) => node.id === id);
-      // It may have moved.
+      // Update the URL of a node that is not up, because its address may have changed.
       if (known !== undefined) return known.contact === "up" ? known : Object.assign(known, { url });
       const node = { ...newNode(id, url, "asking"), isRelayed };
       void this.#follow(node);
@@ -147,7 +151,8 @@ export class Watcher {
       const answer = await this.#paths!.poll(node, query, this.reached.find((other) => other !== node)?.url);
       const { runMs, wasPaused } = timer.stop();
       if (!this.nodes.includes(node)) return;
-      // A sleeping laptop breaks its connections, and an old answer would look like a wrong clock. So the page asks once more.
+      // Poll again if the tab was paused: a sleeping laptop breaks its connections, and an old response would look like
+      // clock skew.
       isRepeated = wasPaused && !isRepeated;
       if (isRepeated) {
         await this.pause(0);
@@ -168,7 +173,7 @@ export class Watcher {
     }
   }
 
-  /** A load balancer may first have chosen a node that has not joined, and so does not know the members. */
+  /** Requests the members again. A load balancer may first have chosen a node that has not joined, and so does not know them. */
   async #findMembers(): Promise<void> {
     const answer = await get<ObserveReply>(`${this.#home}/v1/observe`);
     if (answer.ok && answer.body?.raft?.commitIndex > 0) this.#takeMembers(answer.body);
@@ -190,7 +195,7 @@ export class Watcher {
       refusal: null,
     } satisfies Partial<SeenNode>);
     if (byKnowledge(this.nodes)[0] === node) {
-      // The cluster was started afresh.
+      // A new cluster id means that the cluster was recreated, so reset the timeline.
       if (this.#clusterId !== null && report.raft.clusterId !== this.#clusterId) this.story = new Story();
       this.#clusterId = report.raft.clusterId;
       this.#takeMembers(report);
@@ -205,7 +210,7 @@ export class Watcher {
   }
 
   async #takeSilence(node: SeenNode, { code, detail }: Problem): Promise<void> {
-    // Under load a log may be shortened while it is read. The node is well.
+    // These errors come from a healthy node under load, whose log may be compacted while it is read.
     if (code === "log-changed" || code === "overloaded") return;
     const { contact, report } = node;
     node.refusal = code === "node-unreachable" ? null : (detail ?? null);
@@ -223,7 +228,10 @@ export class Watcher {
       this.story.takeLoss(report, node.answeredAt, node.contact === "crashed");
   }
 
-  /** A hidden page does not poll, because on the edge every request is billed. */
+  /**
+   * Sleeps, and keeps waiting while the page is hidden or needs a token. A hidden page must not poll, because every request
+   * to a Durable Object is billed.
+   */
   async pause(ms: number): Promise<void> {
     await sleep(ms);
     while (document.hidden || document.visibilityState === "hidden" || this.needsToken)

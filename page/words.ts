@@ -1,6 +1,6 @@
 import { printable } from "../shared/text/printable.ts";
 
-/** `A, B and C` */
+/** Formats names as `A, B and C`. */
 export function listed(names: readonly string[]): string {
   return new Intl.ListFormat("en-GB").format(names);
 }

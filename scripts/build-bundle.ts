@@ -8,7 +8,7 @@ import { create } from "tar";
 import { licencesOf } from "./licences.ts";
 import { plainMembers } from "./plain-members.ts";
 
-/** Makes the bundle that instances are given (cli/ec2/bundle): the same bytes from the same sources. */
+/** Builds the bundle for EC2 instances (cli/ec2/bundle). The build is reproducible. */
 
 const ROOT = join(import.meta.dirname, "..");
 const SOURCES = join(ROOT, "cli/ec2/bundle");
@@ -21,7 +21,7 @@ const FILES: readonly (readonly [name: string, mode: number])[] = [
   ["raft-lite.service", 0o644],
 ];
 
-/** Always the same time, so that the bytes are the same. Not 1970, of which GNU tar warns. */
+/** A fixed modification time keeps the build reproducible. It is not 1970, because GNU tar warns about that date. */
 const MODIFIED = new Date("2000-01-01T00:00:00Z");
 /** RFC 1952, 2.3.1: the operating system. zlib writes the one that it runs on; the bundle says "unknown". */
 const GZIP_OS_AT = 9;
@@ -38,7 +38,7 @@ export async function buildBundle(): Promise<Uint8Array> {
     for (const [name] of FILES) copyFileSync(join(SOURCES, name), join(directory, name));
     const modes = new Map(FILES);
     const names = readdirSync(directory).sort();
-    // Not by chmod: files on Windows have no modes.
+    // Set the modes in the archive instead of by chmod, because files on Windows have no modes.
     const onWriteEntry = ({ path, stat }: WriteEntry) => {
       stat!.mode = modes.get(path) ?? 0o644;
     };

@@ -9,5 +9,5 @@ const text = `/** Made of page/ by scripts/build-page.ts. */
 export const PAGE_HTML: string = ${JSON.stringify(await pageHtml("cluster"))};
 export const SIM_HTML: string = ${JSON.stringify(await pageHtml("sim"))};
 `;
-// A node that starts meanwhile must not find half a file.
+// Write only if the text has changed, so that a node that starts meanwhile does not read a partial file.
 if (!existsSync(file) || readFileSync(file, "utf8") !== text) writeFileSync(file, text);

@@ -1,7 +1,7 @@
 /**
- * Ends wrangler and workerd when `npm run dev` was killed (kill -9) and cannot do it: they would keep the port and the
- * state. Its argument is their process group. dev.ts holds the other end of this process's standard input, and writes a
- * line there when the group has ended.
+ * A watchdog that kills wrangler and workerd if `npm run dev` is killed with kill -9. They would otherwise keep the port and
+ * the state. The argument is their process group. dev.ts holds the other end of standard input, and writes a line when the
+ * group has exited.
  */
 const group = Number(process.argv[2]);
 // dev.ts handles the signals of the terminal.
@@ -11,7 +11,7 @@ process.stdin.once("end", () => {
   try {
     process.kill(-group, "SIGKILL");
   } catch {
-    // They have ended.
+    // The processes have already exited.
   }
 });
 process.stdin.once("error", () => process.exit(0));

@@ -2,7 +2,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 
-/** Locked as long as a cluster runs on the directory of state that it lies in. */
+/** This file in the state directory is locked while a cluster uses that directory. */
 const LOCK_FILE = "raft-lite.lock";
 const SQLITE_BUSY = 5;
 

@@ -30,7 +30,7 @@ const ip = String(given.ip ?? "127.0.0.1");
 const state = resolve(root, String(given["persist-to"] ?? ".wrangler/state"));
 await takePlaceOrExit();
 
-/** Windows has none. There the processes that Node has started end with it, and so do theirs. */
+/** Windows has no process groups. There, Node's children and their descendants exit with Node. */
 const hasGroups = process.platform !== "win32";
 
 const child = spawn(
@@ -46,7 +46,7 @@ const child = spawn(
     ...(words.some((word) => /RAFT_(HEARTBEAT|ELECTION_TIMEOUT):/.test(word))
       ? []
       : ["--var", "RAFT_HEARTBEAT:100", "--var", "RAFT_ELECTION_TIMEOUT:500-1000"]),
-    // With it the nodes also print the lab's lines for each command.
+    // RAFT_CHAOS also makes the nodes print the lab's log lines for each command.
     ...(words.some((word) => word.includes("RAFT_CHAOS:"))
       ? []
       : ["--var", `RAFT_CHAOS:${process.env.RAFT_CHAOS?.trim() || 1}`]),
@@ -63,7 +63,7 @@ const child = spawn(
       WRANGLER_SEND_METRICS: "false",
       WRANGLER_HIDE_BANNER: "true",
       CLOUDFLARE_CF_FETCH_ENABLED: "false",
-      // Its tracing makes a call between objects five to ten times slower.
+      // wrangler's tracing makes an RPC between Durable Objects five to ten times slower.
       X_LOCAL_OBSERVABILITY: "false",
       X_LOCAL_EXPLORER: "false",
     },
@@ -85,22 +85,22 @@ function stop(): void {
   child.kill();
 }
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK"]) process.on(signal, stop);
-// esbuild prints a long trace when wrangler ends before it.
+// Hide stderr during the stop, because esbuild prints a long trace when wrangler exits first.
 child.stderr.on("data", (bytes: Buffer) => isStopping || process.stderr.write(bytes));
-// Ends with npm, which does not pass its signals on. Between npm and this process is a shell.
+// Stop when npm exits, because npm does not forward signals. npm is the grandparent, with a shell in between.
 const parent = process.ppid;
 const isRunByNpm = process.env.npm_lifecycle_event === "dev";
 const grandparent = isRunByNpm ? parentOf(parent) : null;
 setInterval(() => {
   if (process.ppid !== parent || (isRunByNpm && parentOf(parent) !== grandparent)) stop();
 }, 500).unref();
-// After a requested stop its exit code means nothing: it depends on how far it had come.
+// Ignore wrangler's exit code after a requested stop, because it depends on timing.
 child.on("exit", async (code) => {
   if (guard !== null) {
     endGroup();
     await new Promise((done) => guard.stdin.end("done\n", () => done(null)));
   }
-  // Its last words may say why it has ended.
+  // Wait for wrangler's last output, which may say why it exited.
   await finished(child.stderr, { signal: AbortSignal.timeout(1000) }).catch(() => undefined);
   process.exit(isStopping ? 0 : (code ?? 1));
 });
@@ -108,7 +108,7 @@ child.on("exit", async (code) => {
 let greeted = false;
 for await (const line of createInterface({ input: child.stdout })) {
   const isLogLine = /^\[(Node|Leader) /.test(line);
-  // wrangler prints every request, and an open page makes fifteen a second.
+  // Hide the page's polls: wrangler logs every request, and an open page sends fifteen a second.
   if (!isLogLine && /GET.*\/v1\/observe\b/.test(line)) continue;
   console.log(isLogLine ? terminalLine(process.stdout, line, performance.now()) : line);
   const url = /Ready on (http\S+)/.exec(line)?.[1];
@@ -117,7 +117,7 @@ for await (const line of createInterface({ input: child.stdout })) {
   void greet(url);
 }
 
-/** null where the system has no /proc, or the process has ended. */
+/** Returns a process's parent id, or null if the system has no /proc or the process has exited. */
 function parentOf(pid: number): number | null {
   try {
     return Number(/^PPid:\s*(\d+)$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
@@ -126,7 +126,7 @@ function parentOf(pid: number): number | null {
   }
 }
 
-/** A killed wrangler leaves workerd behind. */
+/** Kills wrangler's whole process group, because a killed wrangler leaves workerd running. */
 function endGroup(): void {
   try {
     if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
@@ -160,7 +160,10 @@ async function takePlaceOrExit(): Promise<void> {
   process.exit(1);
 }
 
-/** This command with other values of some flags. npm passes on only what follows `--`; PowerShell drops that for npm.ps1. */
+/**
+ * Returns this command line with some flags changed. npm forwards only the arguments after `--`. Windows gets npm.cmd,
+ * because PowerShell strips the `--` for npm.ps1.
+ */
 function devLine(changes: Readonly<Record<string, string>>): string {
   const isChanged = (word = "") => Object.hasOwn(changes, word);
   const kept = words.filter((word, at) => !isChanged(word.split("=")[0]) && !isChanged(words[at - 1]));
@@ -185,8 +188,8 @@ Afresh:  CTRL+C, then ${removalLine(state)}
 }
 
 /**
- * The nodes' ids; none where the route does not list them (behind a token, for example); null when the configuration is
- * bad, which the log has said. This call also creates the first object, which calls the others.
+ * Returns the nodes' ids, or an empty list if the route does not list them (behind a token, for example). Returns null for a
+ * bad configuration, which is already logged. The request also creates the first Durable Object, which contacts the others.
  */
 async function nodesAt(url: string): Promise<string[] | null> {
   try {
@@ -203,7 +206,10 @@ async function nodesAt(url: string): Promise<string[] | null> {
   }
 }
 
-/** Asked first, because wrangler reports a port in use late and in many lines. All other problems are left to it. */
+/**
+ * Whether the port is in use. This is checked in advance, because wrangler reports it late and verbosely. Other problems are
+ * left to wrangler.
+ */
 function isTaken(port: number, host: string): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();

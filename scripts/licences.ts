@@ -10,10 +10,10 @@ interface Manifest {
 
 interface BundledPackage {
   readonly title: string;
-  /** Its repository and the name of its licence; undefined where it does not state both. */
+  /** The package's repository and licence name, or undefined unless its manifest has both. */
   readonly origin: string | undefined;
   readonly licence: string | undefined;
-  /** The Apache licence asks that these are passed on too. */
+  /** The package's NOTICE files, which the Apache licence requires to be redistributed. */
   readonly notices: readonly string[];
 }
 
@@ -34,7 +34,10 @@ export function licencesOf(modules: readonly string[]): string {
   return sections.join("\n");
 }
 
-/** A few packages of the AWS SDK are published without the file that the others from their repository have. */
+/**
+ * Returns a package's licence text. A few AWS SDK packages lack the file, and get the text of another package from the same
+ * repository.
+ */
 function licenceOf({ title, origin, licence }: BundledPackage, all: readonly BundledPackage[]): string {
   const text = licence ?? all.find((other) => origin && other.origin === origin && other.licence)?.licence;
   if (text === undefined) throw new Error(`${title} has no file with its licence`);

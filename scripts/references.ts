@@ -13,13 +13,13 @@ const ROOT_PATH = new RegExp(`(?<![\\w./:-])(?:${TOP})/[\\w./-]*\\w(#[\\w-]+)?(?
 const FILE_NAME = /(?<![\w./:*}-])[a-z][\w/-]*(?:\.slow)?(?:\.test)?\.(?:tsx?|md)\b/g;
 /** Files that users make, or that the program writes. */
 const NOT_OURS = /^(app\.ts|src\/index\.ts|(lab-report\/)?report\.md|shared\/http\/page-html\.ts)$/;
-/** A file that the reader of a recipe makes. */
+/** Matches a file that a guide tells its reader to create. */
 const CREATED = /[Cc]reate `[^`]+`/g;
 const FENCED = /^( *)```.*?^\1```/gms;
 
 /**
- * One line for each reference that leads nowhere. In pages: links, anchors, files and `npm run` scripts. In code: files in
- * comments, and pages anywhere, because messages name them too.
+ * Returns a message for each broken reference. In docs it checks links, anchors, files and `npm run` scripts. In code it
+ * checks files named in comments, and docs pages named anywhere, because messages refer to them too.
  */
 export function brokenReferences({ files, read }: Checkout): string[] {
   const paths = new Set(files.flatMap((file) => [file, ...foldersOf(file)]));
@@ -69,7 +69,7 @@ function foldersOf(file: string): string[] {
   return [...file.matchAll(/\//g)].map(({ index }) => file.slice(0, index));
 }
 
-/** As GitHub makes them of headings. */
+/** Returns the anchors that GitHub generates for a page's headings. */
 function anchorsOf(page: string): string[] {
   return [...page.replace(FENCED, "").matchAll(/^#+ (.*)/gm)].map(([, heading]) =>
     heading!

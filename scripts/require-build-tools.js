@@ -1,5 +1,5 @@
 /**
- * Ends with one line where the devDependencies are missing, and a build would end with a stack trace. npm installs none
+ * Exits with a one-line error, instead of a build's stack trace, if the devDependencies are missing. npm installs none
  * in the clone from which it installs a git URL globally.
  */
 try {

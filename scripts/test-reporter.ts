@@ -3,7 +3,7 @@ import type { Reporter, TestCase, TestModule, TestSpecification } from "vitest/n
 import { ALLOWED_SKIPS } from "./allowed-skips.ts";
 import { testSeed } from "./test-seed.ts";
 
-/** Lines of progress in a run. */
+/** The number of progress lines in a run. */
 const PROGRESS_LINES = 5;
 
 /**
@@ -46,7 +46,7 @@ export class TestReporter implements Reporter {
   }
 }
 
-/** What sets the seed for the command that follows. On Windows: for cmd.exe, and for PowerShell. */
+/** Returns the shell prefix that sets the seed. On Windows there are two: for cmd.exe and for PowerShell. */
 function seedSettings(): string[] {
   const setting = `TEST_SEED=${testSeed()}`;
   return process.platform === "win32" ? [`set "${setting}" &&`, `$env:${setting};`] : [setting];
@@ -60,7 +60,7 @@ function reportSkip(file: string, test: TestCase): "skipped" | "failed" {
     console.log(`FAILED, skipped and not in scripts/allowed-skips.ts: ${title}`);
     return "failed";
   }
-  // A filter by name skips all other tests.
+  // Do not list tests that are skipped only because of a name filter.
   if (test.project.vitest.config.testNamePattern?.test(test.fullName) !== false) {
     console.log(`skipped: ${title}${allowed === undefined ? "" : ` (${allowed.reason})`}`);
   }

@@ -4,10 +4,16 @@ import type { Checkout } from "./references.ts";
 const SOURCE = /^(cli|ec2-node|page|shared|sim|worker)\/.*\.tsx?$/;
 const DECLARED = /^(?:export )?(?:abstract )?(?:class|interface|type) (\w+)/gm;
 const EXPORTED = /^export (?:type )?\{([^}]*)\} from "([^"]+)"/gm;
-/** wrangler.toml names its class, whose objects have stored data under that name. */
+/**
+ * This file is exempt: its class cannot be renamed, because wrangler.toml and the data of deployed Durable Objects use the
+ * name.
+ */
 const DEPLOYED = "worker/main.ts";
 
-/** One line for each type whose name another type of the source has too. Names that the package exports cannot change. */
+/**
+ * Returns a message for each type that shares its name with another type. The package's exported types are exempt, because
+ * they cannot be renamed.
+ */
 export function repeatedTypeNames({ files, read }: Checkout): string[] {
   const exported = new Set(
     files

@@ -15,7 +15,7 @@ import { CrashingStorage } from "../../sim/cluster/crashing-storage.ts";
 import { Scheduler } from "../../sim/cluster/scheduler.ts";
 import { Random } from "../../sim/random.ts";
 
-/** About what they take on one machine. */
+/** Approximate durations of a network hop, a disk sync and a turn of the loop on one machine. */
 const HOP_MS = 0.1;
 const SYNC_MS = 0.4;
 const TURN_MS = 0.02;

@@ -12,11 +12,14 @@ const SET_KEYS = 80;
 /** A stall opens many connections. If all stayed open, they would look like a leak of descriptors. */
 const MAX_IDLE_CONNECTIONS = 2;
 
-/** A load beside the histories, of what a node could fail to free. Its live data stays small. */
+/**
+ * A background load that exercises the resources that a node could leak. It runs beside the histories, and keeps little live
+ * data.
+ */
 export class Churn implements Disposable {
   readonly #agent = new Agent({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
   readonly #timer: NodeJS.Timeout;
-  /** By kind: the successes less the failures. */
+  /** Successes minus failures, for each kind of request. */
   readonly #balances = new Map<string, number>();
 
   constructor(cluster: Cluster, random: Random) {
@@ -38,7 +41,7 @@ export class Churn implements Disposable {
     }, EVERY_MS);
   }
 
-  /** The kinds of which most requests failed. The run has not tested these. */
+  /** Returns the kinds of request that mostly failed, and which the run therefore has not tested. */
   failingKinds(): string[] {
     return [...this.#balances].flatMap(([kind, balance]) => (balance < 0 ? [kind] : []));
   }

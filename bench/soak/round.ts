@@ -17,8 +17,9 @@ const CLIENTS = 8;
 const AWAY_MS = 2000;
 
 /**
- * One history with the clients and the checker of `npm run histories`, and one fault. Its keys are new, because the checker begins
- * with an empty store. `steady` is paused in place of a restart. Throws if the history is not linearizable.
+ * Runs one history with one fault, using the clients and the checker of `npm run histories`. Each round uses new keys,
+ * because the checker assumes an empty store. The node `steady` is paused instead of restarted. Throws if the history is not
+ * linearizable.
  */
 export async function checkRound(
   cluster: Cluster,
@@ -53,7 +54,7 @@ export async function checkRound(
   return { fault, calls: recorder.answered };
 }
 
-/** Resolves with the name of the fault, when the node serves again. */
+/** Injects a fault into a random node. Resolves with the fault's name once the node serves again. */
 async function strike(
   cluster: Cluster,
   steady: ProcessNode,

@@ -15,7 +15,7 @@ export const ETCD_CALLS = {
     path: "/etcdserverpb.KV/Txn",
     message: Buffer.concat(puts.map((put) => bytesField(2, bytesField(2, putRequest(put))))),
   }),
-  /** Linearizable, because `serializable` is not set. */
+  /** A linearizable read, because `serializable` is not set. */
   read: (key: string): GrpcCall => ({ path: "/etcdserverpb.KV/Range", message: bytesField(1, key) }),
   /** A stream. Its first reply confirms the `create_request`, and each later one has a change. */
   watch: (key: string): GrpcCall => ({
@@ -30,7 +30,7 @@ export const ETCD_CALLS = {
     path: "/etcdserverpb.Lease/LeaseRevoke",
     message: numberField(1, id),
   }),
-  /** The member waits for the lock. Field 2 of the reply is the key for `unlock`. */
+  /** Blocks at the server until the lock is acquired. Field 2 of the response is the key for `unlock`. */
   lock: (name: string, lease: number): GrpcCall => ({
     path: "/v3lockpb.Lock/Lock",
     message: Buffer.concat([bytesField(1, name), numberField(2, lease)]),
@@ -46,7 +46,7 @@ export const STATUS_CALL: GrpcCall = { path: "/etcdserverpb.Maintenance/Status",
 
 export interface EtcdStatus {
   readonly member: bigint;
-  /** 0 without a leader. */
+  /** The leader's member id, or 0 if there is no leader. */
   readonly leader: bigint;
   readonly index: number;
   readonly term: number;

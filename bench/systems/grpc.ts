@@ -26,9 +26,12 @@ const FLAG = { endStream: 1, ack: 1, endHeaders: 4 } as const;
 const FRAME_HEAD_BYTES = 9;
 const MAX_FRAME_BYTES = 16_384;
 const FIRST_WINDOW_BYTES = 65_535;
-/** A message is sent when all of it fits the window. A server may leave half of the window closed. */
+/**
+ * The size limit of a message. A message is sent only when all of it fits the flow-control window, and a server may keep
+ * half of the window closed.
+ */
 const MAX_MESSAGE_BYTES = 32_000;
-/** A flag for compression, and the length. */
+/** A message's header holds a compression flag and the length. */
 const MESSAGE_HEAD_BYTES = 5;
 /** RFC 7541: `:method: POST` and `:scheme: http` in the static table, and the first index of the dynamic one. */
 const POST_OVER_HTTP = [0x83, 0x86];
@@ -39,7 +42,7 @@ export class GrpcConnection {
   readonly #socket: Socket;
   readonly #unsent: (Pending & { readonly call: GrpcCall })[] = [];
   readonly #streams = new Map<number, Pending & { body: Buffer }>();
-  /** The server's dynamic table, the newest header first. A few paths never fill it. */
+  /** A copy of the server's HPACK dynamic table, newest header first. The few paths that are used here never fill the table. */
   readonly #indexed: string[] = [];
   #output: Buffer[] = [];
   #input: Buffer = NOTHING;
@@ -77,7 +80,7 @@ export class GrpcConnection {
       throw new RangeError(`a message may have ${MAX_MESSAGE_BYTES} bytes, not ${call.message.length}`);
     if (this.#failure !== null) return void setImmediate(onReply, this.#failure);
     this.#unsent.push({ call, onReply, isStream });
-    // The calls that follow the replies of one read go out in one write.
+    // Requests that are made while one read's responses are handled are batched into one write.
     if (!this.#isReading) this.#flush();
   }
 
@@ -124,7 +127,10 @@ export class GrpcConnection {
     }
   }
 
-  /** Spelled out once and by its index afterwards, as gRPC's own clients do. No two headers here have the same value. */
+  /**
+   * Encodes a header: as a literal the first time, and by its index afterwards, as gRPC's own clients do. No two headers
+   * here have the same value.
+   */
   #header(name: string, value: string): number[] {
     const age = this.#indexed.indexOf(value);
     if (age >= 0) return [0x80 | (NEWEST_HEADER + age)];
@@ -174,7 +180,7 @@ export class GrpcConnection {
         if (stream === 0) this.#sendWindow += payload.readUInt32BE(0);
         break;
       case FRAME.goAway:
-        // The open calls may still be answered. The server closes the connection after them.
+        // Pending requests may still get responses. The server closes the connection afterwards.
         this.#failure ??= new Error("the server takes no more calls");
         break;
     }

@@ -2,7 +2,7 @@
 
 const VARINT = 0;
 const BYTES = 2;
-/** By wire type. */
+/** The length of a fixed-size field, by wire type. */
 const FIXED_BYTES: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
 
 /** A field that holds text, bytes or a message. A message is its fields, one after the other. */

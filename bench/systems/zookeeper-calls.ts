@@ -1,6 +1,6 @@
 /**
- * Requests of ZooKeeper's client protocol, each from its operation's code on. The records are those of zookeeper.jute: numbers
- * are big-endian, and text and bytes follow their length.
+ * Encodes requests of ZooKeeper's client protocol, starting at the operation code. The records are defined in
+ * zookeeper.jute: numbers are big-endian, and text and bytes have a length prefix.
  */
 
 interface Put {
@@ -23,7 +23,7 @@ const ANY_VERSION = int(-1);
 const OPEN_ACL = record(int(1), int(31), sized("world"), sized("anyone"));
 const [NO, YES] = [Buffer.of(0), Buffer.of(1)];
 
-/** A put needs a node that exists, and the root always does. */
+/** Single writes go to the root znode, because a put needs an existing znode. */
 export const ZOOKEEPER_ONE_KEY = "";
 
 /** Keys are paths without their first slash. */

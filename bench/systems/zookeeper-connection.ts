@@ -4,15 +4,18 @@ import { connectRequest, ZOOKEEPER_CALLS } from "./zookeeper-calls.ts";
 
 type OnReply = (reply: Buffer | Error) => void;
 
-/** The most that a server with the usual tick grants. This client sends no pings, so a session ends after so long a silence. */
+/**
+ * The longest session timeout that a server grants with the usual tick time. This client sends no pings, so an idle session
+ * expires after this time.
+ */
 const SESSION_MS = 40_000;
 /** A reply begins with the request's number, a transaction's id, and an error code. */
 const REPLY_HEAD_BYTES = 16;
 const ERROR_AT = 12;
-/** In place of a request's number. */
+/** A watch event has this value where a response has its request's number. */
 const WATCH_EVENT = -1;
 const MULTI = 14;
-/** In place of an operation's code in the reply to a transaction that failed. */
+/** The response to a failed transaction has this value instead of an operation code. */
 const FAILED_OPERATION = -1;
 
 export class ZooKeeperError extends Error {
@@ -60,7 +63,7 @@ export class ZooKeeperConnection {
     head.writeInt32BE(++this.#calls, 4);
     this.#output.push(head, call);
     this.#waiting.push({ call, onReply });
-    // The calls that follow the replies of one read go out in one write.
+    // Requests that are made while one read's responses are handled are batched into one write.
     if (!this.#isReading) this.#flush();
   }
 

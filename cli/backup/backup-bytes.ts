@@ -38,7 +38,7 @@ export class BackupBytes implements AsyncIterable<Uint8Array> {
     this.#parts = parts;
   }
 
-  /** What the bytes are, and what to do with them, if their beginning is that of a known kind of file. */
+  /** If the bytes begin like another known file type: a message that names the type and says what to do. */
   get otherKind(): string | undefined {
     const head = this.#head.toString("latin1");
     if (head === "") return "it is empty";
@@ -68,12 +68,15 @@ async function* unpacked(parts: AsyncGenerator<Uint8Array, void>): AsyncGenerato
       ? pipeline(Readable.from(all, { objectMode: false }), createGunzip(), () => undefined)
       : all;
   } finally {
-    // Not awaited: a read of a pipe may be pending, and must not delay a refusal.
+    // Not awaited: a pending read from a pipe must not delay the error for an invalid backup.
     parts.return().catch(() => undefined);
   }
 }
 
-/** The same bytes. The first part has HEAD_BYTES or more, unless it is the only one: a pipe may begin with a single byte. */
+/**
+ * Yields the same bytes, but buffers the first part to at least HEAD_BYTES, unless the input is shorter. A pipe may deliver
+ * a single byte first.
+ */
 async function* withLongHead(parts: Parts): AsyncGenerator<Uint8Array, void> {
   let head: Uint8Array | null = new Uint8Array();
   for await (const part of parts) {

@@ -12,7 +12,7 @@ import { BackupBytes } from "./backup-bytes.ts";
 
 const READ_BYTES = 256 << 10;
 
-/** Gives the bytes of a file from its beginning. */
+/** Opens a file for reading from its beginning. */
 type Open = (file: string) => Parts;
 
 const fromDisk: Open = (file) => createReadStream(file, { highWaterMark: READ_BYTES });
@@ -71,14 +71,14 @@ function damaged(file: string, problem: string): RaftLiteError {
 
 export interface BackupContent {
   readonly end: SnapshotEnd;
-  /** null: it is the state of a program, which has no keys. */
+  /** The number of keys, or null for the backup of a program's state, which has no keys. */
   readonly keys: number | null;
 }
 
 /** Verifies a whole backup, and reads it only once. Throws what `readBackupFile` throws. */
 export async function inspectBackup(file: string, open: Open = fromDisk): Promise<BackupContent> {
   const copied = new CopiedKeys();
-  /** Compressed, because there may be millions of keys, and they can be counted only at the end. */
+  /** The keys are kept compressed, because there may be millions, and they can be counted only at the end. */
   const pages: Uint8Array[] = [];
   let end: SnapshotEnd | undefined;
   for await (const frame of readBackupFile(file, open)) {
@@ -87,7 +87,7 @@ export async function inspectBackup(file: string, open: Open = fromDisk): Promis
     readKeys(file, () => {
       copied.noteChanges(frame.rows);
       const found = keysIn(frame.rows);
-      // The result of zlib is a view of a larger buffer.
+      // Copy zlib's result, because it is a view of a larger buffer.
       if (found !== null) pages.push(new Uint8Array(deflateRawSync(JSON.stringify(found), { level: 1 })));
     });
   }
@@ -99,7 +99,7 @@ export async function inspectBackup(file: string, open: Open = fromDisk): Promis
   };
 }
 
-/** Like `inspectBackup`, and gives each part to `write` on the way. Errors of `write` must be RaftLiteErrors. */
+/** Like `inspectBackup`, but also passes each part to `write`. `write` must throw only RaftLiteErrors. */
 export function copyBackup(
   name: string,
   parts: ReturnType<Open>,
@@ -113,7 +113,10 @@ export function copyBackup(
   });
 }
 
-/** The store's readers trust their rows, so invalid rows may cause any error. */
+/**
+ * Runs `read`, and reports any error as a damaged backup. The store's readers do not validate rows, so invalid rows may
+ * cause any error.
+ */
 function readKeys<Result>(file: string, read: () => Result): Result {
   try {
     return read();
@@ -127,7 +130,7 @@ export function hasKeys({ tables, schema = [] }: SnapshotEnd): boolean {
   return tables.includes(KEYS.table) && schema.every(({ name }) => name !== KEYS.table);
 }
 
-/** Whether the state is in tables. Otherwise it is one that a program keeps in memory. */
+/** Whether the backup's state is stored in tables. Otherwise it is a program's in-memory state. */
 export function hasStateTables({ tables, schema }: SnapshotEnd): boolean {
   return schema !== undefined || !tables.every(isReserved);
 }

@@ -8,7 +8,7 @@ import { trustedCa } from "../support/trusted-ca.ts";
 /** The idle timeout of the download. It is long, because the node may first have to find its leader. */
 const SILENCE_MS = 60_000;
 
-/** The backup of the node at `url`, part by part. Throws errors of one line. */
+/** Streams the backup of the node at `url`. Throws errors with one-line messages. */
 export async function* fetchBackup(url: string, token: string | null): AsyncGenerator<Uint8Array, void> {
   const headers = token === null ? {} : { authorization: `Bearer ${token}` };
   const options = { agent: false, ca: trustedCa(), timeout: SILENCE_MS, headers };

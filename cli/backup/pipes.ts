@@ -15,14 +15,17 @@ export interface InputPipe {
 export interface OutputPipe {
   readonly name: string;
   write(bytes: Uint8Array): Promise<void>;
-  /** Makes what was written durable, if the shell has put a file there. */
+  /** Syncs the output, if it is redirected to a file. */
   finish(): Promise<void>;
 }
 
 const STDIN = 0;
 const STDOUT = 1;
 
-/** null: `file` is the name of a file. Waits for the writer of a named pipe. Throws a usage error for a terminal. */
+/**
+ * Opens standard input or a named pipe, or returns null if `file` is neither. Waits for a named pipe's writer. Throws a
+ * usage error for a terminal.
+ */
 export function openInputPipe(file: string): InputPipe | null {
   if (!isStandard(file, "stdin", STDIN)) {
     const fd = openNamedPipe(file, "r");
@@ -32,7 +35,10 @@ export function openInputPipe(file: string): InputPipe | null {
   return { name: "standard input", stream: process.stdin };
 }
 
-/** null: `file` is the name of a file. Waits for the reader of a named pipe. Throws a usage error for a terminal. */
+/**
+ * Opens standard output or a named pipe, or returns null if `file` is neither. Waits for a named pipe's reader. Throws a
+ * usage error for a terminal.
+ */
 export function openOutputPipe(file: string): OutputPipe | null {
   if (!isStandard(file, "stdout", STDOUT)) {
     const fd = openNamedPipe(file, "w");
@@ -40,13 +46,13 @@ export function openOutputPipe(file: string): OutputPipe | null {
   }
   if (isatty(STDOUT)) throw usageError("standard output is a terminal: redirect it, or name a file");
   if (!fstatSync(STDOUT).isFile()) return outputPipe("standard output", process.stdout);
-  // `process.stdout` does not notice that a full disk has taken only a part of a write.
+  // Use a file stream, because `process.stdout` does not detect a partial write to a full disk.
   const stream = createWriteStream("", { fd: STDOUT, autoClose: false });
   return outputPipe("standard output", stream, async () => fsyncSync(STDOUT));
 }
 
 function outputPipe(name: string, stream: Writable, finish = () => Promise.resolve()): OutputPipe {
-  // The write that fails reports the error.
+  // Ignore the event: the failed write's callback reports the error.
   stream.on("error", () => undefined);
   const write = (bytes: Uint8Array) =>
     new Promise<void>((resolve, reject) =>
@@ -55,17 +61,20 @@ function outputPipe(name: string, stream: Writable, finish = () => Promise.resol
   return { name, write, finish };
 }
 
-/** These paths are not opened: that fails if the parent process has put a socket there. */
+/** Whether `file` names a standard stream. Such a path is never opened, because that fails if the stream is a socket. */
 function isStandard(file: string, device: string, fd: number): boolean {
   return ["-", `/dev/${device}`, `/dev/fd/${fd}`, `/proc/self/fd/${fd}`].includes(file);
 }
 
-/** Blocks the process, which a signal then ends. A wait on Node's thread pool would keep it from exiting. */
+/**
+ * Opens a named pipe, or returns null for any other file. The open is synchronous, so that a signal can end the process
+ * meanwhile. A wait on Node's thread pool would prevent the exit.
+ */
 function openNamedPipe(file: string, flags: "r" | "w"): number | null {
   try {
     if (!statSync(file).isFIFO()) return null;
   } catch {
-    // The caller treats it as a file, and reports what is wrong.
+    // The caller treats the path as a regular file, and reports the error.
     return null;
   }
   try {

@@ -19,9 +19,9 @@ import type { BackupSummary, BackupWriteOptions } from "./write-backup.ts";
 import { writeBackup } from "./write-backup.ts";
 
 /**
- * Verifies the directory of a stopped node and backs all of it up, with the entries at the end that may not have been committed.
- * Of several survivors the one with the later term, then the higher index, has the most data. The node can go on from its directory
- * afterwards. Throws errors of one line.
+ * Verifies and backs up a stopped node's directory, including the last entries, which may be uncommitted. Among several
+ * surviving nodes, the one with the latest term, then the highest index, has the most data. The node can still restart from
+ * its directory afterwards. Throws errors with one-line messages.
  */
 export async function backUpDirectory(
   file: string | OutputPipe,
@@ -48,7 +48,7 @@ export async function backUpDirectory(
     const copy = applier.copyState()!;
     let keys: number | null = null;
     if (isStore) {
-      // Applied in memory only, to count the keys. The file gets the entries themselves.
+      // Apply the entries in memory only, to count the keys. The backup contains the entries themselves.
       applyAll(log, applier);
       keys = 0;
       for (const _ of store.scanKeys("")) keys++;
@@ -68,7 +68,7 @@ function holdsNode(directory: string): boolean {
   return existsSync(join(directory, DATABASE_FILE));
 }
 
-/** `start` keeps the directories of all its nodes in one. */
+/** Returns the `no-data` error. It suggests subdirectories, because `start` keeps its nodes' directories under one parent. */
 function noNodeError(directory: string): RaftLiteError {
   const names = existsSync(directory) && statSync(directory).isDirectory() ? readdirSync(directory) : [];
   const below = names.map((name) => join(directory, name)).filter(holdsNode);

@@ -12,7 +12,10 @@ export function withUnfinished<Result>(path: string, work: () => Promise<Result>
   return thenRemove(work, remove);
 }
 
-/** Runs work that fills a data directory. Directories that were made for it are removed in the same way, if they are empty. */
+/**
+ * Runs work that fills a data directory. Directories created for the work are removed afterwards or at exit, if they are
+ * empty.
+ */
 export function withDataDirectory<Result>(directory: string, work: () => Promise<Result>): Promise<Result> {
   const missing: string[] = [];
   for (let path = resolve(directory); !existsSync(path) && path !== dirname(path); path = dirname(path))
@@ -28,10 +31,11 @@ async function thenRemove<Result>(work: () => Promise<Result>, remove: () => voi
     try {
       remove();
     } catch {
-      // A directory is not empty, or on Windows a database is still open. The next run removes what is unfinished.
+      // Removal fails if a directory is not empty, or on Windows if a database is still open. The next run removes the
+      // leftovers.
     }
   };
-  // Inner work is cleaned up first.
+  // Prepend the listener, so that nested work is cleaned up first.
   process.prependOnceListener("exit", tryToRemove);
   try {
     return await work();

@@ -24,7 +24,7 @@ export async function createCa(): Promise<Issued> {
   const x509 = await loadLibrary();
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
   const cert = await x509.X509CertificateGenerator.createSelfSigned({
-    // Two CAs in one file are told apart by their names.
+    // The name is random, so that two CAs in one file can be distinguished.
     name: `CN=Raft Lite CA ${randomBytes(4).toString("hex")}`,
     ...validFor(CA_DAYS),
     keys,
@@ -65,14 +65,20 @@ export async function issueCertificate(ca: Issued, hosts: readonly string[], day
   return { cert: `${cert.toString().trim()}\n`, key: keyText(KeyObject.from(keys.privateKey)) };
 }
 
-/** From yesterday on, for machines whose clocks are behind. Apple counts that day, and the last second, towards its limit. */
+/**
+ * Returns a validity period that starts yesterday, for machines whose clocks are behind. Apple counts that extra day, and
+ * the last second, towards its limit.
+ */
 function validFor(days: number): { notBefore: Date; notAfter: Date } {
   const from = Date.now() - DAY_MS;
   const maxMs = days > APPLE_MAX_DAYS ? Number.POSITIVE_INFINITY : APPLE_MAX_DAYS * DAY_MS - 1000;
   return { notBefore: new Date(from), notAfter: new Date(from + Math.min((days + 1) * DAY_MS, maxMs)) };
 }
 
-/** Loaded only when a certificate is made, which most commands of `ec2` never do. The second needs the first. */
+/**
+ * Loads the certificate library on demand, because most `ec2` commands never need it. It requires reflect-metadata to be
+ * loaded first.
+ */
 async function loadLibrary(): Promise<typeof import("@peculiar/x509")> {
   await import("reflect-metadata");
   return import("@peculiar/x509");

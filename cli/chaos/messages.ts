@@ -1,9 +1,9 @@
 import type { ChaosOperation } from "../../shared/http/admin/chaos-route.ts";
 import type { ChaosState } from "../../shared/protocol/chaos.ts";
 
-/** What `start` and its nodes say to each other over their IPC channels. */
+/** The IPC messages between `raft-lite start` and its nodes. */
 
-/** A node passes on a user's request. */
+/** A user's chaos request, which a node forwards to `start`. */
 export interface ChaosRequest {
   readonly number: number;
   /** The node that the request is about. */

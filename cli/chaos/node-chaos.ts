@@ -15,7 +15,10 @@ export function allowsChaos(byDefault: boolean): boolean {
   return value === "" ? byDefault : value === "1";
 }
 
-/** The chaos routes of a node's process. Under `start` it passes requests on; alone it can only cut its own links. */
+/**
+ * The chaos routes of a node's process. A node under `raft-lite start` forwards the requests to that supervisor. A
+ * standalone node can only cut its own links.
+ */
 export class NodeChaos {
   readonly actions: readonly ChaosAction[];
   readonly #isSupervised: boolean;
@@ -34,7 +37,7 @@ export class NodeChaos {
     });
   }
 
-  /** To be called for each start of the node, before it takes part. */
+  /** Returns the node's chaos routes. Call this at each start of the node, before it communicates with peers. */
   routesOf(node: RaftNode): OwnRoutes {
     this.#node = node;
     node.cutOff(this.#isCutOff);

@@ -12,25 +12,25 @@ export type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonR
 /** A node as `raft-lite chaos` reaches it. */
 export interface ChaosTarget {
   readonly id: string;
-  /** Base URLs of its chaos routes: its own, then that of the node that was asked. */
+  /** Base URLs of the node's chaos routes: first the direct one, then the one through the queried node. */
   readonly urls: readonly string[];
 }
 
 interface ChaosCluster {
   readonly nodes: readonly ChaosTarget[];
-  /** The node that has answered. null: it is stopped, or is a member of an empty group. */
+  /** The id of the queried node, or null if that node is stopped or belongs to an empty group. */
   readonly asked: string | null;
-  /** The leader according to that node. */
+  /** The leader according to the queried node. */
   readonly leader: string | null;
 }
 
-/** The cluster of the node or Worker at `url`. If a stopped node names no members, `named` is assumed to be one. */
+/** Discovers the cluster of the node or Worker at `url`. If a stopped node lists no members, `named` is assumed to be a member. */
 export async function findCluster(ask: Ask, url: string, named: string | undefined): Promise<ChaosCluster> {
-  // A group's Worker tries its members until the timeout before it says that all are stopped.
+  // The timeout is short, because a group's Worker retries its members for that long before it reports that all are stopped.
   const reply = await ask(`${url}/status?log=0&timeout=3s`, { method: "GET" });
   const { code, nodes, raft } = fieldsOf(reply.body);
   if (code === "stopped" || code === "no-group") {
-    // The search for a leader would create the group.
+    // Fail now, because searching for a leader would create the group.
     if (code === "no-group" && named === "leader") throw failure(url, reply);
     const ids = Array.isArray(nodes) ? nodes.map(String) : [named ?? url.slice(url.lastIndexOf("/") + 1)];
     const own = ids.find((id) => url.endsWith(`/${id}`));
@@ -46,7 +46,10 @@ export async function findCluster(ask: Ask, url: string, named: string | undefin
   return { nodes: targets.sort((a, b) => (a.id < b.id ? -1 : 1)), asked: status.node, leader: status.leader };
 }
 
-/** Replaces the nodes' own addresses by given URLs that lead to them, because only those get the token. */
+/**
+ * Replaces the nodes' advertised addresses by the user's URLs that reach them, because the token is sent only to the user's
+ * URLs.
+ */
 export async function atGivenUrls(
   cluster: ChaosCluster,
   given: readonly string[],
@@ -64,12 +67,12 @@ export async function atGivenUrls(
   return { ...cluster, nodes };
 }
 
-/** A group may have the name of a member. Its own URL has no chaos routes. */
+/** Whether `url` is a group's URL, not a member's. A group may be named like a member, but its URL has no chaos routes. */
 async function isGroupUrl(ask: Ask, url: string): Promise<boolean> {
   return fieldsOf((await ask(`${url}/chaos`, { method: "GET" })).body).code === "unknown-node";
 }
 
-/** Throws `no-leader` and `unknown-node`. */
+/** Resolves a node id or "leader" to a node. Throws `no-leader` or `unknown-node`. */
 export async function findTarget(ask: Ask, cluster: ChaosCluster, name: string): Promise<ChaosTarget> {
   const ids = cluster.nodes.map(({ id }) => id);
   const id = name === "leader" && !ids.includes(name) ? await findLeader(ask, cluster) : name;
@@ -79,7 +82,10 @@ export async function findTarget(ask: Ask, cluster: ChaosCluster, name: string):
   throw new RaftLiteError("unknown-node", `there is no node ${id}; the nodes are ${ids.join(", ")}`);
 }
 
-/** A read wakes a cluster that sleeps, and names the leader that a majority has confirmed. Any node may be cut off. */
+/**
+ * Finds the leader with a read, which wakes a quiet cluster and is confirmed by a majority. All nodes get the read, because
+ * any node may be cut off.
+ */
 function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string | null> {
   const reads = nodes.map(async ({ urls }) => {
     const reply = await ask(`${urls[0]}/command?timeout=10s`, { body: { cmd: "GET x" }, timeoutMs: 11_000 });
@@ -90,7 +96,7 @@ function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string |
   return Promise.any(reads).catch(() => leader);
 }
 
-/** Empty where the node cannot be asked. If the state `isNeeded`, `address-not-given` is thrown instead. */
+/** Returns a node's faults, or an empty object if the query fails. With `isNeeded`, the error `address-not-given` is rethrown. */
 export async function stateOf(
   ask: Ask,
   { urls }: ChaosTarget,

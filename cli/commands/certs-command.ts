@@ -19,7 +19,7 @@ export function certsCommand(): Command {
       if (directory === "") throw usageError("the name of the directory is empty");
       const days = wholeNumber("--days", flags.days, 1, 3650);
       const words = listItems(flags.hosts ?? []);
-      // Loaded now, so that the other commands start without it.
+      // Imported lazily, so that other commands do not load this module.
       const { writeCertificates } = await import("../certs/certificate-directory.ts");
       const set = await writeCertificates(directory, [...new Set(words.map(readCertifiedHost))], days);
       const [cert, key, ca] = [set.certFile, set.keyFile, set.caFile].map(quoted);
@@ -38,7 +38,7 @@ export function certsCommand(): Command {
 function readCertifiedHost(text: string): string {
   const address = text.replace(/^\[(.*)\]$/, "$1");
   if (isIP(address) === 4) return address;
-  // In hexadecimal throughout: the library misreads ::ffff:1.2.3.4.
+  // Normalise an IPv6 address to hexadecimal, because the certificate library misreads ::ffff:1.2.3.4.
   const ipv6 = isIP(address) === 6 ? URL.parse(`http://[${address}]`) : null;
   if (ipv6 !== null) return ipv6.hostname.slice(1, -1);
   const name = /[/?#\\]/.test(text) ? "" : domainToASCII(text);

@@ -41,9 +41,9 @@ type ChaosFlags = Partial<Record<"command" | "tokenFile" | "ca", string | undefi
 /** `raft-lite chaos cut B`: causes a fault in a cluster that allows it, or ends one. */
 export function chaosCommand(): Command {
   return callingCommand("chaos", "those of npm start")
-    .description("crash a node or cut it off, under npm start, npm run dev or RAFT_CHAOS=1")
+    .description("crash or partition a node; needs npm start, npm run dev or RAFT_CHAOS=1")
     .addArgument(
-      new Argument("<action>", "stop lasts until start, cut until reconnect").choices(CHAOS_ACTIONS),
+      new Argument("<action>", "start undoes stop, and reconnect undoes cut").choices(CHAOS_ACTIONS),
     )
     .argument("[id]", 'the node, or "leader"; without it, start and reconnect apply to all nodes')
     .option(
@@ -70,7 +70,7 @@ async function run(
   const found = await firstReached(asked, (url) => findCluster(ask, url, name));
   const cluster = token === null ? found : await atGivenUrls(found, asked, { token, timeoutMs: TIMEOUT_MS });
   const target = name === undefined ? null : await findTarget(ask, cluster, name);
-  // A node that is stopped cannot be asked to start.
+  // The suggested `chaos start` line must use another node's URL, because a stopped node cannot receive the request.
   const other = cluster.nodes.find((node) => node !== target)?.urls[0];
   const stopsAsked = action === "stop" && given.length === 1 && target?.id === cluster.asked;
   const url = (stopsAsked && other) || given.join(",");
@@ -88,7 +88,10 @@ async function run(
     print([`To end it: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
 }
 
-/** Only the given servers get the token. Throws `address-not-given` if another one asks for it. */
+/**
+ * Returns a request function that sends the token only to the `given` servers. It throws `address-not-given` if another
+ * server requires the token.
+ */
 function createAsk(given: readonly string[], token: string | null): Ask {
   return async (url, request) => {
     const sent = isGivenServer(given, url) ? token : null;
@@ -105,7 +108,7 @@ function connectionFlags(url: string, { tokenFile, ca }: ChaosFlags): string[] {
   );
 }
 
-/** Ends a fault at `target`, or without one wherever it is. Gives the lines to print. It is no error if there is none. */
+/** Ends a fault at `target`, or at all nodes if `target` is null. Returns the lines to print. An absent fault is not an error. */
 async function endFault(
   ask: Ask,
   action: keyof typeof FAULTS,
@@ -143,7 +146,10 @@ function noChaos(url: string): RaftLiteError {
   );
 }
 
-/** A leader that is cut off steps down within a second, which is too short to type a command. */
+/**
+ * Sends a command to the node that was just cut off. A cut-off leader steps down within a second, too soon for a user to
+ * type the command.
+ */
 async function sendAlone(ask: Ask, url: string, cmd: string): Promise<void> {
   const reply = await ask(`${url}/command?timeout=1s`, { body: { cmd } });
   if (reply.status !== 200 && reply.status !== 503) throw failure(url, reply);

@@ -17,7 +17,10 @@ export function ec2Command(): Command {
   const parent = new Command("ec2").description(
     "manage a cluster on EC2: three instances in three zones (docs/operating/ec2.md)",
   );
-  /** The flags, once read, are the options of the command in cli/ec2/commands. A later `action` replaces this one. */
+  /**
+   * Defines a subcommand, whose parsed flags become the options of its function in cli/ec2/commands. The caller may override
+   * `action`.
+   */
   const subcommand = (name: Ec2CommandName, description: string): Command =>
     parent
       .command(name)
@@ -134,7 +137,8 @@ async function run<Chosen extends Ec2CommandName>(name: Chosen, options: Options
   const { promise: stopped, resolve, reject } = Promise.withResolvers<number>();
   onStopSignals(() => {
     stop.abort();
-    // `logs --follow` has no other end. Of the others every step can be repeated, so none is waited for.
+    // A signal is the normal end of `logs --follow`. Other commands do not wait for the current step, because every step can
+    // be repeated.
     if (name === "logs") return resolve(0);
     const message = "stopped; what was done is kept, and the same line goes on from there";
     reject(new RaftLiteError("interrupted", message));

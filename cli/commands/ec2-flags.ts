@@ -1,7 +1,7 @@
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 
-/** Each reads the value of a flag, and throws a usage error for a wrong one. */
+/** Parsers for the flags of `raft-lite ec2`. Each throws a usage error for an invalid value. */
 
 /** The largest gp3 volume. */
 const MAX_VOLUME_GB = 16_384;

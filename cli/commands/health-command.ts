@@ -45,6 +45,7 @@ function targetOf(command: Command, words: readonly string[]): Target {
     wholeNumber("RAFT_PORT", variableText("RAFT_PORT") ?? String(DEFAULT_PORT), 1, 65535),
   );
   if (variableText("RAFT_TLS_CERT") === undefined) return { url: readNodeUrl("RAFT_HOST", address) };
-  // A node's certificate rarely names the loopback address. This request stays on the machine, and carries no token.
+  // Skip certificate verification, because a node's certificate rarely names the loopback address. The request stays on this
+  // machine, and carries no token.
   return { url: `https://${address}`, acceptsAnyCertificate: true };
 }

@@ -45,18 +45,18 @@ export function labCommand(): Command {
     .addOption(
       new Option(
         "--each <dir>",
-        "judge every folder in it, which is {submission} in --cmd; writes class.csv and index.html; exit code 0",
+        "judge each subfolder, passed to --cmd as {submission}; writes class.csv and index.html; exit code 0",
       ).conflicts(["edge", "name"]),
     )
     .option("--jobs <n>", "with --each: how many labs run at a time; default: the cores plus one, at most 8")
-    .option("--command-route <path>", "where the program takes commands, if the lab does not find it")
+    .option("--command-route <path>", "the program's route for commands, if the lab does not find it")
     .option(
       "--scenarios <list>",
       "run only these: numbers, ranges or names, e.g. 1-8 or election,replication",
     )
     .option("--name <text>", "the submission's name in the report; default: the current folder's")
     .option("--in-memory", "the program need not keep anything over a restart")
-    .option("--patience <seconds>", "how long the program gets at least to elect, commit or catch up", "12")
+    .option("--patience <seconds>", "minimum timeout for the program to elect, commit or catch up", "12")
     .option("--json", "print the result as JSON")
     .addHelpText("after", EXAMPLES)
     .action(runFlags);
@@ -68,7 +68,7 @@ async function runFlags({ patience, json, each, jobs, ...flags }: LabFlags): Pro
   const waitTimeoutMs = 1000 * wholeNumber("--patience", patience, 1, 600);
   const commandRoute = flags.commandRoute === undefined ? undefined : readRoute(flags.commandRoute);
   const options = { ...flags, commandRoute, waitTimeoutMs };
-  // The report is written also when the output is no longer read, as by `head`.
+  // Ignore a closed stdout, as with `| head`, so that the report is still written.
   process.stdout.on("error", () => undefined);
   if (each === undefined) {
     await judgeProgram(options, json);
@@ -76,7 +76,7 @@ async function runFlags({ patience, json, each, jobs, ...flags }: LabFlags): Pro
     const { judgeClass } = await import("../lab/class/class-command.ts");
     await judgeClass({ each, jobs, json }, options);
   }
-  // A result in JSON may be more than a pipe holds, and its reader may be slow.
+  // Wait for stdout to drain: the JSON may exceed the pipe's buffer, and the reader may be slow.
   await new Promise((resolve) => process.stdout.write("", resolve));
 }
 
@@ -86,7 +86,7 @@ async function judgeProgram(options: LabOptions, json: boolean | undefined): Pro
   const isOfClass = isSupervised();
   // `--each` stops its labs by disconnecting, because on Windows a signal would kill them before they end their nodes.
   onSupervisorGone(() => process.emit("SIGTERM") || process.exit(1));
-  // Loaded now, so that the other commands start without it.
+  // Imported lazily, so that other commands do not load these modules.
   const { runLab } = await import("../lab/run-lab.ts");
   const { closingLines, scenarioLines } = await import("../lab/report/terminal.ts");
   const { result, mayComeFromLoad } = await runLab(options, (scenario) => {
@@ -99,7 +99,7 @@ async function judgeProgram(options: LabOptions, json: boolean | undefined): Pro
   process.exitCode = { passed: 0, failed: 1, "not judged": 3 }[result.verdict];
 }
 
-/** The slash is optional, because Git Bash turns a word that begins with one into a path of Windows. */
+/** Parses `--command-route`. The leading slash is optional, because Git Bash turns such an argument into a Windows path. */
 function readRoute(route: string): string {
   if (/^\/?[\w.~-][\w.~/-]*$/.test(route) || route === "/") return route.replace(/^\/?/, "/");
   throw usageError(

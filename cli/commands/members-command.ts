@@ -9,7 +9,7 @@ import { print } from "../support/output.ts";
 import { commandLine } from "../support/shell-text.ts";
 import { textTable } from "../support/text-table.ts";
 
-/** A leader that is to be removed hands over first. */
+/** The timeout allows for a leadership transfer, which precedes the removal of a leader. */
 const REMOVE_TIMEOUT_MS = 30_000;
 
 /** `raft-lite members`: lists the members of a cluster, or removes one. */
@@ -17,7 +17,7 @@ export function membersCommand(): Command {
   return callingCommand("members")
     .alias("member")
     .description("list the members of a cluster, as its leader sees them")
-    .argument("[url...]", "nodes to ask, until one answers, like --url")
+    .argument("[url...]", "nodes to try until one responds; the same as --url")
     .option("--json", "print JSON")
     .action(async (words: string[], flags: { json?: boolean }, command: Command) => {
       const [verb = ""] = words;
@@ -50,7 +50,8 @@ function removeCommand(): Command {
       const remove = () =>
         requestMembers(url, path, { method: "DELETE", token, timeoutMs: 2 * REMOVE_TIMEOUT_MS });
       const members = await remove().catch((error: unknown) => {
-        // A Worker may have routed the request to the object that is removed. It is safe to repeat a removal.
+        // Retry once: a Worker may have routed the request to the Durable Object that is being removed. A removal is
+        // idempotent.
         if (error instanceof RaftLiteError && error.code === "node-unreachable") return remove();
         throw error;
       });

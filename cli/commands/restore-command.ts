@@ -39,9 +39,9 @@ export function restoreCommand(): Command {
           ? `http://${LOCAL_HOST}:${port}`
           : readUrl("--advertise", flags.advertise);
       const pipe = openInputPipe(file);
-      // Unfinished files are removed at the exit.
+      // Exit on a signal, so that the exit handler removes unfinished files.
       onStopSignals(() => process.exit(1));
-      // Loaded now, so that the other commands start without it.
+      // Imported lazily, so that other commands do not load this module.
       const { restoreDirectory } = await import("../backup/restore-directory.ts");
       const { keys } = await restoreDirectory(pipe ?? file, { directory: dataDir, id, address });
       print(keys === null ? linesForProgram(flags, address) : linesForStore(keys, flags, port, address));
@@ -55,7 +55,10 @@ function linesForProgram({ id, dataDir }: RestoreFlags, address: string): string
   ];
 }
 
-/** How to grow to three nodes: on other machines if this node advertises an address, otherwise on this machine. */
+/**
+ * Returns instructions for growing the cluster to three nodes: on other machines if this node advertises an address,
+ * otherwise on this machine.
+ */
 function linesForStore(keys: number, flags: RestoreFlags, port: number, address: string): string[] {
   const { id, dataDir, advertise } = flags;
   const node = nodeCommand();

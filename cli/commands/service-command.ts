@@ -59,7 +59,7 @@ function readUser(given: string | undefined): string {
   throw usageError(`--user: "${user}" is not the name of a user`);
 }
 
-/** This Node and this copy of the package. */
+/** Returns the paths of the running Node binary, of this script, and of their libraries. */
 function program(): Pick<Service, "node" | "script" | "libraries"> {
   const script = realpathSync(process.argv[1]!);
   // An installed package has its dependencies beside it.
@@ -68,7 +68,10 @@ function program(): Pick<Service, "node" | "script" | "libraries"> {
   return { node: process.execPath, script, libraries: libraries.filter((path) => existsSync(path)) };
 }
 
-/** The flags that were given, with absolute paths. The node reads what its help calls `<file>`, and writes to a `<dir>`. */
+/**
+ * Returns the given flags with absolute paths, the files that the node reads (`<file>` in the help), and the directories
+ * that it writes (`<dir>`).
+ */
 function passedOn(command: Command, options: readonly Option[]) {
   const flags: string[] = [];
   const files: string[] = [];

@@ -29,7 +29,7 @@ export function startCommand(): Command {
     .action(async (flags: StartFlags) => {
       const options = readStartOptions({ ...flags, dataDir: forShell(flags.dataDir) });
       dropVariables(nodeCommand(), "start");
-      // Loaded now, so that the other commands start without a server.
+      // Imported lazily, so that other commands do not load the server.
       const { runStartProcess } = await import("../start/start-process.ts");
       process.exitCode = await runStartProcess(options, (changes) => startLine(start, changes));
     });

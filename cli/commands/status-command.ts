@@ -24,7 +24,7 @@ export function statusCommand(): Command {
       const ask = (url: string) => reportOf(url, token, TIMEOUT_MS);
       const given = urls.length > 0 ? await Promise.all(urls.map(ask)) : await askLocalNodes(ask);
       const all = await withOtherMembers(given, token, TIMEOUT_MS);
-      // Scripts find the nodes that they have named by position.
+      // The nodes that the user named come first, in order, because scripts look them up by position.
       const reports = [...given, ...all.filter((report) => !given.includes(report))];
       const view = assessCluster(reports);
       const { summary, exitCode } = statusVerdict(reports);
@@ -45,7 +45,7 @@ export function statusCommand(): Command {
     });
 }
 
-/** Asks the first node of `start`. When that one is away it asks the next two, until one answers. */
+/** Queries the first default port of `start`. If that node does not respond, tries the next two ports. */
 async function askLocalNodes(ask: (url: string) => Promise<NodeReport>): Promise<NodeReport[]> {
   const local = (port: number) => readNodeUrl("status", `${LOCAL_HOST}:${port}`);
   const first = await ask(local(DEFAULT_PORT));

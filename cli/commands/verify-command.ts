@@ -5,7 +5,7 @@ import { print } from "../support/output.ts";
 import { checkRecordings } from "../verify/check-recordings.ts";
 import { verdictText } from "../verify/verdict-text.ts";
 
-/** `raft-lite verify`: checks the recordings of nodes. Exit code 1 when they are refused, 2 when none can be checked. */
+/** `raft-lite verify`: checks the nodes' recordings. Exits with 1 if they fail the check, and with 2 if none can be checked. */
 export function verifyCommand(): Command {
   return new Command("verify")
     .description("check the nodes' recordings; exit code 1 when they break a rule of Raft, or were changed")
@@ -16,7 +16,7 @@ export function verifyCommand(): Command {
     .option("--json", "print JSON")
     .action(async (paths: string[], flags: { readonly json?: boolean }) => {
       const verdict = await checkRecordings(paths).catch((error: unknown) => {
-        // There are no recordings, or they cannot be read: the paths are wrong.
+        // Missing or unreadable recordings mean wrong paths, so they are a usage error.
         const isInput = error instanceof RaftLiteError && error.code.startsWith("recording-");
         throw isInput ? usageError(error.message) : error;
       });

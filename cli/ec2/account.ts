@@ -12,17 +12,17 @@ import { ec2Line, resourceNames } from "./names.ts";
 import type { Pace } from "./pace.ts";
 import { requireRegion } from "./regions.ts";
 
-/** How long a throttled request is repeated, beyond the SDK's own attempts. */
+/** How long a throttled request is retried, beyond the SDK's own attempts. */
 const THROTTLED_MS = 120_000;
-/** How long a request is repeated after AWS's own failures. */
+/** How long a request is retried after server errors of AWS. */
 const FAILING_MS = 30_000;
-/** How long a new resource may be unknown to other parts of AWS. AWS says seconds; minutes were seen. */
+/** How long a new resource may take to become visible throughout AWS. AWS documents seconds, but minutes have been seen. */
 const SETTLE_MS = 120_000;
 
 export interface AwsCallOptions {
   /**
-   * Errors that mean "not yet", because a resource was made or ended a moment ago. Compared with the error's code, and
-   * with `CODE: MESSAGE`.
+   * Errors to retry, because a resource was just created or deleted. Matched against the error's code, and against `CODE:
+   * MESSAGE`.
    */
   readonly notYet?: RegExp | undefined;
   /** What the request is about, for the error's message. */
@@ -30,11 +30,11 @@ export interface AwsCallOptions {
 }
 
 /**
- * One cluster's account and region, the names of its resources there, and the services. Each request to a service is
- * repeated while AWS is busy. It throws RaftLiteErrors of one line; the SDK's error is their cause.
+ * A cluster's AWS account and region, its resource names, and the service clients. The clients retry while AWS is busy. They
+ * throw one-line RaftLiteErrors, with the SDK's error as the cause.
  */
 export class Account {
-  /** The services without repeated requests. */
+  /** The plain SDK clients, without this class's retries. */
   readonly clients: AwsClients;
   readonly region: string;
   readonly ec2: EC2;
@@ -50,7 +50,7 @@ export class Account {
   /** ARN of the user or role that the credentials belong to. */
   readonly caller: string;
   readonly names: ResourceNames;
-  /** The cluster's bucket, as requests to S3 name it. */
+  /** The parameters that identify the cluster's bucket in S3 requests. */
   readonly bucket: { readonly Bucket: string; readonly ExpectedBucketOwner: string };
 
   private constructor(clients: AwsClients, pace: Pace, cluster: string, id: string, caller: string) {
@@ -71,7 +71,7 @@ export class Account {
     this.bucket = { Bucket: this.names.bucket, ExpectedBucketOwner: id };
   }
 
-  /** Asks AWS for the owner of the credentials. Throws an error of one line where they are missing or refused. */
+  /** Looks up the account of the credentials. Throws a one-line error if the credentials are missing or rejected. */
   static async open(clients: AwsClients, pace: Pace, cluster: string): Promise<Account> {
     const sts = withRetries(clients.sts, "sts", { cluster, region: clients.region }, pace);
     const identity = await sts.getCallerIdentity().catch(async (error: unknown) => {
@@ -82,7 +82,7 @@ export class Account {
     return new Account(clients, pace, cluster, identity.Account ?? "", identity.Arn ?? "");
   }
 
-  /** Repeats a request while AWS does not know a new resource yet, or one is still in use. */
+  /** Retries a request while a new resource is not visible yet, or an old resource is still in use. */
   async call<T>(request: () => Promise<T>, { notYet, subject }: AwsCallOptions): Promise<T> {
     try {
       return await repeat(this.pace, request, (error) => {
@@ -107,7 +107,7 @@ export class Account {
   /** A command line for this cluster that the user can type. */
   readonly commandLine: Ec2Line = (words) => ec2Line(words, this.cluster, this.region);
 
-  /** A value for a `ClientToken` parameter: the same words give the same token, in this cluster alone. */
+  /** Returns an idempotency token (`ClientToken`), derived from `words` and unique to this cluster. */
   token(...words: readonly (string | number)[]): string {
     return createHash("sha256")
       .update(JSON.stringify([this.id, this.region, this.cluster, ...words]))
@@ -117,7 +117,7 @@ export class Account {
 }
 
 /**
- * IAM permits some requests to S3 under other names than their own.
+ * The IAM action of each S3 operation whose action has a different name.
  * @internal for tests
  */
 export const S3_ACTIONS: Readonly<Record<string, string>> = {
@@ -152,13 +152,13 @@ function withRetries<Client extends { send: (command: never) => unknown }>(
 
 function retryTimeoutMs(error: unknown): number {
   if (isThrottled(error)) return THROTTLED_MS;
-  // The SDK may have spent all its other attempts on throttling.
+  // Retry these errors here too, because the SDK may have used up its attempts on throttling.
   return isFailing(error) || systemCode(error) === "ECONNRESET" ? FAILING_MS : 0;
 }
 
 /**
- * Repeats a request with growing pauses. `forMs` gives the time limit for each error, and the longest limit so far
- * counts. 0: no retry.
+ * Retries a request with exponential backoff. `forMs` returns how long to retry an error, or 0 for no retry. The longest
+ * limit seen so far applies.
  */
 async function repeat<T>(
   pace: Pace,

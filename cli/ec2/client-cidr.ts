@@ -25,8 +25,8 @@ const NOT_PUBLIC: readonly (readonly [address: string, prefix: number])[] = [
 ];
 
 /**
- * The blocks that `--client-cidr` names: IPv4 in CIDR notation with commas between them, in the order given and each
- * once. An address without a prefix is a block of one. Throws a usage error.
+ * Parses `--client-cidr`: comma-separated IPv4 CIDR blocks. Keeps their order, and drops duplicates. An address without a
+ * prefix length means /32. Throws a usage error.
  */
 export function readCidrs(text: string): string[] {
   return [...new Set(text.split(",").map((part) => readCidr(part.trim())))];
@@ -56,7 +56,7 @@ function readCidr(text: string): string {
   return canonical;
 }
 
-/** The first address of the block with a prefix of `bits` bits that `address` is in. */
+/** Returns the network address of `address`/`bits`. */
 function firstOf(address: string, bits: number): string {
   const number = address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
   const first = number - (number % 2 ** (32 - bits));
@@ -64,8 +64,8 @@ function firstOf(address: string, bits: number): string {
 }
 
 /**
- * The address by which this machine is seen on the internet, as a block of one. Throws `operator-address-unknown`, also
- * for an answer that cannot be a public IPv4 address.
+ * Returns this machine's public address as a /32 block. Throws `operator-address-unknown` if the lookup fails, or does not
+ * return a public IPv4 address.
  */
 export async function operatorCidr(send: typeof fetch = fetch): Promise<string> {
   const address = await askAddress(send);

@@ -20,7 +20,7 @@ export async function openClients(region: string | undefined, silenceMs: number 
   if (wanted && !/^[a-z]{2,}(?:-[a-z]+)+-\d+$/.test(wanted)) {
     throw usageError(`--region: "${wanted}" is not a region of AWS, such as us-east-1`);
   }
-  // The SDK's `requestTimeout` only prints a warning.
+  // Use `socketTimeout`, because the SDK's `requestTimeout` only prints a warning.
   const requestHandler = { connectionTimeout: 10_000, socketTimeout: silenceMs };
   const settings = {
     ...(wanted && { region: wanted }),
@@ -40,7 +40,7 @@ export async function openClients(region: string | undefined, silenceMs: number 
     }),
     ec2,
     iam: new IAM(settings),
-    // An endpoint that is not AWS's rarely has a host name for each bucket.
+    // Use path-style URLs with a custom endpoint, which rarely has a host name for each bucket.
     s3: new S3({ ...settings, forcePathStyle: hasOwnEndpoint }),
     ssm: new SSM(settings),
     sts: new STS(settings),

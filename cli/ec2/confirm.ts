@@ -4,8 +4,8 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { printable } from "../../shared/text/printable.ts";
 
 /**
- * Asks `question` at the terminal. Only y and yes are a yes; CTRL+C and the end of input are a no. Throws a usage error
- * that says to add `--yes` where the input is no terminal. The output is not stdout, which may be a file.
+ * Asks a yes/no question at the terminal. Only "y" and "yes" mean yes; CTRL+C and the end of input mean no. If the input is
+ * not a terminal, throws a usage error that suggests `--yes`. The question goes to stderr, because stdout may be a file.
  */
 export async function confirm(
   question: string,

@@ -25,12 +25,18 @@ export function findCredentials(timeouts: Timeouts): CredentialProvider {
     });
 }
 
-/** STS has refused a role, or a token's file cannot be read. Errors of the network and throttling stay, so they are retried. */
+/**
+ * Whether STS has denied a role, or a token file cannot be read. Network errors and throttling are not final, so they are
+ * retried.
+ */
 function isFinalRefusal(error: Error & { $fault?: string; path?: string }): boolean {
   return error.path !== undefined || (error.$fault === "client" && !error.name.startsWith("Throttl"));
 }
 
-/** The SDK passes such an error on unchanged, so it would count as a refusal of the request that needed the credentials. */
+/**
+ * Wraps an error as a CredentialsProviderError. Unwrapped, it would look like a rejection of the request that needed the
+ * credentials.
+ */
 function asSourceError(cause: Error): Error {
   const message = cause.name === "Error" ? cause.message : `${cause.name}: ${cause.message}`;
   return Object.assign(new Error(message, { cause }), { name: "CredentialsProviderError" });
@@ -50,7 +56,7 @@ async function fromFirstSource(
   } catch (ofProfile) {
     const hasNone = `Could not resolve credentials using profile: [${named || "default"}]`;
     if (!(ofProfile instanceof Error && ofProfile.message.startsWith(hasNone))) throw ofProfile;
-    // A profile may hold only a region.
+    // The profile may hold only a region, so try the other sources of credentials.
     const found = usesContainer() ? fromContainer(timeouts) : defaultProvider(options)(caller);
     return found.catch((error: Error) => {
       throw named && error.message === NO_SOURCE ? ofProfile : error;
@@ -58,7 +64,10 @@ async function fromFirstSource(
   }
 }
 
-/** The SDK never gives up this request. After its own timeout it only prints a warning, so that timeout is the longer one. */
+/**
+ * Fetches credentials from the container's endpoint, with a timeout. The SDK's own timeout only prints a warning and never
+ * aborts, so it is set longer.
+ */
 function fromContainer({ connectionTimeout, socketTimeout }: Timeouts): ReturnType<CredentialProvider> {
   const withinMs = Math.min(connectionTimeout, socketTimeout);
   const { promise: expired, reject } = Promise.withResolvers<never>();

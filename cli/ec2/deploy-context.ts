@@ -37,7 +37,10 @@ export class DeployContext {
     this.progress = new TaskDisplay(quiet ? { write: () => true } : stream, () => tools.pace.now());
   }
 
-  /** Throws an error of one line where there are no credentials, no region, or AWS does not answer. */
+  /**
+   * Connects to the account and runs a command. Throws a one-line error if credentials or region are missing, or AWS does
+   * not respond.
+   */
   static async run(
     options: CommonOptions,
     tools: Tools,
@@ -65,14 +68,14 @@ export class DeployContext {
     this.progress.line(line);
   }
 
-  /** Writes the command's result as a JSON document, where one is asked for. */
+  /** Writes the command's result as a JSON document, if `--json` was given. */
   document(result: object): void {
     if (!this.#json) return;
     this.tools.stdout.write(`${JSON.stringify({ cluster: this.account.cluster, ...result })}\n`);
     this.#isDocumented = true;
   }
 
-  /** Steps as they stand in the document. */
+  /** Converts steps for the JSON output. */
   stepsDocument(steps: readonly DeployStep[]): object[] {
     return steps.map((step) => {
       const text = stepText(step, this.account.names);
@@ -108,8 +111,8 @@ export class DeployContext {
   }
 
   /**
-   * Executes steps one after the other. Resolves with `found` and what later steps need of the changes. Throws the
-   * first error, after a line that says how many steps are done, and `advice`.
+   * Executes the steps in order. Resolves with `found`, updated with the changes that later steps need. At the first error,
+   * prints the number of completed steps and `advice`, and rethrows.
    */
   async apply(found: FoundResources, steps: readonly DeployStep[], advice: string): Promise<FoundResources> {
     const { loadBundle, issuer } = this.tools;
@@ -130,7 +133,7 @@ export class DeployContext {
     for (const step of steps) this.say(`  ${stepText(step, this.account.names)}`);
   }
 
-  /** Asks before anything is changed. */
+  /** Asks the user to confirm a change, unless `yes` is set. */
   async mayGoOn(question: string, yes = false): Promise<boolean> {
     if (yes || (await this.tools.confirm(question))) return true;
     this.say("Nothing was changed.");

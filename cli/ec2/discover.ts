@@ -56,12 +56,13 @@ export async function discover(account: Account): Promise<FoundResources> {
       findAddresses(account),
       findInstances(account),
     ]);
-  // Where there is a record, a group without tags was most likely made a moment ago, and its tags are not shown yet.
+  // If the record exists, an untagged group was most likely just created. Wait for its tags to become visible.
   const shown = record === null || !group.isUntagged ? group : await awaitTags(account);
   return {
     record,
     hasSecret: secret !== undefined,
-    // The IAM policy of an earlier version does not allow these parameters.
+    // Skip this lookup for a cluster without TLS: the IAM policy of an earlier version does not allow reading the TLS
+    // parameters.
     ...((record === null || record.hasTls) && { tls: await findTls(account) }),
     bucket,
     role: role.own,
@@ -76,8 +77,8 @@ export async function discover(account: Account): Promise<FoundResources> {
 }
 
 /**
- * The resource with one of the cluster's names, if it has the cluster's tag. Foreign resources with that name are
- * described as text.
+ * The result of a lookup by name. `own` is the resource with the cluster's tag. `foreign` describes resources with that name
+ * but without the tag.
  */
 interface Named<T> {
   readonly own: T | null;
@@ -86,7 +87,7 @@ interface Named<T> {
 
 const NOTHING = { own: null, foreign: [] } as const;
 
-/** Null where there is none. Throws `record-unreadable`. */
+/** Returns the cluster's record, or null if there is none. Throws `record-unreadable`. */
 export async function findRecord(account: Account): Promise<ClusterRecord | null> {
   const text = await findParameter(account, { Name: account.names.record });
   return text === undefined ? null : readRecord(text, account.names.record, account.commandLine);
@@ -105,7 +106,10 @@ interface StoredCertificate extends Issued {
   readonly isFetched: boolean;
 }
 
-/** The key and the first certificate in one of the two parameters; null where it is missing. Throws `bad-tls-file`. */
+/**
+ * Reads the key and the first certificate from an SSM parameter. Returns null if the parameter is missing. Throws
+ * `bad-tls-file`.
+ */
 export async function findIssued(
   account: Account,
   which: "ca" | "certificate",
@@ -121,7 +125,7 @@ export async function findIssued(
   };
 }
 
-/** A year, because nothing in the account renews the certificate: only a run of `up` does. */
+/** Renewal is due a year before the expiry, because the certificate is renewed only when a user runs `up`. */
 const RENEW_BEFORE_MS = 365 * 24 * 3_600_000;
 
 async function findTls(account: Account): Promise<FoundTls> {
@@ -234,7 +238,8 @@ export function readInterface(found: NetworkInterface): FoundInterface {
 async function findVolumes(account: Account): Promise<FoundVolume[]> {
   const Filters = ownFilter(account);
   const pages = await Array.fromAsync(account.ec2.paginateDescribeVolumes({ Filters }));
-  // A root volume has the cluster's tag too, and is deleted with its instance. One that is available was left over.
+  // Root volumes have the cluster's tag too, but are deleted with their instances. Include one only if it is a detached
+  // leftover.
   return pages
     .flatMap(({ Volumes = [] }) => Volumes)
     .filter(
@@ -309,7 +314,7 @@ function readRules(permission: IpPermission, groupId: string): IngressRule[] {
   ];
 }
 
-/** Whether the cluster's tag is there. Without it a resource is foreign, also where it has a name of the cluster's. */
+/** Whether `tags` include the cluster's tag. A resource without that tag is foreign, even if its name matches. */
 export function isOwn(account: Account, tags: readonly Tag[] | undefined): boolean {
   return tagOf(tags, CLUSTER_TAG) === account.cluster;
 }

@@ -23,14 +23,14 @@ export interface DoctorCheck {
   readonly text: string;
 }
 
-/** `found` is what later checks need. */
+/** The result of a check. `found` carries data for later checks. */
 interface CheckOutcome<T> extends Omit<DoctorCheck, "name"> {
   readonly found?: T | undefined;
 }
 
 /**
- * Checks whether the requested cluster could be made, or what is missing of an existing one. Changes nothing.
- * Passes each check to `report` when it is done. A check that fails does not stop the others.
+ * Checks whether the requested cluster, or the missing parts of an existing one, could be created. Changes nothing. Passes
+ * each result to `report`. A failed check does not stop the others.
  */
 export async function examine(
   account: Account,

@@ -5,7 +5,7 @@ import { ec2Line } from "./names.ts";
 
 /** The request that failed, for a message that says what to do. */
 export interface ErrorContext {
-  /** IAM's name for it: `ec2:RunInstances`. */
+  /** The request's IAM action, such as `ec2:RunInstances`. */
   readonly action: string;
   readonly cluster: string;
   readonly region: string;
@@ -13,12 +13,12 @@ export interface ErrorContext {
   readonly subject?: string | undefined;
 }
 
-/** The error of AWS that was explained, or `error` itself. */
+/** Returns the AWS error that `explain` has wrapped, or `error` itself. */
 export function rawError(error: unknown): unknown {
   return error instanceof RaftLiteError && "action" in error.details ? error.cause : error;
 }
 
-/** The code of an AWS error, explained or not: its name, such as `InvalidGroup.Duplicate`; "" for anything else. */
+/** Returns the code of a plain or wrapped AWS error, such as `InvalidGroup.Duplicate`, or "" for a value that is not an error. */
 export function awsCode(error: unknown): string {
   const raw = rawError(error);
   return raw instanceof Error ? raw.name : "";
@@ -36,12 +36,12 @@ const THROTTLED =
 const BUSY = /^(OperationAborted|TooManyUpdates|ConcurrentModification(Exception)?|ConcurrentTagAccess)$/;
 const FAILING = /^(InternalError|InternalFailure|InternalServerError|ServiceUnavailable|Unavailable)$/;
 
-/** The same request is to be sent again later. */
+/** Whether AWS is throttling or busy, so that the request should be retried later. */
 export function isThrottled(error: unknown): boolean {
   return THROTTLED.test(awsCode(error)) || BUSY.test(awsCode(error));
 }
 
-/** The fault is AWS's own, and may pass. */
+/** Whether the error is a server error of AWS, which may be temporary. */
 export function isFailing(error: unknown): boolean {
   return FAILING.test(awsCode(error)) || httpStatus(error) >= 500;
 }
@@ -61,7 +61,7 @@ const UNREACHABLE: Readonly<Record<string, string>> = {
 
 type Explanation = readonly [code: string, message: string];
 
-/** One line that says what happened and what to do, in place of the SDK's error. RaftLiteErrors stay as they are. */
+/** Wraps an SDK error in a one-line error that says what happened and what to do. Returns RaftLiteErrors unchanged. */
 export function explain(error: unknown, context: ErrorContext): RaftLiteError {
   if (error instanceof RaftLiteError) return error;
   const [code, message] = explanation(error, context);
@@ -76,7 +76,7 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
     if (/expired/i.test(said)) {
       return ["credentials-expired", `the session of your AWS credentials has expired: ${said}`];
     }
-    // What a credential_process has printed follows the first line.
+    // Keep all lines of the message, because the output of a credential_process follows the first line.
     const reason = printable((error as Error).message.trim().replace(/\s*\n\s*/g, ": "));
     if (reason !== NO_SOURCE) return ["no-credentials", `cannot get AWS credentials: ${reason}`];
     return [
@@ -123,7 +123,10 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
   return ["aws-error", `${action} failed: ${code}${code === "" ? "" : ": "}${said}`];
 }
 
-/** A launch is also refused for want of `iam:PassRole`. AWS's message names the missing permission. */
+/**
+ * Returns a phrase that names the missing permission, if it differs from `action`. A launch, for example, also needs
+ * `iam:PassRole`.
+ */
 function alsoNeeded(error: unknown, action: string): string {
   const said = error instanceof Error ? error.message : "";
   const needed = /not authorized to perform:? ([a-z0-9-]+:[A-Za-z]+)/.exec(said)?.[1] ?? action;

@@ -17,7 +17,7 @@ const CAUGHT_UP_LAG = 1_000;
 /** A node's answer, or why there is none. */
 export interface NodeHealth {
   readonly id: NodeName;
-  /** null: it has no address. */
+  /** null if the node has no address. */
   readonly url: string | null;
   readonly status: ReportedStatus | null;
   readonly reason: string;
@@ -41,12 +41,12 @@ export function urlOf(cluster: DeployedCluster, id: NodeName): string | null {
   return address === undefined ? null : `${scheme}://${address}:${CLIENT_PORT}`;
 }
 
-/** As `askCluster`, shown as a task of its own. */
+/** Runs `askCluster` as a task in the progress display. */
 export function showHealth(context: DeployContext, cluster: DeployedCluster): Promise<ClusterHealth> {
   return context.progress.task("ask the nodes", () => askCluster(context, cluster));
 }
 
-/** Asks all nodes at once. */
+/** Requests the status of all nodes in parallel. */
 export async function askCluster(context: DeployContext, cluster: DeployedCluster): Promise<ClusterHealth> {
   const ids = cluster.record.nodes.map(({ id }) => id);
   const reports = await Promise.all(ids.map((id) => askNode(context, cluster, id)));
@@ -87,20 +87,20 @@ async function askNode(
   }
 }
 
-/** The node answers, takes part, and has nearly all entries of the leader. */
+/** Whether the node responds, reports no problem, and has nearly all of the leader's entries. */
 function isCaughtUp({ status, lag }: NodeHealth): boolean {
   if (status?.lacksEntries) return false;
   return status !== null && status.problem === null && lag !== null && lag <= CAUGHT_UP_LAG;
 }
 
-/** The node says that its data directory was wiped or is an older copy: these refusals end with `--replace ID`. */
+/** Whether the node reports that its data directory was wiped or is an older copy. Those messages end with `--replace ID`. */
 export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeName): boolean {
   return nodes.some((node) => node.id === id && advisesReplacing(node.status?.problem ?? "", id));
 }
 
 /**
- * The commands that repair a node with a bad volume; null where nothing points to one. A node with a damaged volume ends at
- * each start, and so does a wiped one that has `--join`. Only its log shows the cause.
+ * Returns advice for repairing a node with a bad volume, or null if nothing suggests a bad volume. A node with a damaged
+ * volume exits at each start, and so does a wiped node with `--join`. Only its log shows the cause.
  */
 export function badVolumeText(
   context: DeployContext,
@@ -117,13 +117,13 @@ export function badVolumeText(
   return `if ${line(`logs --node ${id}`)} says that its data was wiped or is damaged: ${remedy}`;
 }
 
-/** The nodes other than `node` that have not caught up, each in words. */
+/** Returns a message for each node other than `node` that has not caught up. */
 export function othersBehind({ nodes }: ClusterHealth, node: NodeName): string[] {
   const behind = nodes.filter((other) => other.id !== node && !isCaughtUp(other));
   return behind.map(({ id, reason }) => `${id} ${reason || "is behind"}`);
 }
 
-/** What is missing until a leader is known and the nodes of `ids` have caught up; "": nothing. */
+/** Returns why the cluster is not ready, or "" if there is a leader and the nodes in `ids` have caught up. */
 export function missing({ nodes, view }: ClusterHealth, ids: readonly NodeName[]): string {
   const wanted = nodes.filter(({ id }) => ids.includes(id));
   const silent = wanted.filter(({ status }) => status === null);

@@ -11,7 +11,7 @@ import { askOnInstance } from "./remote.ts";
 
 type Members = readonly MemberStatus[];
 
-/** The members as a node other than `except` reports them; null where none does. */
+/** Fetches the member list from any node but `except`. Returns null if no node provides it. */
 function askMembers(
   context: DeployContext,
   cluster: DeployedCluster,
@@ -70,7 +70,7 @@ export async function withMoreNodes(
   return { ...cluster.record, nodes, isFounded: true };
 }
 
-/** What the cluster is to be with a new node. */
+/** The updated record, and the id of the replacement node. */
 export interface Replacement {
   readonly record: ClusterRecord;
   readonly node: NodeName;
@@ -94,7 +94,10 @@ export async function withNewNode(
   return { record: { ...record, nodes, isFounded: true }, node: id };
 }
 
-/** A cluster admits new nodes only when all its founders are members. */
+/**
+ * Returns the member list. Throws `not-founded` unless all founders are members, because only then does a cluster admit new
+ * nodes.
+ */
 export async function requireMembers(
   context: DeployContext,
   cluster: DeployedCluster,
@@ -103,7 +106,7 @@ export async function requireMembers(
   const members = await context.progress.task("ask for the members", () =>
     askMembers(context, cluster, except),
   );
-  // A node that comes back under its id is no member for a while.
+  // Ignore a node that rejoins under its old id, because it is temporarily not a member.
   const founders = cluster.record.nodes.filter(({ joins, rejoin }) => !joins && !rejoin);
   const missing = founders.filter(({ id }) => !members?.some((member) => member.id === id));
   if (members !== null && missing.length === 0) return members;
@@ -125,7 +128,7 @@ function newcomer({ subnetId, zone }: PlacedNode, id: NodeName, replaces: NodeNa
   return { id, subnetId, zone, privateAddress: null, joins: { replaces } };
 }
 
-/** Which of these nodes were added, or came back under their id, and are not voters yet, in words; "": none. */
+/** Returns a message about the added or rejoining nodes in `ids` that are not voters yet, or "" if there are none. */
 export async function lackingMembers(
   context: DeployContext,
   cluster: DeployedCluster,
@@ -135,7 +138,7 @@ export async function lackingMembers(
   const added = cluster.record.nodes.filter(({ id, joins, rejoin }) => (joins || rejoin) && ids.includes(id));
   const lacking: string[] = [];
   for (const { id, rejoin } of added) {
-    // The list has the earlier member of this id until the new node has the cluster's log.
+    // Until a rejoining node has the cluster's log, the list still shows the old member with its id.
     const own = health.nodes.find((node) => node.id === id)?.status;
     const members = rejoin && own?.clusterId === undefined ? null : await askMembers(context, cluster, id);
     if (!members?.some((one) => one.id === id && one.role === "voter")) lacking.push(`${id}: no member yet`);

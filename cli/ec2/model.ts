@@ -5,7 +5,7 @@ import type { NodeName } from "./names.ts";
 export interface BundleName {
   /** The file's SHA-256, as 64 hexadecimal digits. */
   readonly sha256: string;
-  /** The package's version, for people. */
+  /** The package's version, for display. */
   readonly version: string;
 }
 
@@ -26,8 +26,8 @@ export interface PlacedNode {
 }
 
 /**
- * How far the last `replace --keep-id` of a node has come. `count`: how many were begun for the node. It is part of the
- * token of the new volume, because AWS answers a known token with the old one.
+ * The progress of a node's last `replace --keep-id`. `count` is the number of such replacements of the node. It is part of
+ * the new volume's idempotency token, because AWS would return the old volume for a known token.
  */
 export type Rejoin = { readonly count: number } & (
   | /** The node has no data: its new volume is attached only after this stage. */
@@ -39,8 +39,8 @@ export type Rejoin = { readonly count: number } & (
 );
 
 /**
- * What a cluster is meant to be. The first `up` decides it and keeps it in the cluster's record, an SSM parameter. So a
- * later `up`, from another machine and without flags, continues with the same values.
+ * The desired state of a cluster. The first `up` stores it in an SSM parameter, the cluster's record. So a later `up` uses
+ * the same values, even on another machine and without flags.
  */
 export interface ClusterRecord {
   readonly format: 1;
@@ -56,7 +56,7 @@ export interface ClusterRecord {
   readonly isPrivate: boolean;
   /** Both ports speak TLS. Missing in clusters that an earlier version made. */
   readonly hasTls?: boolean;
-  /** What all nodes are to run. */
+  /** The bundle that all nodes should run. */
   readonly bundle: BundleName;
   /** What the nodes ran before the last update. */
   readonly previousBundle: BundleName | null;
@@ -120,9 +120,12 @@ export interface FoundInstance {
 export interface FoundTls {
   /** The CA's certificate, as PEM. */
   readonly ca: string | null;
-  /** What the nodes' certificate is valid for under that CA, once they have it; null: there is no certificate. */
+  /**
+   * The hosts in the nodes' certificate. Empty unless `ca` has signed it and the nodes have fetched it; null without a
+   * certificate.
+   */
   readonly hosts: readonly string[] | null;
-  /** The day on which that certificate ends, if it is due for renewal. */
+  /** The expiry date of the nodes' certificate, if it is due for renewal. */
   readonly endsOn?: string;
 }
 
@@ -130,7 +133,7 @@ export interface FoundTls {
 export interface FoundResources {
   readonly record: ClusterRecord | null;
   readonly hasSecret: boolean;
-  /** Not looked for where the record is of a cluster without TLS. */
+  /** Absent if the record describes a cluster without TLS. */
   readonly tls?: FoundTls;
   readonly bucket: { readonly bundles: readonly string[]; readonly isTagged: boolean } | null;
   readonly role: { readonly policy: string | null } | null;
@@ -140,11 +143,11 @@ export interface FoundResources {
   readonly volumes: readonly FoundVolume[];
   readonly addresses: readonly FoundAddress[];
   readonly instances: readonly FoundInstance[];
-  /** Resources of other owners that have a name which the cluster needs, in words. */
+  /** Descriptions of foreign resources that have a name which the cluster needs. */
   readonly foreign: readonly string[];
 }
 
-/** What is found of a cluster that has a record. */
+/** The resources of a cluster that has a record. */
 export interface DeployedCluster extends FoundResources {
   readonly record: ClusterRecord;
 }

@@ -19,9 +19,9 @@ export const REPLACED_TAG = "raft-replaced";
 /** On an instance: SHA-256 of the bundle that it runs. */
 export const BUNDLE_TAG = "raft-bundle";
 
-/** A letter. Once all were used, a number follows: A1. */
+/** A node's id: a letter, followed by a number (A1) once all letters have been used. */
 export type NodeName = string;
-/** The nodes that found a cluster. */
+/** The ids of a cluster's initial nodes. */
 export const NODE_IDS: readonly NodeName[] = ["A", "B", "C", "D", "E"];
 
 const LETTERS = 26;
@@ -36,8 +36,8 @@ export function rankOf(id: NodeName): number {
 }
 
 /**
- * The id after the highest of these. It was never used: a node that replaces another one has a higher id than all before
- * it, and a cluster refuses the ids of nodes that were removed.
+ * Returns the id after the highest of `ids`. That id has never been used, because a replacement node always gets a higher id
+ * than all earlier nodes. A cluster rejects the ids of removed nodes.
  */
 export function nextNodeId(ids: readonly NodeName[]): NodeName {
   const next = Math.max(...ids.map(rankOf)) + 1;
@@ -56,13 +56,19 @@ export const PEER_PORT = 7000;
 export const CERTIFICATE_FILE = "/run/raft-lite/certificate";
 export const CA_FILE = "/run/raft-lite/ca.pem";
 
-/** While this file is on an instance, its node replaces the member of its own id. In the unit's StateDirectory. */
+/**
+ * While this marker file exists, the instance's node replaces the old member with its id. The file is in the unit's
+ * StateDirectory.
+ */
 export const KEEP_ID_FILE = "/var/lib/raft-lite-requests/keep-id";
 
 /** `ec2Line` for one cluster. */
 export type Ec2Line = (words: string) => string;
 
-/** A command line for a cluster that the user can type. Without its name and region, the line would act on another cluster. */
+/**
+ * Returns a command line for the user to run. It includes the cluster's name and region, so that it cannot act on another
+ * cluster.
+ */
 export function ec2Line(words: string, cluster: string, region: string, program = commandLine([])): string {
   const name = cluster === DEFAULT_CLUSTER_NAME ? "" : ` --name ${cluster}`;
   return `${program} ec2 ${words}${name} --region ${region}`;
@@ -71,7 +77,7 @@ export function ec2Line(words: string, cluster: string, region: string, program 
 /** A bucket's name has at most 63 characters: `raft-lite-`, this name, 12 of the account, up to 14 of the region. */
 const MAX_NAME_LENGTH = 24;
 
-/** The names of those resources of a cluster that AWS wants a name for. */
+/** The names of a cluster's AWS resources. */
 export type ResourceNames = Readonly<ReturnType<typeof resourceNames>>;
 
 /** Checks a cluster's name. Throws a usage error. */
@@ -82,7 +88,10 @@ export function readClusterName(text: string): string {
   );
 }
 
-/** All regions share the names in IAM, and all accounts those in S3. So these contain the region and the account. */
+/**
+ * Returns the names of a cluster's resources. IAM names include the region, because IAM is global. The bucket's name also
+ * includes the account, because all accounts share S3's names.
+ */
 export function resourceNames(cluster: string, account: string, region: string) {
   const own = `raft-lite-${cluster}`;
   return {
@@ -105,7 +114,7 @@ export function bundleKey(sha256: string): string {
   return `bundles/${sha256}.tar.gz`;
 }
 
-/** Refuses a resource that has a name of the cluster's and not its tag. */
+/** Returns the error for a resource that has one of the cluster's names, but not the cluster's tag. */
 export function nameTaken(resource: string): RaftLiteError {
   return new RaftLiteError(
     "name-taken",

@@ -9,8 +9,8 @@ export interface VpcChoice {
 }
 
 /**
- * The subnets that nodes may be placed in: those given, or those of the region's default network. Throws an error of
- * one line where there are none, or they belong to several networks.
+ * Returns the subnets for the nodes: the given ones, or those of the region's default VPC. Throws a one-line error if there
+ * are none, or if they belong to several VPCs.
  */
 export async function findNetwork(account: Account, given: readonly string[]): Promise<VpcChoice> {
   if (given.length > 0) return givenNetwork(account, given);

@@ -1,4 +1,4 @@
-/** The clock that pauses and limits go by. Tests have a virtual one. */
+/** The clock for pauses and timeouts. Tests use a virtual clock. */
 export interface Pace {
   /** Milliseconds, from any start. */
   now(): number;
@@ -7,13 +7,16 @@ export interface Pace {
 
 interface Polling<T> {
   readonly withinMs: number;
-  /** Whether this is the answer that is waited for. By default any other than undefined is. */
+  /** Whether a result ends the polling. By default, any result but undefined does. */
   readonly until?: (answer: T) => boolean;
   readonly firstMs?: number;
   readonly maxMs?: number;
 }
 
-/** Asks at least once, with pauses that double from `firstMs` to `maxMs`. Resolves with the last answer. */
+/**
+ * Calls `ask` until its result is accepted or the time is up, at least once. The pauses double from `firstMs` to `maxMs`.
+ * Resolves with the last result.
+ */
 export async function poll<T>(pace: Pace, ask: () => Promise<T>, polling: Polling<T>): Promise<T> {
   const { withinMs, until = (answer) => answer !== undefined, firstMs = 500, maxMs = 5_000 } = polling;
   const deadline = pace.now() + withinMs;

@@ -13,7 +13,7 @@ import type { Ec2Line, NodeName } from "./names.ts";
 import { nameTaken, rankOf } from "./names.ts";
 import type { DeployPlan, DeployStep } from "./steps.ts";
 
-/** Makes a command line of the words after `ec2`. */
+/** Plans the steps that turn a cluster's existing resources into the desired ones. */
 
 /** The state that `up` is to reach. */
 export interface Wanted {
@@ -30,15 +30,15 @@ export interface Wanted {
 }
 
 /**
- * The steps from what is found to the wanted cluster, in their order. Pure. A resource that fits is not made again, and
- * one that the user has added is not touched. Throws an error of one line where the cluster cannot be made.
+ * Returns the ordered steps from the existing resources to the desired cluster. A pure function. Matching resources are
+ * kept, and resources that the user has added are not touched. Throws a one-line error if the cluster cannot be created.
  */
 export function planUp(wanted: Wanted, found: FoundResources): DeployPlan {
   if (found.foreign[0] !== undefined) throw nameTaken(found.foreign[0]);
   const { record, rejoining, line } = wanted;
   const lost = record.nodes.map(({ id }) => id).filter((id) => id !== rejoining && hasLostData(id, found));
   const nodes = record.nodes.filter(({ id }) => !lost.includes(id));
-  // A node that joins needs the others to run.
+  // Joining nodes start last, because they need a running cluster.
   const joiningLast = nodes.toSorted((a, b) => Number(isNewcomer(a, found)) - Number(isNewcomer(b, found)));
   const places = nodes.flatMap((node) => planPlace(record, node, found));
   const needsCertificate =
@@ -52,7 +52,7 @@ export function planUp(wanted: Wanted, found: FoundResources): DeployPlan {
     ...(record.hasTls && needsCertificate ? [{ kind: "write-certificate" as const }] : []),
     ...joiningLast.flatMap((node) => planInstance(node, found)),
   ];
-  // Lost data is refused only when no step is left, because the other nodes may be needed for a majority.
+  // Throw for lost data only when no step is left, because the other nodes' steps may be needed to restore a majority.
   if (steps.length === 0 && rejoining === undefined)
     for (const node of lost) refuseLostData(node, found, line);
   const notes = [
@@ -78,7 +78,7 @@ export function planUp(wanted: Wanted, found: FoundResources): DeployPlan {
   return { steps, notes, lost };
 }
 
-/** A secret and a profile can be made again under the same name, but running instances do not get the new ones. */
+/** Returns warnings about a missing secret or profile. Both can be recreated, but running instances do not get the new ones. */
 function notesOnCredentials(
   { line, region }: Wanted,
   { hasSecret, profile, instances }: FoundResources,
@@ -142,8 +142,8 @@ export function isNewcomer({ id, joins }: PlacedNode, found: FoundResources): bo
 }
 
 /**
- * Steps for what is left of nodes that were replaced. Their network interfaces stay until `destroy`: the other nodes have
- * the private addresses in their lists, and would refuse another node that answers there.
+ * Plans the cleanup of replaced nodes. Their network interfaces stay until `destroy`: the other nodes still list those
+ * private addresses, and would reject a different node there.
  */
 function planFormerNodes(
   record: ClusterRecord,
@@ -163,7 +163,7 @@ function planFormerNodes(
   ];
 }
 
-/** Steps for what a node keeps when its instance is replaced: addresses and data. */
+/** Plans the resources that outlive a node's instance: its addresses and its data volume. */
 function planPlace(record: ClusterRecord, placed: PlacedNode, found: FoundResources): DeployStep[] {
   const node = placed.id;
   const steps: DeployStep[] = [];
@@ -179,7 +179,7 @@ function planPlace(record: ClusterRecord, placed: PlacedNode, found: FoundResour
       steps.push({ kind: "associate-address", node });
     }
   }
-  // An allocation takes no token, so an interrupted run may have made a second address.
+  // AllocateAddress has no idempotency token, so an interrupted run may have allocated a second address.
   for (const extra of found.addresses.filter((one) => one.node === node && one !== address)) {
     steps.push({ kind: "release-address", allocationId: extra.allocationId, address: extra.address });
   }
@@ -200,7 +200,7 @@ export function rejoinOf({ record }: FoundResources, node: NodeName): Rejoin | u
   return record?.nodes.find(({ id }) => id === node)?.rejoin;
 }
 
-/** For a node that `hasLostData`. */
+/** Returns the advice for a node for which `hasLostData` is true. */
 export function lostDataText(node: NodeName, found: FoundResources, line: Ec2Line): string {
   const keepId = `\`${line(`replace ${node} --keep-id`)}\``;
   if (rejoinOf(found, node)?.stage === "asked") {
@@ -249,7 +249,7 @@ export function planReplace(node: NodeName, found: FoundResources): DeployStep[]
   return [{ kind: "begin-replacement", node, instanceId: instance.id }, ending];
 }
 
-/** Admits clients from `cidrs` alone, or with `keepOthers` also from where they may come now. */
+/** Plans the rules that admit clients from `cidrs`. Other client rules are removed, unless `keepOthers` is set. */
 export function planAuthorize(
   cidrs: readonly string[],
   keepOthers: boolean,
@@ -265,8 +265,8 @@ export function planAuthorize(
 }
 
 /**
- * Deletes all that is found. A resource goes after those that use it, and the record goes last, so that an interrupted
- * run can be continued.
+ * Plans the deletion of all resources. Each is deleted after the resources that use it, and the record last, so that an
+ * interrupted run can be resumed.
  */
 export function planDestroy(found: FoundResources, deleteData: boolean): DeployStep[] {
   const steps: DeployStep[] = [];
@@ -316,8 +316,8 @@ export function addressOf(found: FoundResources, node: NodeName): FoundAddress |
 }
 
 /**
- * Throws where several volumes have the node's id and not exactly one is in use: only the user can tell which one holds
- * the node's data.
+ * Returns the node's data volume, or null. Throws if several volumes have the node's id, unless exactly one is attached:
+ * only the user knows which holds the data.
  */
 export function volumeOf(found: FoundResources, node: NodeName): FoundVolume | null {
   const own = found.volumes.filter((one) => one.node === node);
@@ -332,8 +332,8 @@ export function volumeOf(found: FoundResources, node: NodeName): FoundVolume | n
 }
 
 /**
- * The node's living instance, or else one that is shutting down. AWS's console copies tags to an instance made by "more
- * like this". So of several the one on the node's interface is meant, which holds one instance at a time.
+ * Returns the node's live instance, or else one that is shutting down. Among several, it prefers the instance on the node's
+ * interface. There may be several, because "Launch more like this" in the AWS console copies tags.
  */
 export function instanceOf(found: FoundResources, node: NodeName): FoundInstance | null {
   const own = found.instances.filter((one) => one.node === node);
@@ -342,7 +342,7 @@ export function instanceOf(found: FoundResources, node: NodeName): FoundInstance
   return living.find(({ id }) => id === attached) ?? living[0] ?? own[0] ?? null;
 }
 
-/** What is found once these instances are terminated: their interfaces and volumes are free. */
+/** Returns the resources as they will be after these instances are terminated, with their interfaces and volumes detached. */
 export function withoutInstances(found: FoundResources, ids: readonly string[]): FoundResources {
   const freed = <T extends { readonly instanceId: string | null }>(one: T): T =>
     one.instanceId !== null && ids.includes(one.instanceId) ? { ...one, instanceId: null } : one;

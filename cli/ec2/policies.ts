@@ -60,8 +60,8 @@ export function trustPolicy(partition: string): string {
 }
 
 /**
- * The least that the user of `ec2` must be allowed, as indented JSON text, for one cluster in one region. It fits in
- * one managed policy: 6,144 characters, not counting white space.
+ * Returns the least-privilege policy for the user of `raft-lite ec2`, for one cluster in one region, as indented JSON. It
+ * fits in one managed policy: 6,144 characters, not counting white space.
  */
 export function operatorPolicy(place: PolicyScope): string {
   return policyText(operatorStatements(place), 2);
@@ -95,21 +95,20 @@ export function operatorStatements(place: PolicyScope): PolicyStatement[] {
       ...allow("TagOwn", ["ec2:CreateTags"], [ec2("*")]),
       Condition: {
         StringEquals: isOwn,
-        // The cluster's own tag is not among them, so no resource can be moved into or out of a cluster.
+        // The cluster's tag is not among these keys, so no resource can be moved into or out of a cluster.
         "ForAllValues:StringEquals": { "aws:TagKeys": [BUNDLE_TAG, GENERATION_TAG, REPLACED_TAG] },
       },
     },
     allow("ChangeOwn", CHANGING, owned, isOwn),
     allow("OpenPorts", ["ec2:AuthorizeSecurityGroupIngress"], [ec2("security-group-rule")], becomesOwn),
-    // The network belongs to the account and has no tag of the cluster's. Nor is a launch authorized by the tags of the
-    // resources that the instance is started on.
+    // The next statements have no tag condition. The VPC and its subnets lack the cluster's tag, and a launch is not
+    // authorized by the tags of the resources that it uses.
     allow(
       "IntoNetwork",
       ["ec2:CreateNetworkInterface", "ec2:CreateSecurityGroup"],
       [ec2("subnet"), ec2("vpc")],
     ),
-    // A security group, because a launch tried out before the cluster has one is evaluated with the network's default
-    // group.
+    // Any security group is allowed, because a dry-run launch uses the VPC's default group until the cluster has its own.
     allow("LaunchOn", ["ec2:RunInstances"], ["network-interface", "security-group", "subnet"].map(ec2)),
     allow("Image", ["ec2:RunInstances"], [ofAws("ec2", "image/*")], { "ec2:Owner": "amazon" }),
     allow("Role", ROLE, [role]),
@@ -118,7 +117,7 @@ export function operatorStatements(place: PolicyScope): PolicyStatement[] {
     allow("WhatAmIAllowed", ["iam:SimulatePrincipalPolicy"], [iam(`user/\${aws:username}`)]),
     allow("Bucket", BUCKET, [bucket]),
     allow("Bundles", BUNDLE, [`${bucket}/${BUNDLES}`]),
-    // All of the cluster's parameters: named one by one, they would make the policy too long.
+    // A wildcard covers the cluster's parameters, because listing them would make the policy too long.
     allow("Record", PARAMETER, [arn(place, "ssm", `parameter${dirname(names.record)}/*`)]),
     allow(
       "NewestImage",
@@ -133,7 +132,7 @@ export function operatorStatements(place: PolicyScope): PolicyStatement[] {
 /** A pattern that the key of every bundle matches. */
 const BUNDLES = bundleKey("*").replace("*.tar.gz", "*");
 
-/** Actions that support no resources. */
+/** Actions that do not support resource-level permissions. */
 const READ_ACTIONS = [
   "ec2:DescribeAccountAttributes",
   "ec2:DescribeAddresses",
@@ -218,7 +217,7 @@ const BUNDLE = [
 
 const PARAMETER = ["ssm:AddTagsToResource", "ssm:DeleteParameter", "ssm:GetParameter", "ssm:PutParameter"];
 
-/** `equals`: keys of the request that must have one of these values. */
+/** Builds an Allow statement. `equals` maps condition keys to their permitted values. */
 function allow(
   sid: string,
   action: readonly string[],

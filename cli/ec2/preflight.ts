@@ -5,8 +5,8 @@ import { addressOf, instanceOf, isFormerNode } from "./plan.ts";
 import { tryLaunch } from "./trials.ts";
 
 /**
- * Checks before the first step what would otherwise fail half way, as far as AWS answers without doing it: whether the
- * instances may be started, and whether enough addresses are left. Throws an error of one line.
+ * Checks in advance for failures that would stop a plan halfway: whether instances may be launched, and whether enough
+ * Elastic IPs are left. Throws a one-line error.
  */
 export async function preflight(account: Account, cluster: DeployedCluster): Promise<void> {
   const { nodes, instanceType, isPrivate } = cluster.record;

@@ -53,12 +53,15 @@ const INSTANCE_HOUR: ReadonlyMap<string, number> = new Map(
   ),
 );
 
-/** Nodes that cost something. */
+/** The properties of a cluster that determine its cost. */
 export interface Billed extends Pick<ClusterRecord, "instanceType" | "dataGb" | "isPrivate"> {
   readonly nodes: number;
 }
 
-/** An item that the list has no price for costs null. It is named in `unknown`, and is not in the sums. */
+/**
+ * Estimates a cluster's cost. An item without a known price has the cost null, is listed in `unknown`, and is left out of
+ * the totals.
+ */
 export function estimateCost({ nodes, instanceType, dataGb, isPrivate }: Billed) {
   const perHour = INSTANCE_HOUR.get(instanceType);
   const gb = nodes * (ROOT_GB + dataGb);
@@ -98,8 +101,8 @@ export function costLines(estimate: ReturnType<typeof estimateCost>, region: str
 }
 
 /**
- * US dollars by the list from `since` (ISO 8601) to `now` (milliseconds of the epoch), at the rates of a whole month.
- * Null where the list has no price for the type, or `since` is not a time.
+ * Returns the list price in US dollars for the time from `since` (ISO 8601) to `now` (epoch milliseconds), with monthly
+ * rates prorated. Returns null if the instance type has no known price, or `since` is invalid.
  */
 export function costSoFar(billed: Billed, since: string, now: number): number | null {
   const started = Date.parse(since);

@@ -1,7 +1,7 @@
 import { printable } from "../../shared/text/printable.ts";
 import { LiveView } from "../start/live-view.ts";
 
-/** The part of a stream that is written to; all but `write` is a terminal's. */
+/** The subset of a writable stream that the display uses. Only `write` is required; the rest is for terminals. */
 export interface OutputStream {
   readonly isTTY?: boolean;
   readonly rows?: number;
@@ -15,7 +15,7 @@ interface RunningTask {
   readonly title: string;
   readonly startedAt: number;
   detail: string;
-  /** When the task was last named, where there is no terminal. */
+  /** When the task was last printed. Used only without a terminal. */
   saidAt: number;
 }
 
@@ -24,7 +24,7 @@ const SPINNER = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", 
 /** Width of the column of times: enough for "12 m 05 s". */
 const TIME_WIDTH = 9;
 
-/** Without a terminal a running task is named this often, so that the log does not look as if the program hung. */
+/** Without a terminal, a running task is printed at this interval, so that the program does not seem to hang. */
 const STILL_RUNNING_AFTER_MS = 10_000;
 
 /**
@@ -41,7 +41,7 @@ export class TaskDisplay {
   #frame = 0;
   #isClosed = false;
 
-  /** `now`: milliseconds of any clock that does not go back. */
+  /** `now` returns the milliseconds of a monotonic clock. */
   constructor(stream: OutputStream, now: () => number) {
     this.#stream = stream;
     this.#now = now;
@@ -74,7 +74,7 @@ export class TaskDisplay {
     }
   }
 
-  /** Writes a line that stays. */
+  /** Writes a permanent line, which is not redrawn. */
   line(text: string): void {
     this.#say(printable(text));
   }
@@ -111,7 +111,7 @@ export class TaskDisplay {
   }
 
   #draw(): void {
-    // The terminal takes no output now, as after CTRL+S. The next frame replaces this one.
+    // Skip this frame if the terminal's output is blocked, as after CTRL+S.
     if (this.#view === null || this.#isClosed || (this.#stream.writableLength ?? 0) > 0) return;
     this.#view.setTable(this.#table());
     this.#view.draw();
@@ -152,7 +152,7 @@ function cut(text: string, width: number): string {
 }
 
 /**
- * `3.2 s`, `2 m 05 s`.
+ * Formats a duration as `3.2 s` or `2 m 05 s`.
  * @internal for tests
  */
 export function elapsedText(ms: number): string {

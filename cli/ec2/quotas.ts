@@ -23,7 +23,7 @@ export async function vcpuQuota(account: Account): Promise<number | string> {
   }
 }
 
-/** vCPUs of all instances of the account in the region that count against that quota. */
+/** Returns the vCPUs that the account's instances in this region use of the standard on-demand quota. */
 export async function vcpusRunning(account: Account): Promise<number> {
   const Filters = [{ Name: "instance-state-name", Values: ["pending", "running"] }];
   const types = (await listInstances(account, Filters))
@@ -34,7 +34,7 @@ export async function vcpusRunning(account: Account): Promise<number> {
   return types.reduce((sum, type) => sum + (each.get(type) ?? 0), 0);
 }
 
-/** vCPUs of an instance of each type, as the quota counts them: also those that are turned off. */
+/** Returns the vCPUs of each instance type as the quota counts them, including disabled vCPUs. */
 export async function vcpusOf(account: Account, types: readonly string[]): Promise<Map<string, number>> {
   const vcpus = new Map<string, number>();
   const names = [...new Set(types)] as _InstanceType[];

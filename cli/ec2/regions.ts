@@ -13,7 +13,7 @@ export async function requireRegion(region: string): Promise<void> {
   if (listed === null) return;
   const names = listed.Regions?.map(({ RegionName = "" }) => RegionName) ?? [];
   if (names.includes(region)) return;
-  // It may be a typing error.
+  // Suggest a similar name, in case of a typo.
   const distance = (name: string): number => editDistance(region, name);
   const [meant] = names.filter((name) => distance(name) <= 3).sort((a, b) => distance(a) - distance(b));
   throw new RaftLiteError(

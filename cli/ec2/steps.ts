@@ -39,9 +39,9 @@ export type StepOf<Kind extends DeployStep["kind"]> = DeployStep & { readonly ki
 
 export interface DeployPlan {
   readonly steps: readonly DeployStep[];
-  /** What differs from the requested cluster and is left as it is; a line each. */
+  /** A message for each difference from the requested cluster that the plan leaves unchanged. */
   readonly notes: readonly string[];
-  /** Nodes whose data is gone. They cannot come back, so no step is for them. */
+  /** Nodes whose data is lost. They cannot restart, so the plan has no steps for them. */
   readonly lost: readonly NodeName[];
 }
 
@@ -96,7 +96,7 @@ export function stepText(step: DeployStep, names: ResourceNames): string {
   return (TEXTS[step.kind] as (step: DeployStep, names: ResourceNames) => string)(step, names);
 }
 
-/** The version, and enough of the hash to tell bundles apart by eye. */
+/** Returns a bundle's version and shortened hash. */
 export function bundleText({ version, sha256 }: BundleName): string {
   return `${version} (${sha256.slice(0, 12)})`;
 }

@@ -38,7 +38,7 @@ export interface Tools {
     cmd: string,
     options: Parameters<typeof sendCommand>[2],
   ) => Promise<void>;
-  /** Aborted when the user ends a command that has no end of its own. */
+  /** Aborted when the user stops a command that runs indefinitely. */
   readonly stop: AbortSignal;
 }
 

@@ -24,15 +24,15 @@ export interface NodeLaunch {
   readonly region: string;
   readonly id: NodeName;
   readonly privateAddress: string;
-  /** null: clients use the private one. */
+  /** null if clients use the private address. */
   readonly publicAddress: string | null;
   /** The other nodes, with their private addresses. */
   readonly peers: readonly { readonly id: NodeName; readonly address: string }[];
-  /** The others are a cluster already: the node joins it, or goes on as its member. */
+  /** The cluster already exists, so the node joins it, or restarts as its member. */
   readonly isFounded?: boolean | undefined;
   /** As in the record. */
   readonly joins?: PlacedNode["joins"] | undefined;
-  /** The volume is empty, and the node replaces the member of its own id, once. */
+  /** The volume is empty, and the node may replace the old member with its id, once. */
   readonly keepsId?: boolean | undefined;
   readonly volumeId: string;
   readonly bundle: BundleSource;
@@ -81,7 +81,7 @@ function installArguments({ bucket, sha256 }: BundleSource, region: string): str
   return [plain("bucket", bucket), bundleKey(sha256), plain("sha256", sha256), plain("region", region)];
 }
 
-/** Variables in the one form that systemd and shells both read. */
+/** Returns the node's environment file, in a syntax that both systemd and shells accept. */
 function environmentFile(launch: NodeLaunch): string {
   const { joins, isFounded = joins !== undefined, certificateParameter } = launch;
   const scheme = certificateParameter ? "https" : "http";

@@ -22,8 +22,8 @@ export const DEFAULT_INSTANCE_TYPE = "t3.small";
 const DEFAULT_DATA_GB = 10;
 
 /**
- * Checks that the requested settings fit an existing cluster. Throws an error of one line for the first that does not: what
- * the first `up` has decided is changed by other commands, or not at all.
+ * Throws a one-line error for the first requested setting that conflicts with the existing cluster. The settings of the
+ * first `up` are changed only by other commands, if at all.
  */
 export function checkRequested(
   record: ClusterRecord,
@@ -63,7 +63,7 @@ export function checkRequested(
   }
 }
 
-/** Decides what a new cluster is to be. It takes over data volumes that an earlier cluster of its name left behind. */
+/** Builds the record of a new cluster. The cluster adopts data volumes that an earlier cluster of the same name left behind. */
 export async function recordOfNew(
   account: Account,
   requested: RequestedCluster,
@@ -114,7 +114,7 @@ export async function recordOfNew(
     instanceType,
     dataGb: kept.size > 0 ? keptGb : (requested.dataGb ?? DEFAULT_DATA_GB),
     isPrivate: requested.private ?? false,
-    // Instances whose record was deleted go on as they were started.
+    // If instances exist whose record was deleted, keep the TLS setting that they were started with.
     hasTls:
       found.instances.every(({ state }) => state === "shutting-down") ||
       (found.tls?.ca ?? found.tls?.hosts) != null,

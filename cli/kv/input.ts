@@ -13,7 +13,7 @@ export function inputName(file: string): string {
   return file === "-" ? "standard input" : file;
 }
 
-/** The bytes of a file, or of standard input for `-`. null: there are more than `maxBytes`. */
+/** Reads a file, or standard input for `-`. Returns null if the input exceeds `maxBytes`. */
 export async function readInput(file: string, maxBytes: number): Promise<Uint8Array<ArrayBuffer> | null> {
   if (file === "") throw usageError("the name of the file is empty");
   if (file === "-" && isatty(0))
@@ -34,7 +34,7 @@ export async function readInput(file: string, maxBytes: number): Promise<Uint8Ar
   return Buffer.concat(chunks);
 }
 
-/** `process.stdin` would read a directory as an empty file. */
+/** Returns standard input. A directory gets a file stream, which fails; `process.stdin` would read it as an empty file. */
 function stdin(): AsyncIterable<Buffer> {
   return fstatSync(0).isDirectory() ? createReadStream("", { fd: 0 }) : process.stdin;
 }

@@ -24,7 +24,10 @@ export interface AnsweredCommand extends SentCommand {
   readonly exchange: Exchange;
 }
 
-/** The steps of which scenarios are made. Each waits for what a correct program must do, and throws a Violation if it does not. */
+/**
+ * The steps that scenarios are built from. Each step waits for the behaviour of a correct program, and otherwise throws a
+ * LabViolation.
+ */
 export class LabCluster {
   readonly harness: LabHarness;
   readonly observer: Observer;
@@ -41,7 +44,7 @@ export class LabCluster {
   isDamaged = false;
   #isolated: readonly string[] = [];
   #networkChangedMs = -1;
-  /** Distinguishes this run's keys from those of an earlier one that the program has kept. */
+  /** Distinguishes this run's keys from keys that the program has kept from an earlier run. */
   #keySuffix = "";
 
   constructor(harness: LabHarness, observer: Observer, findings = new LabFindings()) {
@@ -65,7 +68,7 @@ export class LabCluster {
     return this.observer.journal.now;
   }
 
-  /** Writes what the lab does between the lines of the nodes. */
+  /** Records an action of the lab in the journal and in the transcript. */
   did(text: string): void {
     this.observer.journal.write(null, text);
     this.observer.transcript.comment(`the lab ${text}`);
@@ -80,7 +83,7 @@ export class LabCluster {
     }
   }
 
-  /** Starts these nodes, and resolves with their first answers. */
+  /** Starts these nodes, and resolves with their first status samples. */
   async start(ids: readonly string[]): Promise<readonly Sample[]> {
     this.did(`starts ${ids.join(", ")}`);
     const { harness, observer } = this;
@@ -93,15 +96,15 @@ export class LabCluster {
     return (await this.observer.until((samples) => samples.filter(({ id }) => ids.includes(id))))!;
   }
 
-  /** Fits the lab's waits to the program's timeouts. */
+  /** Records the duration of an election, and scales the lab's timeouts to it. */
   electionTook(ms: number): void {
     this.findings.electionMs = Math.max(0, ms);
     this.observer.waitTimeoutMs = Math.max(this.observer.waitTimeoutMs, TIMEOUT_IN_ELECTIONS * ms);
   }
 
   /**
-   * Once a wait has timed out, later waits for the same rule are shorter. The same fault would otherwise use up the
-   * full time in every scenario.
+   * Returns the timeout for a rule. It is shorter once a wait for that rule has timed out, because the same fault would
+   * otherwise cost the full time in every scenario.
    */
   #timeoutFor(rule: RuleName): number {
     const { waitTimeoutMs } = this.observer;
@@ -145,9 +148,9 @@ export class LabCluster {
   }
 
   /**
-   * Connects all nodes, and waits until they agree. `behind` lacks a write: its own calls pass only once it follows a leader.
-   * Otherwise chance would decide whether it asks for votes first, which is the subject of another scenario. A node without
-   * /status is not held back, because only its calls show what it has become.
+   * Reconnects all nodes, and waits until they converge. `behind` is a node that lacks a write. Its outgoing RPCs stay
+   * blocked until it follows a leader, so that it cannot request votes first; another scenario tests that case. A node
+   * without /status is not blocked, because only its RPCs reveal its role.
    */
   async heal(behind?: string): Promise<Sample> {
     const { observer, harness, findings } = this;
@@ -201,12 +204,15 @@ export class LabCluster {
     );
   }
 
-  /** An inferred role counts only if the node was heard after the network last changed. */
+  /**
+   * Returns the agreed leader, but only if all samples are newer than the last change of the network. An older inferred role
+   * may be stale.
+   */
   #leaderOf(samples: readonly Sample[]): Sample | undefined {
     return samples.every(({ askedMs }) => askedMs >= this.#networkChangedMs) ? leaderOf(samples) : undefined;
   }
 
-  /** Two leaders of a term can make each other followers before the lab sees them. Then only their log lines show it. */
+  /** Checks the nodes' output for two leaders in one term. They may depose each other before the lab's polls see them. */
   #checkPrintedLeaders(term: number | null): void {
     const claim = new RegExp(`(became|>|→) leader\\b.*\\bterm\\W*${term}\\b`, "i");
     const sinceMs = Math.min(...IDS.map((id) => this.observer.traffic.startedAt(id)));
@@ -227,7 +233,7 @@ export class LabCluster {
     return `SET ${key}${this.#keySuffix}=${value}`;
   }
 
-  /** One attempt at one node. */
+  /** Sends a command to one node, without retries. */
   async send(id: string, command: string, query = ""): Promise<AnsweredCommand> {
     const { observer, findings, harness } = this;
     const action = `sends ${command} to ${id}`;
@@ -250,7 +256,7 @@ export class LabCluster {
     return this.lastCommand;
   }
 
-  /** Has the leader commit a write, or the next leader after a change. null: the program has no route for commands. */
+  /** Commits a write at the leader, and retries if the leader changes. Returns null if the program has no route for commands. */
   async write(key: string, value: number): Promise<LabWrite | null> {
     if (!this.takesWrites) return null;
     const command = this.command(key, value);
@@ -289,7 +295,10 @@ export class LabCluster {
     return null;
   }
 
-  /** The program has never taken a command, and gives no reason of Raft. So it may expect a form that the lab does not know. */
+  /**
+   * Whether the program may expect an unknown command format: it has never accepted a command, and its error has no
+   * Raft-related reason.
+   */
   async #isMisunderstood({ command, isUnexplained }: AnsweredCommand): Promise<boolean> {
     if (this.findings.sender.route !== null || !isUnexplained) return false;
     const hasEntry = (sample: Sample) =>
@@ -318,7 +327,7 @@ export class LabCluster {
     return this.observer.safety.wasReplicated(command);
   }
 
-  /** null: its status does not report it. */
+  /** Whether a node reports the command as committed, or null if its status does not show that. */
   reportsCommitted(sample: Sample, command: string): boolean | null {
     const end = this.observer.safety.committedEnd(sample);
     return end === null ? null : (indexOf(sample, command) ?? end) < end;
@@ -369,7 +378,10 @@ export class LabCluster {
     return leader;
   }
 
-  /** A new leader cannot commit older entries before one of its own term (§5.4.2), and need not make one by itself. */
+  /**
+   * Whether the leader needs a new write. It cannot commit older entries before an entry of its own term (§5.4.2), and need
+   * not append one itself.
+   */
   #needsOwnEntry(leader: Sample): boolean {
     const last = this.writes.at(-1);
     if (last === undefined || last.leader.term === leader.term) return false;

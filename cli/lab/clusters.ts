@@ -12,7 +12,10 @@ import { formOf, PEER_FORMS, peerList, readTemplate } from "./harness/template.t
 import { Journal } from "./journal.ts";
 import { Observer } from "./observer.ts";
 
-/** What the nodes are. `own`: the command line of a Raft Lite process in the cluster of that number. */
+/**
+ * Which program the nodes run. For `own`, `commandOf` returns the command line of a Raft Lite node in the cluster with that
+ * number.
+ */
 export type NodeSource =
   | { readonly type: "edge" }
   | { readonly type: "own"; readonly commandOf: (place: NodePlace, cluster: number) => string }
@@ -69,8 +72,8 @@ export class Clusters {
   }
 
   /**
-   * Looks for the form of the peer list that the program reads, once in a lab. Later clusters use it. false: no form is
-   * better than the template's, with which the nodes have ended.
+   * Searches, once per lab, for the peer list format that the program understands. Later clusters use that format. Returns
+   * false if the nodes exited with the template's format, and no other format does better.
    */
   async findPeerForm(): Promise<boolean> {
     const source = this.#source;
@@ -104,7 +107,7 @@ export class Clusters {
     return true;
   }
 
-  /** The step that is under way, or the next, throws this. */
+  /** Makes the current or the next step throw `error`. */
   interrupt(error: Error): void {
     this.#interruption.abort(error);
     this.#running?.observer.fail(error);

@@ -5,9 +5,9 @@ import { messageText } from "./exchange.ts";
 export interface CommandAnswer {
   /** `taken`: the node says that it has the command, and not that it is committed. */
   readonly outcome: "acknowledged" | "taken" | "failed" | "no-route";
-  /** For people. */
+  /** The response, formatted for display. */
   readonly text: string;
-  /** Why the lab reads it so. undefined: no reply came. */
+  /** Why the lab chose this outcome. undefined if there was no response. */
   readonly reason?: string;
   readonly result?: unknown;
 }
@@ -22,7 +22,7 @@ const READINGS = {
 const NOT_YET = /append|accept|receiv|pending|queued|uncommitted|replicating|submitted|proposed/i;
 const REFUSAL =
   /error|fail|timed?.?out|redirect|reject|refus|denied|abort|unavailable|invalid|unknown|retry|stepped|lost lead|leadership|\bnot?[ -]/i;
-/** A client takes `false` in one of these fields for a failure. */
+/** Response fields in which `false` means failure. */
 const VERDICT_FIELDS = ["ok", "success", "result", "status", "accepted", "replicated", "applied"];
 /**
  * Matches a claim of a commit. "Applied" counts too, because an entry is applied only after its commit. The words after
@@ -34,7 +34,7 @@ const COMMITTED =
 const DENIAL =
   /\b(no|not|\w+n['’]t|(ca|wo|is|was|did|could)nt|cannot|never|nothing|non|fail\w*|unable|before|until|once|when|if|whether|unless|will|would|may|might|should|must|yet|a?wait\w*|be|being|gets?|getting)\b/i;
 
-/** Reads a node's answer to a command. One that says "committed" is a commit, whatever else it says. */
+/** Interprets a node's response to a command. A response that says "committed" always counts as a commit. */
 export function readAnswer({ status, body, text: raw = "" }: JsonReply): CommandAnswer {
   const fields = fieldsOf(body);
   const text = messageText(`HTTP ${status}`, JSON.stringify(body) ?? raw, 160);
@@ -44,7 +44,7 @@ export function readAnswer({ status, body, text: raw = "" }: JsonReply): Command
     reason,
     result: fields.result,
   });
-  // An error page may quote the program's source.
+  // Ignore the text of an error page, because it may quote the program's source.
   const claim = claimIn(body ?? (status < 300 ? raw : ""));
   if (claim !== null) return read("acknowledged", `it says "${claim}"`);
   if (status >= 300) return read("failed", `its status is ${status}`);
@@ -65,7 +65,7 @@ export function readAnswer({ status, body, text: raw = "" }: JsonReply): Command
   return read("acknowledged", `its status is ${status}, and it reports no failure`);
 }
 
-/** The word by which a body calls the command committed. A list is not searched: it may be the log, with earlier entries. */
+/** Returns the word with which a body claims a commit, or null. Arrays are skipped, because they may hold earlier log entries. */
 function claimIn(body: unknown): string | null {
   if (typeof body === "string") {
     for (const clause of spaced(body).split(/[.,;!()]|\bbut\b/i)) {
@@ -83,12 +83,12 @@ function isYes(value: unknown): boolean {
   return value === true || (typeof value === "string" && /^(true|yes)$/i.test(value));
 }
 
-/** `NotLeader` and `not_leader` as words. */
+/** Splits identifiers such as `NotLeader` and `not_leader` into words. */
 function spaced(text: string): string {
   return text.replace(/_|(?<=[a-z])(?=[A-Z])/g, " ");
 }
 
-/** An answer with the lab's reading of it. */
+/** Formats a response together with the lab's interpretation of it. */
 export function answerText({ outcome, text, reason }: CommandAnswer): string {
   if (reason === undefined) return text;
   return `${text}, which the lab reads as "${READINGS[outcome]}" because ${reason}`;

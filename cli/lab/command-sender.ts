@@ -17,8 +17,8 @@ const ROUTES = [
   ],
 ];
 /**
- * The first choice sends all names at once, because a program that reads another name may append an empty command
- * without an error.
+ * The sets of JSON fields to try for a command. The first set has all names, because a program that misses its field may
+ * silently append an empty command.
  */
 const FIELDS = [
   ["cmd", "command", "key", "value"],
@@ -27,7 +27,7 @@ const FIELDS = [
   ["command"],
   ["key", "value"],
 ];
-/** What stands between key and value: `SET x=5`, `SET x = 5`, `SET x 5`. */
+/** The separators to try between key and value: `SET x=5`, `SET x = 5`, `SET x 5`. */
 const SPELLINGS = ["=", " = ", " "];
 const UNKNOWN_ROUTE = "/no-such-route";
 const NO_ROUTE = [404, 405, 501];
@@ -45,15 +45,15 @@ export interface SentCommand extends CommandAnswer {
   readonly isUnexplained: boolean;
 }
 
-/** Sends commands, by the route, the fields and the spelling that the program turns out to take. */
+/** Sends commands, and finds by trial which route, fields and syntax the program accepts. */
 export class CommandSender {
-  /** null: no command was taken yet. */
+  /** The route for commands, or null until a command has been accepted. */
   route: string | null = null;
-  /** Why no command can be sent. null: that is not known. */
+  /** Why no command can be sent, or null if no obstacle is known. */
   obstacle: string | null = null;
   /**
-   * The last request that reached a node while the form of commands was unknown, after those directly before it that got no
-   * reply. Any of them may have ended the node.
+   * The trial requests that may have crashed a node while the command format was unknown: the last one that reached a node,
+   * and the unanswered ones directly before it.
    */
   guesses: readonly string[] = [];
   #unanswered: readonly string[] = [];
@@ -61,7 +61,7 @@ export class CommandSender {
   #fields: readonly (readonly string[])[];
   #spellings = SPELLINGS;
   #firstSpelling = 0;
-  /** The program's reaction to a route that it cannot have. */
+  /** The program's response to a route that certainly does not exist. */
   #toUnknownRoute: string | undefined;
 
   constructor(route?: string, field?: string) {
@@ -69,7 +69,7 @@ export class CommandSender {
     this.#fields = field === undefined ? FIELDS : [[field]];
   }
 
-  /** Begins with the next spelling from now on. false: all were tried, and the first is used again. */
+  /** Switches to the next command syntax. Returns false, and starts over, when all have been tried. */
   nextSpelling(): boolean {
     this.#firstSpelling = (this.#firstSpelling + 1) % SPELLINGS.length;
     this.#spellings = SPELLINGS.slice(this.#firstSpelling);
@@ -77,7 +77,7 @@ export class CommandSender {
     return this.#firstSpelling > 0;
   }
 
-  /** Never rejects. */
+  /** Sends a command, trying routes and formats until one is known. Never rejects. */
   async send(url: string, command: string, timeoutMs: number, query = ""): Promise<SentCommand> {
     let obstacle = `it found no route for commands among POST ${this.#routes.join(", ")}`;
     routes: for (const route of this.route === null ? this.#routes : [this.route]) {
@@ -91,7 +91,7 @@ export class CommandSender {
           if (!first && (await this.#isAbsent(url, route, reply, sent, timeoutMs))) continue routes;
           if (sent.outcome !== "failed")
             [this.route, this.#fields, this.#spellings] = [route, [fields], [spelling]];
-          // The node has ended, so the request that matters is the one that it got.
+          // The node has exited, so report the earlier request, which it did receive.
           if (first && isRefused(reply)) return { ...first.sent, isUnexplained: false };
           if (!sent.isUnexplained) return sent;
           first ??= { reply, sent };
@@ -116,7 +116,10 @@ export class CommandSender {
     return reply;
   }
 
-  /** Programs on http.server often close the connection at an unknown route, or answer 200. */
+  /**
+   * Whether the response means that the route does not exist. Programs on Python's http.server often close the connection
+   * for an unknown route, or respond with 200.
+   */
   async #isAbsent(
     url: string,
     route: string,
@@ -132,7 +135,7 @@ export class CommandSender {
     const reaction = (given: ReplyOrReason, to: string) =>
       JSON.stringify(typeof given === "string" ? given : [given.status, given.body]).replaceAll(to, "");
     this.#toUnknownRoute ??= reaction(await this.#post(url, UNKNOWN_ROUTE, {}, timeoutMs), UNKNOWN_ROUTE);
-    // A node that hangs, or has ended, treats all routes alike too.
+    // Silence proves nothing, because a hung or dead node also treats all routes alike.
     return !isSilent(reply) && reaction(reply, route) === this.#toUnknownRoute;
   }
 }

@@ -8,7 +8,7 @@ export interface LabWrite {
   readonly command: string;
   readonly leader: Sample;
   readonly tookMs: number;
-  /** The leader's answer, with the lab's reading of it. */
+  /** The leader's response, with the lab's interpretation of it. */
   readonly answer: string;
   readonly exchange: Exchange;
 }
@@ -32,7 +32,7 @@ export function leaderOf(samples: readonly Sample[]): Sample | undefined {
     : undefined;
 }
 
-/** What is wrong if the connected `nodes` stay as they are for `waitedMs`. null: they have converged. */
+/** Returns the violation to report if `nodes` are still in this state after `waitedMs`, or null if they have converged. */
 export function differenceOf(
   cluster: WrittenCluster,
   leader: Sample,
@@ -96,7 +96,10 @@ export function differenceOf(
   );
 }
 
-/** A longer log is no fault: what a deposed leader took stays until an entry replaces it. */
+/**
+ * Describes the first entry of the leader that a node lacks, or returns null. A longer log is not a fault: a deposed
+ * leader's entries stay until they are overwritten.
+ */
 function gapOf({ writes }: WrittenCluster, leader: Sample, node: Sample): string | null {
   if (node.isLogInferred) {
     const write = node.log && writes.find(({ command }) => indexOf(node, command) === null);

@@ -12,7 +12,10 @@ export interface Exchange {
 
 const MAX_BODY_LENGTH = 400;
 
-/** A first line and a body, on one line. A long body loses its middle, because the fields that matter stand around a log. */
+/**
+ * Formats a message's first line and body on one line. A long body is cut in the middle, because the important fields come
+ * before and after the log.
+ */
 export function messageText(head: string, body: string, maxLength = MAX_BODY_LENGTH): string {
   const text = body.replace(/\s*\n\s*/g, " ").trim();
   const half = maxLength / 2;

@@ -3,9 +3,9 @@ import type { ScenarioName } from "./scenario-list.ts";
 
 export interface PaperRule {
   readonly text: string;
-  /** The scenario that fails a program which breaks the rule. Without one, the lab finds that only by chance. */
+  /** The scenario that detects a violation of this rule. Without a scenario, the lab detects it only by chance. */
   readonly scenario?: ScenarioName;
-  /** Without this evidence, the scenario can hold although the rule is broken. */
+  /** The evidence that the scenario needs. Without it, the scenario can pass although the rule is broken. */
   readonly needs?: LabEvidence;
 }
 

@@ -2,7 +2,7 @@ import { CommandSender } from "./command-sender.ts";
 import type { Failure } from "./report/result.ts";
 import type { LabSymptom, RuleName } from "./rules.ts";
 
-/** A usable field of /status, or an event that a scenario cannot force in every program. */
+/** Something that the lab has observed: a usable field of /status, or an event that scenarios cannot force in every program. */
 export type LabEvidence =
   | "term"
   | "log"
@@ -21,23 +21,23 @@ export class LabFindings {
   /** Decides which rules count as checked (figure-2.ts). */
   readonly evidence = new Set<LabEvidence>();
   readonly sender: CommandSender;
-  /** The rules whose full patience has run out once. */
+  /** The rules for which a wait has already timed out. */
   readonly timedOut = new Set<RuleName>();
-  /** How long the program has taken to elect a leader. Scenarios that wait for a time-out go by it. */
+  /** How long the program took to elect a leader. Scenarios derive their waits for an election timeout from it. */
   electionMs = 0;
-  /** A node that was cut off has kept its term. */
+  /** The program seems to use pre-vote: a node that was cut off has kept its term. */
   hasPreVote = false;
   /** A write was seen in the logs of all connected nodes. */
   hasJudgedWrite = false;
-  /** That write was seen as an entry, in /status or in the calls, and not only in the length of a log. */
+  /** A write was seen as an entry, in /status or in an RPC, and not only as a longer log. */
   hasSeenEntries = false;
   hasSentWrite = false;
   hasGivenUpWrites = false;
   /** A leader was elected, and followed. */
   hasElected = false;
-  /** A follower's commitIndex has stayed behind. That fails one scenario, and later ones do not wait for it. */
+  /** A follower's commitIndex has stayed behind. That fails one scenario, and later scenarios no longer wait for commitIndex. */
   hasCommitLag = false;
-  /** Why the lab has seen nothing of the program's Raft. It then runs no further scenario. */
+  /** Why the lab has observed no Raft activity in the program. If set, no further scenario runs. */
   unseen: {
     readonly why: string;
     readonly node: string | undefined;

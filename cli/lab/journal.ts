@@ -3,7 +3,7 @@ import type { RoleName } from "../../shared/raft/types.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { shortened } from "./words.ts";
 
-/** What a node is from one moment on. */
+/** A node's role and term, from `atMs` until its next phase. */
 export interface RolePhase {
   readonly id: string;
   readonly atMs: number;
@@ -21,9 +21,9 @@ export interface Line {
 
 const MAX_LINES = 20_000;
 const LINE_LENGTH = 300;
-/** Web servers print one for each heartbeat and each question of the lab. */
+/** Matches the access log lines that web servers print for each heartbeat and each poll of the lab. */
 const ACCESS_LINE = /"(GET|POST) \S+ HTTP\/[\d.]+" 200|"GET \/status HTTP|code (404|501), message/;
-/** Raft Lite's advice at a restart names a directory that the lab removes. */
+/** Matches Raft Lite's advice after a restart. The advice is dropped, because it names a directory that the lab removes. */
 const AFRESH_ADVICE = /(?<=Resumes from .*)\. To start afresh.*/;
 
 /** What happened in a lab, by the lab's clock. */
@@ -32,7 +32,7 @@ export class Journal {
   readonly lines: Line[] = [];
   #beganAt: number | null = null;
 
-  /** Milliseconds since the first call. */
+  /** Milliseconds since this getter was first used. */
   get now(): number {
     this.#beganAt ??= performance.now();
     return Math.round(performance.now() - this.#beganAt);

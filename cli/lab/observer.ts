@@ -24,7 +24,7 @@ const MAX_STATUS_LENGTH = 1200;
 
 interface NodeWatch {
   readonly url: string;
-  /** From when on it has to answer. */
+  /** The time from which the node must respond. */
   sinceMs: number;
   sample: Sample | null;
   /** When `sample` was requested. */
@@ -35,22 +35,22 @@ interface NodeWatch {
   isHttpError?: boolean | undefined;
 }
 
-/** A request for a vote that was answered, with both nodes as they were last seen before it. */
+/** An answered RequestVote, with the last samples of voter and candidate before it. */
 interface SeenVote {
   readonly rpc: EndedRpc;
   readonly voter: Sample;
   readonly candidate: Sample;
 }
 
-/** Why a request for /status brought none. */
+/** Why a request for /status returned no usable status. */
 interface NoStatus {
   readonly problem: string;
-  /** The node runs, and has no such route or no role in it. */
+  /** The node runs, but has no /status route, or reports no role there. */
   readonly isAbsent: boolean;
   readonly isHttpError?: boolean;
 }
 
-/** Polls the status of the running nodes, completes it from their calls, and has each sample checked. */
+/** Polls the status of the running nodes, fills in missing fields from their RPCs, and checks each sample for safety. */
 export class Observer implements HarnessEvents {
   readonly journal: Journal;
   readonly inference = new Inference();
@@ -60,11 +60,11 @@ export class Observer implements HarnessEvents {
   readonly transcript = new Transcript();
   /** The last request for each node's /status. A node without that route has none. */
   readonly statusReplies = new Map<string, Exchange>();
-  /** Each node's last answer, also of one that is down. */
+  /** Each node's last sample, including nodes that are down. */
   readonly last = new Map<string, Sample>();
-  /** How long a program gets for anything that it must do. */
+  /** The timeout for anything that the program must do. */
   waitTimeoutMs: number;
-  /** A node has ended by itself. */
+  /** Whether a node has exited unexpectedly. */
   hasExit = false;
   readonly #mayInfer: boolean;
   readonly #watches = new Map<string, NodeWatch>();
@@ -72,7 +72,7 @@ export class Observer implements HarnessEvents {
   /** The first reason to end the lab. */
   #failure: unknown = null;
 
-  /** `mayInfer`: the program need not have a /status. */
+  /** With `mayInfer`, the program need not have a /status route: its state is inferred from RPCs. */
   constructor(waitTimeoutMs: number, journal = new Journal(), mayInfer = false) {
     this.waitTimeoutMs = waitTimeoutMs;
     this.journal = journal;
@@ -116,7 +116,7 @@ export class Observer implements HarnessEvents {
     const atMs = this.journal.now;
     this.hasExit = true;
     this.journal.change(id, { state: "Down" });
-    // Its last lines may still be in the pipe.
+    // Wait briefly, because the node's last lines may still be in the pipe.
     setTimeout(() => {
       const line = this.journal.lastErrorOf(id) ?? this.journal.printedBy(id).at(-1);
       const evidence = `node ${id} exited at ${seconds(atMs)} (${how})${line === undefined ? " without a word" : `: ${line}`}`;
@@ -126,12 +126,12 @@ export class Observer implements HarnessEvents {
     }, 100);
   }
 
-  /** The wait that is under way, or the next, throws this. */
+  /** Makes the current or the next wait throw `error`. */
   fail(error: unknown): void {
     this.#failure ??= error;
   }
 
-  /** From now on the node has to answer. `onAnswer` is awaited before its first answer counts. */
+  /** Starts polling a node, which must respond from now on. `onAnswer` is awaited before the first response counts. */
   watch(id: string, url: string, onAnswer?: () => Promise<void> | undefined): void {
     const sinceMs = this.journal.now;
     const watch = { url: `${url}/status`, sinceMs, sample: null, askedMs: -1, problem: "no answer" };
@@ -140,8 +140,8 @@ export class Observer implements HarnessEvents {
   }
 
   /**
-   * This node need not answer until the next call of this method. A server with one thread may be waiting for a
-   * majority.
+   * Exempts a node from responding, until this method is called again. A single-threaded server may be blocked while it
+   * waits for a majority.
    */
   excuse(id: string | null): void {
     const watch = this.#watches.get(this.#excused ?? "");
@@ -190,7 +190,7 @@ export class Observer implements HarnessEvents {
     return { ...sample, log: this.inference.logOf(sample.id), isLogInferred: true };
   }
 
-  /** A role that the calls show may be over before the next poll. */
+  /** Samples a node's inferred role at once, because the role may change again before the next poll. */
   #inferNow(id: string): void {
     const watch = this.#watches.get(id);
     const { role, term } = this.inference.roleOf(id);
@@ -209,7 +209,7 @@ export class Observer implements HarnessEvents {
     }
   }
 
-  /** Throws a Violation. */
+  /** Records a sample and checks it. Throws a LabViolation. */
   #take(watch: NodeWatch, sample: Sample): void {
     this.last.set(sample.id, sample);
     this.journal.change(sample.id, { state: sample.role, term: sample.term });
@@ -221,8 +221,8 @@ export class Observer implements HarnessEvents {
   }
 
   /**
-   * Waits until `find` finds something in the newest answers of all watched nodes. Only answers asked for after this call
-   * count. null: nothing was found within `limitMs`. Throws a Violation for a wrong answer, or a missing one.
+   * Waits until `find` returns a result for the newest samples of all watched nodes. Only samples requested after this call
+   * count. Returns null after `limitMs`. Throws a LabViolation for a wrong or missing response.
    */
   async until<Found>(
     find: (samples: readonly Sample[]) => Found | false | undefined,
@@ -249,7 +249,7 @@ export class Observer implements HarnessEvents {
 
   #checkAnswers(id: string, { sample, sinceMs, askedMs, url, problem, isHttpError }: NodeWatch): void {
     const silentMs = this.journal.now - Math.max(askedMs, sinceMs);
-    // A program may have to be compiled when it starts.
+    // Allow twice the time for the first response, because the program may be compiled at its start.
     if (silentMs < (sample === null ? 2 : 1) * this.waitTimeoutMs) return;
     const last = this.last.get(id);
     const symptom = isHttpError ? "wrong-answer" : "silence";
@@ -271,7 +271,7 @@ export class Observer implements HarnessEvents {
   }
 }
 
-/** A candidate that has answered the leader of its own term is a follower until the next term. */
+/** Checks that a candidate becomes a follower once it has responded to the leader of its own term. */
 function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, before: Sample | null): void {
   // A /status that takes no lock can show a new candidate with its old term, but only once.
   const hasStood =
@@ -304,7 +304,7 @@ function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, befo
 function statusExchange(to: string, atMs: number, reply: JsonReply | string): Exchange {
   const asked = { atMs, from: "lab", to, request: "GET /status" };
   if (typeof reply === "string") return { ...asked, reply };
-  // Raft Lite's own details are several times as long as the fields of the course.
+  // Omit Raft Lite's `raft` field, which is several times as long as the fields that the course uses.
   const { raft, ...fields } = fieldsOf(reply.body);
   const body = raft === undefined ? (reply.text ?? "") : JSON.stringify(fields).replace(/}$/, ',"raft":{…}}');
   return {

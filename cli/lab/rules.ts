@@ -1,7 +1,7 @@
 import type { Exchange } from "./exchange.ts";
 import type { EndedRpc } from "./rpcs/traffic.ts";
 
-/** What a program is held to. Sections are those of the extended Raft paper (Ongaro and Ousterhout, 2014). */
+/** The rules that a program must satisfy. Sections refer to the extended Raft paper (Ongaro and Ousterhout, 2014). */
 export const RULES = {
   starts: {
     rule: "A node starts, and answers HTTP on its port.",
@@ -67,7 +67,7 @@ export interface Cause {
   readonly text: string;
   readonly rule?: RuleName;
   readonly hint?: string | undefined;
-  /** The calls that show it. */
+  /** The RPCs that show the cause. */
   readonly rpcs?: readonly EndedRpc[];
 }
 
@@ -76,11 +76,11 @@ export type LabSymptom = "exit" | "silence" | "wrong-answer";
 
 interface ViolationDetails {
   readonly symptom?: LabSymptom | undefined;
-  /** The node whose calls and status the report shows. */
+  /** The node whose RPCs and status the report shows. */
   readonly node?: string | undefined;
   /** The lab's request that has shown the violation. Default: the node's last status. */
   readonly exchange?: Exchange | undefined;
-  /** Default: failures/ looks for it. */
+  /** If absent, the finders in failures/ search for the cause. */
   readonly cause?: Cause;
 }
 

@@ -5,8 +5,8 @@ import { entriesOf, indexOf, lacks, logEnd } from "./status.ts";
 import { entryText, inTerm, logText, seconds } from "./words.ts";
 
 /**
- * Holds every answer against all earlier ones, by the properties of the paper's Figure 3. None of them depends on when an answer
- * arrives, so a busy machine cannot make a correct program fail here.
+ * Checks every sample against all earlier ones, for the safety properties of the paper's Figure 3. No check depends on
+ * timing, so a busy machine cannot make a correct program fail here.
  */
 export class SafetyChecker {
   /** The first sample of each term's leader. */
@@ -14,7 +14,10 @@ export class SafetyChecker {
   /** By index and term, the first sample with that entry. */
   readonly #entries = new Map<string, Sample>();
   readonly #committed = new Map<number, { readonly entry: LabEntry; readonly by: Sample }>();
-  /** What the program's commitIndex calls the first entry: 0 or 1. More: it also counts entries that the log does not show. */
+  /**
+   * The index of the first entry in the program's commitIndex: 0 or 1. A higher value means that commitIndex also counts
+   * entries that the log does not show.
+   */
   #firstIndex = 0;
   #checksCommits = false;
   /** By its command, the leader under which a write was first seen at a majority. */
@@ -28,21 +31,22 @@ export class SafetyChecker {
     return this.#replicated.has(command);
   }
 
-  /** To be called after a first commit, which shows how the program counts. */
+  /** Enables the commit checks. Call this after the first commit, which reveals the program's index base. */
   checkCommits(): void {
     this.#checksCommits = true;
   }
 
-  /** The index after the last entry that a node calls committed; null: unknown. */
+  /** Returns the index after the last entry that a node reports as committed, or null if unknown. */
   committedEnd(status: Sample): number | null {
     if (status.commitIndex === null || status.log === null || status.isLogInferred || this.#firstIndex > 1)
       return null;
     return Math.min(logEnd(status), status.commitIndex + 1 - this.#firstIndex);
   }
 
-  /** Throws a Violation. `before`: the node's last sample, unless it was restarted since. */
+  /** Checks a sample, and throws a LabViolation. `before` is the node's previous sample, or null after a restart. */
   check(sample: Sample, before: Sample | null): void {
-    // A /status that takes no lock can show a leader that steps down with its new term and its old role. The next response decides.
+    // Skip a possibly torn sample: a /status without a lock can show a deposed leader with its new term and its old role.
+    // The next sample decides.
     const mayBeTorn = sample.role === "Leader" && before?.role === "Leader" && before.term !== sample.term;
     if (mayBeTorn && !sample.isRoleInferred) return;
     if (
@@ -86,7 +90,7 @@ export class SafetyChecker {
     for (const [at, [index, { term }]] of entries.entries()) {
       if (term === null) continue;
       const other = getOrAdd(this.#entries, `${index} ${term}`, () => sample);
-      // If each entry and the one before it are the same, all are.
+      // Comparing each entry and its predecessor is enough: by induction, all earlier entries then match.
       if (!entries.slice(Math.max(0, at - 1), at + 1).some((one) => lacks(other, ...one))) continue;
       const logs = [other, sample].map((one) => `${when(one)} has ${logText(one.log ?? [])}`).join(", ");
       throw new LabViolation(

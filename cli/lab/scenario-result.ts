@@ -38,7 +38,7 @@ export function commonResult(
   const { journal, transcript } = cluster.observer;
   cluster.showStatuses();
   const all = journal.lines.filter(({ atMs }) => atMs >= fromMs);
-  // A node that prints a lot must not hide the last words of another.
+  // Shorten each node's output separately, so that a noisy node cannot hide another node's last lines.
   const shown = new Map([null, ...IDS].flatMap((id) => firstAndLast(all.filter((line) => line.id === id))));
   return {
     fromMs,
@@ -49,7 +49,10 @@ export function commonResult(
   };
 }
 
-/** The lines of one writer that are kept, each with what is shown for it. */
+/**
+ * Keeps the first and last of `lines`, with a marker for the omitted ones. Returns pairs of an original line and the line to
+ * show.
+ */
 function firstAndLast(lines: readonly Line[]): [Line, Line][] {
   const kept = (some: readonly Line[]) => some.map((line): [Line, Line] => [line, line]);
   const hidden = lines.slice(FIRST_LINES, -LAST_LINES);

@@ -4,26 +4,26 @@ import type { RuleName } from "./rules.ts";
 import { LeftOut } from "./rules.ts";
 import type { ScenarioName } from "./scenario-list.ts";
 
-/** A scenario yields this once its question is answered. A later fault that is not its subject cannot change the result. */
+/** A scenario yields this value once its question is answered. A later, unrelated fault cannot change its result. */
 export const DECIDED: unique symbol = Symbol("decided");
 
 export type ScenarioRun = AsyncGenerator<string | typeof DECIDED, void>;
 
 export interface Scenario {
   readonly name: ScenarioName;
-  /** The question that it answers. */
+  /** The question that the scenario answers. */
   readonly question: string;
   /** The question for a program to which the lab can send no write. */
   readonly withoutWrites?: string;
-  /** The faults that fail it although an earlier scenario has shown them. */
+  /** The rules whose violation fails this scenario, even if an earlier scenario has already reported it. */
   readonly about: readonly RuleName[];
   /** The rule that only this scenario checks. */
   readonly owns?: RuleName;
   /** What the harness must be able to do. */
   readonly needs?: "openOnly" | "steering";
-  /** Why it is left out, if that is known before it needs a cluster. */
+  /** Returns why the scenario must be skipped, if that is known before it runs. */
   obstacle?(cluster: LabCluster, program: Program): string | false;
-  /** Gives what happened and why, in sentences, as it goes on. Throws a Violation or LeftOut. */
+  /** Runs the scenario, and yields sentences for the report. Throws a LabViolation or LeftOut. */
   run(cluster: LabCluster, program: Program): ScenarioRun;
 }
 
@@ -38,7 +38,10 @@ export function othersThan(id: string): readonly [string, string] {
   return IDS.filter((other) => other !== id) as [string, string];
 }
 
-/** The followers of a leader, first the one that has last stood for election: the other may have a much longer timeout. */
+/**
+ * Returns the leader's followers. The one that campaigned most recently comes first, because the other may have a much
+ * longer election timeout.
+ */
 export function followersOf(
   { observer: { journal } }: LabCluster,
   leader: string,
@@ -50,22 +53,22 @@ export function followersOf(
   return last?.id === other ? [other, one] : [one, other];
 }
 
-/** Long enough for a node to notice that it hears no leader. The measured election shows only the shorter of two timeouts. */
+/** Returns a time in which any node's election timeout expires. The measured election shows only the shorter of two timeouts. */
 export function timeoutMs(cluster: LabCluster): number {
   return Math.max(1200, 3 * cluster.findings.electionMs);
 }
 
-/** How long a scenario waits for the call that decides it. As long as for a first election. */
+/** How long a scenario waits for its decisive RPC: as long as for a first election. */
 export function decisionMs({ observer }: LabCluster): number {
   return 2 * observer.waitTimeoutMs;
 }
 
-/** Whether a node that stands for election sends a request that the lab can read, and raises its term for it. */
+/** Whether the lab can parse the program's RequestVote RPCs, and the program uses no pre-vote. */
 export function readsVotes({ observer: { traffic } }: LabCluster): boolean {
   return traffic.votes.length > 0 && traffic.ofType("pre-vote").length === 0;
 }
 
-/** A scenario cannot hold by writes that the lab has not seen at the nodes. */
+/** Throws LeftOut if the lab cannot see its writes at the nodes, because unseen writes must not pass a scenario. */
 export function requireSeenWrites({ writes, findings }: LabCluster): void {
   if (writes.length > 0 && !findings.hasJudgedWrite)
     throw new LeftOut("the lab sees neither in /status nor in the calls which nodes have a write");

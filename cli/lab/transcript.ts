@@ -7,7 +7,7 @@ export interface TranscriptStep {
   readonly output?: string;
 }
 
-/** A write that fails is sent again and again. */
+/** The transcript is limited, because a failing write is retried many times. */
 const MAX_STEPS = 36;
 
 /** What the lab did to a cluster, as the course's reports show it: start lines, curl commands and their replies. */
@@ -20,7 +20,7 @@ export class Transcript {
     this.#steps.push({ line: `# ${text}` });
   }
 
-  /** Returns what is to be called with the answer. The step stands where the command was sent. */
+  /** Reserves a step at the time when a command is sent. Returns a callback that fills in the response. */
   sending(url: string): (sent: SentCommand) => void {
     const steps = this.#steps;
     const at = steps.push({ line: "" }) - 1;

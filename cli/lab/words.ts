@@ -1,7 +1,7 @@
 import { printable } from "../../shared/text/printable.ts";
 import type { LabEntry, Sample } from "./status.ts";
 
-/** A moment of the lab. */
+/** Formats a time on the lab's clock, such as "1.5 s". */
 export function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
 }

@@ -5,14 +5,14 @@ import { packageModule } from "../package-files.ts";
 
 /** A second process that kills the locked command when `raft-lite lock` cannot: after kill -9, SIGSTOP or CTRL+Z. */
 
-/** Each order replaces the one before. */
+/** Tells the watchdog when to kill a process. Each order replaces the previous one. */
 export interface KillOrder {
   readonly pid: number;
-  /** Milliseconds since the epoch. A duration would be too long if the sender were paused before it sends. */
+  /** The deadline, in epoch milliseconds. A relative time would end too late if the sender were paused before sending. */
   readonly at: number;
 }
 
-/** Resolves when the process takes orders. It exits when this process does. */
+/** Starts the watchdog, and resolves when it is ready for orders. The watchdog exits with this process. */
 export function startWatchdog(): Promise<ChildProcess> {
   const child = fork(packageModule("cli/lock/watchdog-main"), {
     detached: true,

@@ -10,8 +10,8 @@ type AdviceSettings = Pick<ProcessSettings, "dataDirectory" | "joins" | "secret"
 const OWN_FILE = /^(raft\..+|trace)$/;
 
 /**
- * How to start afresh, for a node that resumes. Only a trial on one machine gets this advice: elsewhere the data may be needed, and
- * a member that alone loses its data is refused by the others. null: there is no safe advice.
+ * Returns advice on how to discard a restarted node's data, or null if no advice is safe. Only a local trial cluster gets
+ * the advice: elsewhere the data may be needed, and a cluster rejects a single member that has lost its data.
  */
 export function afreshAdvice(
   { dataDirectory, joins, secret, token, tlsSettings }: AdviceSettings,

@@ -4,7 +4,7 @@ import { warn } from "../../shared/text/warn.ts";
 import { errorLine } from "../support/output.ts";
 import { readCredentialFile } from "../support/secrets.ts";
 
-/** The file is read, not watched: a watch misses files that are replaced through a link, as Kubernetes does it. */
+/** Credential files are polled, because a file watch misses a replacement through a symbolic link, as in Kubernetes. */
 const READ_EVERY_MS = 1000;
 
 /** For each flag: describes the file's content in one line, without any secret. Throws `bad-credential`. */
@@ -19,7 +19,7 @@ const DESCRIBE = {
 
 type CredentialFlag = keyof typeof DESCRIBE;
 
-/** The text of a node's file. Warns about doubtful content, and throws errors of one line. */
+/** Reads a secret or token file. Warns about doubtful content, and throws one-line errors. */
 export function readCredentials(flag: CredentialFlag, file: string): string {
   const text = readValidText(flag, file);
   credentialWarnings(`${flag} ${file}`, text).forEach(warn);
@@ -35,11 +35,11 @@ function readValidText(flag: CredentialFlag, file: string): string {
 export interface FollowedFile {
   /** The newest valid content. */
   readonly text: () => string;
-  /** Reads the file now, as it is done every second. */
+  /** Reads the file now, without waiting for the next poll. */
   readonly reread: () => void;
 }
 
-/** Follows the file from the text `first` on. `notify` gets a line for each change, and for each error. */
+/** Polls a file whose initial content is `first`. `notify` gets a message for each change and each error. */
 export function followCredentials(
   flag: CredentialFlag,
   file: string,

@@ -5,9 +5,9 @@ import { removalLine } from "../support/shell-text.ts";
 import { nodeLine } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";
 
-/** What to type when the peer lists and the members disagree. */
+/** Advice for the user when the peer lists do not match the cluster's members. */
 
-/** For a node that has founded a cluster alone, and now lists other nodes or is listed by them. */
+/** Returns advice for a node that has founded a single-node cluster, and now lists other nodes or is listed by them. */
 export function aloneLines({ id, dataDirectory, peers }: ProcessSettings): string[] {
   const again = peers.length > 0 ? "the same line" : "--peers";
   return [
@@ -17,7 +17,7 @@ export function aloneLines({ id, dataDirectory, peers }: ProcessSettings): strin
   ];
 }
 
-/** For a node that lists a cluster which is complete without it. null: the trace is about something else. */
+/** Returns advice for a node whose peers already form a cluster without it, or null if `trace` reports something else. */
 export function joinLine(trace: NodeTrace, { id, joins }: ProcessSettings, command: Command): string | null {
   if (trace.type !== "refused" || trace.address === null || joins !== null) return null;
   if (!namesNonMember(trace.message, id)) return null;

@@ -13,7 +13,7 @@ export function nodeLine(command: Command, changes: Changes): string {
   return exactLine(command, changedFlags(command, changes));
 }
 
-/** The words of the flags that a command was given, with these changes. */
+/** Returns a command's flags as arguments, with `changes` applied. */
 export function changedFlags(command: Command, changes: Changes): string[] {
   return command.options.flatMap((option) => {
     const [flag, name] = [option.long!, option.attributeName()];
@@ -23,7 +23,7 @@ export function changedFlags(command: Command, changes: Changes): string[] {
   });
 }
 
-/** A line that runs `node` with these flags. It unsets the variables that would give the node another place. */
+/** Returns a command line that runs `node` with these flags. It unsets environment variables that would set other PLACE_FLAGS. */
 export function exactLine(node: Command, flags: readonly string[]): string {
   const unset = node.options.flatMap(({ long, envVar }) => {
     const isOverruled = flags.includes(long!) || (long === "--peers" && flags.includes("--join"));

@@ -11,14 +11,14 @@ import type { NodeFlags } from "./process-settings.ts";
 /** Flags that keep unauthorized callers out. */
 const PROTECTIONS = ["--secret-file", "--token-file", "--tls-cert", "--tls-key", "--tls-ca"];
 /**
- * An empty variable was most likely left unset by mistake. For these flags the default would do harm: an open node, a
- * second cluster, or data outside its volume.
+ * Flags whose environment variable must not be empty. An empty value is probably a mistake, and the default would do harm:
+ * an open node, a second cluster, or data outside its volume.
  */
 const NEVER_EMPTY = [...PROTECTIONS, "--id", "--peers", "--join", "--host", "--data-dir"];
 
 type GivenFlags = Partial<NodeFlags>;
 
-/** For each variable: whether the typed flags overrule it. */
+/** For each environment variable: whether flags on the command line conflict with it, and so override it. */
 const CONFLICTS: { readonly [Name in keyof GivenFlags]: (typed: GivenFlags, all: GivenFlags) => unknown } = {
   peers: (typed) => typed.join ?? typed.replace ?? typed.learner,
   autoJoin: (typed) => typed.join ?? typed.replace ?? typed.learner,
@@ -56,7 +56,7 @@ function readVariables(command: Command): void {
   }
   const all: GivenFlags = { ...command.opts() };
   for (const { long, envVar } of empty) {
-    // One file for all nodes may have both variables, and fill one.
+    // Allow an empty RAFT_PEERS or RAFT_JOIN if the other is set, because an environment file for all nodes may list both.
     const hasOther = (long === "--peers" || long === "--join") && (all.peers ?? all.join);
     if (NEVER_EMPTY.includes(long!) && !hasOther)
       throw usageError(`${envVar} is empty: give it a value, or unset it`);
@@ -66,12 +66,12 @@ function readVariables(command: Command): void {
   );
   for (const option of fromVariables(command))
     if (CONFLICTS[option.attributeName() as keyof GivenFlags]?.(typed, all)) unset(option);
-  // A Worker's RAFT_LOG takes this word.
+  // Accept RAFT_LOG=verbose, as a Worker does.
   if (all.log === "verbose" && typed.log === undefined)
     command.setOptionValueWithSource("log", "text", "env").setOptionValueWithSource("verbose", true, "env");
 }
 
-/** undefined: the variable counts as not set. Throws usage errors. */
+/** Returns the value of an option's environment variable, or undefined if it counts as unset. Throws usage errors. */
 function readVariable(option: Option): string | string[] | true | undefined {
   const name = option.envVar!;
   const text = variableText(name);
@@ -95,7 +95,7 @@ function timingsFit(flags: GivenFlags): boolean {
   }
 }
 
-/** Calls `read`. Its usage errors name the variable in the place of each flag that was given as one. */
+/** Calls `read`, and rewrites its usage errors to name the environment variable if a flag's value came from one. */
 export function namingVariables<Result>(command: Command, read: () => Result): Result {
   try {
     return read();
@@ -107,8 +107,8 @@ export function namingVariables<Result>(command: Command, read: () => Result): R
 }
 
 /**
- * For a command that starts nodes with its own flags. These nodes do not inherit the variables of `node`. Throws a usage
- * error for a security variable, which would otherwise be ignored silently.
+ * Removes the environment variables of `node`, so that nodes started by the command `starter` do not inherit them. Throws a
+ * usage error for a security variable, which would otherwise be ignored silently.
  */
 export function dropVariables(node: Command, starter: string): void {
   warnOfMisspeltVariables(node);

@@ -28,7 +28,7 @@ export function preparations(service: Service): string[] {
 function* obstacles(service: Service, account: UnixAccount): Generator<string, void> {
   const { user, node, script, files, directories } = service;
   const bound = Object.values(boundPaths(service)).flat();
-  // The directories above a mounted one look empty to the service, and every user may enter them.
+  // Skip the hidden parents of a bind mount: the service sees them as empty directories that every user may enter.
   const isSeen = (path: string) => !isHidden(path) || bound.some((top) => isWithin(path, top));
   for (const path of [node, script, ...files, ...directories]) {
     for (const parent of [path, realPath(path)].flatMap(parentsOf).filter(isSeen)) {
@@ -72,7 +72,7 @@ function idsOf(flag: "-u" | "-G", user: string): number[] {
   return status === 0 ? stdout.trim().split(" ").map(Number) : [];
 }
 
-/** Checks only the file's mode. That holds for root too, because the service has no capabilities. */
+/** Whether the file's mode grants the account this right. Root is no exception, because the service has no capabilities. */
 function may(account: UnixAccount, right: number, path: string): boolean {
   const { mode, uid, gid } = statSync(path);
   const shift = uid === account.uid ? 6 : account.groups.includes(gid) ? 3 : 0;

@@ -10,9 +10,9 @@ export interface Service {
   /** The executable of Node. */
   readonly node: string;
   readonly script: string;
-  /** Directories from which the two load code. */
+  /** The directories from which Node and the script load code. */
   readonly libraries: readonly string[];
-  /** The words after `raft-lite node`. */
+  /** The arguments after `raft-lite node`. */
   readonly flags: readonly string[];
   /** What the node reads, at its start and again later. */
   readonly files: readonly string[];
@@ -28,7 +28,10 @@ const HOMES = /^\/(home|root|run\/user)(\/|$)/;
 /** Hidden by PrivateTmp. */
 export const TEMPORARY = /^(\/var)?\/tmp(\/|$)/;
 
-/** The unit, with the restarts, limits and hardening of the one on EC2. Throws a usage error for what a unit cannot hold. */
+/**
+ * Returns the systemd unit, with the same restarts, limits and hardening as on EC2. Throws a usage error for a value that a
+ * unit file cannot express.
+ */
 export function unitText(service: Service): string {
   const { id, user, node, script, flags, directories } = service;
   checkPaths(service);
@@ -73,8 +76,8 @@ function checkPaths({ node, files, directories }: Service): void {
 }
 
 /**
- * The directories that the hardening would hide, and that are mounted for the service. Files are not mounted by themselves:
- * after a replacement the service would still see the old file.
+ * Returns the directories that must be bind-mounted because the hardening would hide them. Single files are never mounted,
+ * because the service would not see a file's replacement.
  */
 export function boundPaths(service: Service): Record<"readOnly" | "writable", string[]> {
   const { node, libraries, files, directories } = service;
@@ -103,11 +106,11 @@ function outermost(paths: readonly string[]): string[] {
 }
 
 function settings(name: string, paths: readonly string[]): string[] {
-  // In a list of mounts a bare colon ends the path.
+  // Quote a path with a colon, which is a separator in a list of mounts.
   return paths.map((path) => `${name}=${quoted(path, /^[\w./-]+$/)}`);
 }
 
-/** One word, by "Quoting" in systemd.syntax(7) and "Specifiers" in systemd.unit(5). */
+/** Quotes one word, following "Quoting" in systemd.syntax(7) and "Specifiers" in systemd.unit(5). */
 function quoted(word: string, plain = /^[\w./:=,@+-]+$/): string {
   if (/\p{Cc}/u.test(word))
     throw usageError(`${JSON.stringify(word)}: a unit cannot hold control characters`);

@@ -11,7 +11,7 @@ import type { StartOptions } from "./start-options.ts";
 /** Nodes whose `start` was killed stop by themselves within two seconds, and hold their ports and directories until then. */
 const WAIT_MS = 2200;
 const RETRY_MS = 100;
-/** How many other first ports are tried for the advice. */
+/** How many alternative port ranges are tried, to suggest a free one in the error message. */
 const MAX_TRIES = 100;
 const LAST_PORT = 65535;
 
@@ -53,7 +53,7 @@ async function refusal(
     : new RaftLiteError("port-in-use", `port ${port} is in use, and ${running}`);
 }
 
-/** After any other failure than a taken port, the node itself reports the failure. */
+/** Returns the first port of the range that is in use, or null. Other listen errors are left for the node to report. */
 async function firstTaken(host: string, first: number, count: number): Promise<number | null> {
   for (let port = first; port < first + count; port++)
     if ((await listenError(host, port))?.code === "EADDRINUSE") return port;
@@ -71,7 +71,7 @@ async function otherFirstPort({ host, nodes }: StartOptions): Promise<number | s
 
 function isInUse(directory: string): boolean {
   if (holderOf(directory) === null) return false;
-  // After a crash another process may have got the stored id. Only the lock is certain.
+  // Test the lock itself, because after a crash another process may have reused the stored process id.
   try {
     lockDirectory(directory)();
     return false;

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { createServer } from "node:net";
 
-/** Listens at a port for a moment. Resolves with null when that is possible. */
+/** Tries to listen on a port. Resolves with the error, or with null on success. */
 export async function listenError(host: string, port: number): Promise<NodeJS.ErrnoException | null> {
   const server = createServer();
   try {

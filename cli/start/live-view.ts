@@ -30,7 +30,10 @@ export class LiveView {
     this.#terminal = terminal;
   }
 
-  /** Takes effect at the next draw. Draw an empty table last, so that later output does not overwrite one. */
+  /**
+   * Sets the table for the next draw. Finish by drawing an empty table, so that later output does not overwrite a visible
+   * table.
+   */
   setTable(table: readonly string[]): void {
     this.#table = table;
   }

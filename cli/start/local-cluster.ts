@@ -8,7 +8,7 @@ import { NodeChild } from "./node-child.ts";
 import type { LocalNode, StartOptions } from "./start-options.ts";
 import type { StartScreen } from "./start-screen.ts";
 
-/** The time to send the response before the request ends its process or port. */
+/** The time allowed for sending a response, before a chaos request kills the process or closes the port that received it. */
 const ANSWER_MS = 50;
 
 /** The HTTP server takes long to load, and this process needs it only when all nodes are stopped. */
@@ -16,7 +16,7 @@ const loadStoppedPorts = () => import("./stopped-ports.ts");
 
 interface LocalMember {
   readonly node: LocalNode;
-  /** null: its process has ended. */
+  /** null if the node's process has exited. */
   child: NodeChild | null;
   /** Ended by a user's request. */
   stopped: boolean;
@@ -32,7 +32,7 @@ export class LocalCluster {
   /** Resolves with the exit code. */
   readonly ended: Promise<number> = this.#end.promise;
   #heldPorts: HttpServer[] = [];
-  /** Processes are killed and started one after the other. */
+  /** A queue, so that processes are killed and started one at a time. */
   #steps: Promise<void> = Promise.resolve();
   #isStopping = false;
 
@@ -84,7 +84,7 @@ export class LocalCluster {
     }
   }
 
-  /** `asker`: the node that took the request; null: a held port did. */
+  /** Executes a chaos request. `asker` is the node that received it, or null if it arrived at the held port of a stopped node. */
   async #execute(id: string, operation: ChaosOperation, asker: LocalMember | null): Promise<ChaosResult> {
     const member = this.#members.find(({ node }) => node.id === id);
     const ids = this.#options.nodes.map((node) => node.id);

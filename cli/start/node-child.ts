@@ -9,7 +9,7 @@ import type { LocalNode } from "./start-options.ts";
 
 /** A node in a process of its own. It stops cleanly after `release`, and when this process dies. */
 export class NodeChild {
-  /** Resolves with the exit code or signal, for people. */
+  /** Resolves with the exit code or signal, as text for display. */
   readonly ended: Promise<string>;
   readonly #process: ChildProcess;
 
@@ -34,8 +34,8 @@ export class NodeChild {
   }
 
   /**
-   * Asks for a clean stop. Not by a signal: CTRL+C on a terminal has already reached the child, and a second signal
-   * stops it at once.
+   * Requests a clean stop by closing the IPC channel. A signal would not do: CTRL+C has already signalled the child, and a
+   * second signal stops it at once.
    */
   release(): void {
     if (this.#process.connected) this.#process.disconnect();

@@ -5,7 +5,7 @@ import type { Changes } from "../node/node-line.ts";
 import { changedFlags } from "../node/node-line.ts";
 import { commandLine, isNpmStart, quoted, shellDirectory } from "../support/shell-text.ts";
 
-/** `start` as the user has typed it: by the command itself, or by `npm start`, which passes on only the flags behind `--`. */
+/** Reconstructs how the user ran `start`: directly, or through `npm start`, which forwards only the flags after `--`. */
 
 /** `startLine` for the running command. */
 export type StartLine = (changes: Changes) => string;
@@ -15,20 +15,24 @@ export function startLine(start: Command, changes: Changes): string {
   const flags = changedFlags(start, changes);
   if (!isNpmStart()) return commandLine(["start", ...flags]);
   const isInside = `${shellDirectory()}${sep}`.startsWith(`${process.cwd()}${sep}`);
-  // On Windows it is npm.cmd, because PowerShell takes the -- away from npm.ps1.
+  // Use npm.cmd on Windows, because PowerShell strips the -- from the arguments of npm.ps1.
   const npm = process.platform === "win32" ? "npm.cmd" : "npm";
   const words = [...(isInside ? [] : ["--prefix", process.cwd()]), "start", "--", ...flags];
   return [npm, ...words.map(quoted)].join(" ");
 }
 
-/** npm runs a script in the package's directory. The paths that are printed must hold in the user's. */
+/**
+ * Returns a path that is valid in the user's working directory, which may differ from the package directory in which npm
+ * runs scripts.
+ */
 export function forShell(path: string): string {
   return path === "" || shellDirectory() === process.cwd() ? path : resolve(path);
 }
 
 /**
- * Makes `start` refuse flags that were typed without `--`, and print the right line. npm keeps such a flag as a setting of its
- * own, and passes it on as a variable. Of `--port 9000` that variable is "true", and 9000 is passed on as a word.
+ * Makes `start` reject flags that were given to `npm start` without `--`, and print the correct line. npm treats such a flag
+ * as its own setting, and exports it as a variable. For `--port 9000` the variable is "true", and 9000 arrives as an
+ * argument.
  */
 export function refuseFlagsKeptByNpm(start: Command): Command {
   const kept = start.options.flatMap(({ long, required }) => {

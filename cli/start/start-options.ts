@@ -30,7 +30,7 @@ export interface StartOptions {
   readonly pages: PageOptions;
 }
 
-/** With more voters every write waits for more of them, and gains nothing. */
+/** More voters would slow every write, for no benefit. */
 const MAX_NODES = 9;
 
 /** Checks the flags of `start` and plans its nodes: A, B, C … on consecutive ports. Throws usage errors. */

@@ -21,10 +21,10 @@ export interface StartScreen {
 const ASK_EVERY_MS = 500;
 const ASK_TIMEOUT_MS = 400;
 const DRAW_EVERY_MS = 100;
-/** How many characters wait for a terminal that takes no output, before lines are dropped. */
+/** How many characters are buffered for a blocked terminal before lines are dropped. */
 const MAX_WAITING_LENGTH = 16 << 20;
 
-/** Lines that scroll. On a terminal a live table stands below them. */
+/** Creates the screen of `start`: scrolling log lines and, on a terminal, a live table below them. */
 export function startScreen(stdout: Stdout, output: LineOutput, nodes: readonly LocalNode[]): StartScreen {
   if (stdout.isTTY && process.env.TERM !== "dumb") return liveScreen(stdout, nodes);
   const note = (text: string) => output.write(printable(text));
@@ -51,7 +51,7 @@ function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen 
     asking = true;
     const reports = await Promise.all(nodes.map(({ url }) => reportOf(url, null, ASK_TIMEOUT_MS)));
     asking = false;
-    // The empty row takes the cursor, and the echo of keys.
+    // The cursor rests on the empty first row, where typed keys are echoed.
     if (!isFrozen) table = ["", ...clusterTable(reports)];
   };
   const add = (line: string) => {
@@ -65,9 +65,9 @@ function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen 
     return lines;
   };
   const draw = () => {
-    // The terminal takes no output now, as after CTRL+S.
+    // Skip this frame if the terminal's output is blocked, as after CTRL+S.
     if (terminal.writableLength > 0) return;
-    // New lines tell of a change, which the table should not show much later.
+    // New log lines suggest a change, so refresh the table now.
     if (waiting.length > 0) void ask();
     view.setTable(table);
     view.draw(takeWaiting());

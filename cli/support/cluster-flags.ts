@@ -7,7 +7,7 @@ import { durationMs } from "../../shared/http/duration.ts";
 import { readToken, TOKEN_FLAG } from "./secrets.ts";
 import { readNodeUrl, trustCa } from "./trusted-ca.ts";
 
-/** The first node of `start`. */
+/** The address of the first node of `raft-lite start`. */
 const DEFAULT_URL: string = `${LOCAL_HOST}:${DEFAULT_PORT}`;
 
 /** A command that calls a cluster: it takes `--url` or RAFT_ADDRESS, `--token-file`, and `--ca` or RAFT_CA. */
@@ -29,7 +29,7 @@ export function callingCommand(name: string, defaultUrls: string = DEFAULT_URL):
     });
 }
 
-/** The URLs of `words`, `--url` or RAFT_ADDRESS, each once; none if none is given. Throws a usage error. */
+/** Returns the distinct URLs from `words`, `--url` or RAFT_ADDRESS, or an empty list. Throws a usage error. */
 export function givenUrls(command: Command, words: readonly string[] = []): string[] {
   const { value: texts = [], source } = givenFlag<string[]>(command, "url");
   const typed = listItems(words).map((text) => readNodeUrl(command.name(), text));
@@ -40,7 +40,7 @@ export function givenUrls(command: Command, words: readonly string[] = []): stri
   return [...new Set([...typed, ...listItems(texts).map((text) => readNodeUrl(flag, text))])];
 }
 
-/** As `givenUrls`, or else the default. */
+/** Like `givenUrls`, but falls back to the default URL. */
 export function clusterUrls(command: Command, words: readonly string[] = []): string[] {
   const urls = givenUrls(command, words);
   return urls.length > 0 ? urls : [readNodeUrl("--url", DEFAULT_URL)];
@@ -50,14 +50,17 @@ export function givenToken(command: Command): string | null {
   return readToken(command.optsWithGlobals<{ tokenFile?: string }>().tokenFile);
 }
 
-/** A bare number is refused, because users mean seconds by it as often as milliseconds. */
+/** Parses a duration. A number without a unit is rejected, because it could mean seconds or milliseconds. */
 export function readDuration(flag: string, text: string, min: string, max: string): number {
   const ms = /\d$/.test(text) ? null : durationMs(text);
   if (ms !== null && ms >= durationMs(min)! && ms <= durationMs(max)!) return ms;
   throw usageError(`${flag}: "${text}" is not a duration from ${min} to ${max}; write e.g. 30s`);
 }
 
-/** A parent command that has the same flag consumes it, at any position. */
+/**
+ * Returns a flag's value and source. Parent commands are searched too, because a parent with the same flag consumes it at
+ * any position.
+ */
 function givenFlag<Value>(command: Command, name: string): { value: Value | undefined; source?: string } {
   const source = command.getOptionValueSourceWithGlobals(name);
   return { value: command.optsWithGlobals()[name], ...(source !== undefined && { source }) };

@@ -7,7 +7,7 @@ import { textTable } from "./text-table.ts";
 export interface ClusterView {
   /** The leader of the newest term among those that answered. */
   readonly leader: ReportedStatus | null;
-  /** Whether the nodes are of one cluster, in which a majority follows one leader and takes its entries. */
+  /** Whether the nodes belong to one cluster, in which a majority follows one leader and accepts its entries. */
   readonly quorum: boolean;
   /** The quorum's leader, or why there is no quorum: one line. */
   readonly summary: string;
@@ -35,7 +35,10 @@ export function assessCluster(reports: readonly NodeReport[]): ClusterView {
     : { ...view, quorum: false, summary: printable(`writes cannot commit: ${problem}`) };
 }
 
-/** The leader reports this, also to its followers. Under an earlier release it is inferred from the followers' lag. */
+/**
+ * Returns why writes cannot commit, or null. The leader reports this, and its followers repeat it. For older releases it is
+ * inferred from the followers' lag.
+ */
 function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus | null): string | null {
   if (leader?.writeProblem !== undefined) return leader.writeProblem;
   const term = Math.max(...answers.map((status) => status.term));
@@ -54,9 +57,9 @@ function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus
 }
 
 /**
- * There is a quorum where a majority names the same leader of the same term, and that leader
- * answers. Where only some nodes of a cluster were asked, one healthy node of the newest term is enough: it heard a
- * majority, or its leader, within an election timeout.
+ * Decides whether there is a quorum: a majority reports the same leader and term, and that leader responds. If only some
+ * nodes were queried, one healthy node of the newest term is enough, because it has heard a majority or its leader within an
+ * election timeout.
  */
 function assessMajority(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.filter((report) => report.status !== null);
@@ -91,7 +94,7 @@ function assessMajority(reports: readonly NodeReport[]): ClusterView {
   return { leader, quorum: false, summary: `no quorum: ${found}, ${needed} are needed` };
 }
 
-/** null while all nodes that answer have disk space. */
+/** Returns a notice about full disks, or null if all responding nodes have space. */
 export function assessDisks(reports: readonly NodeReport[]): DiskNotice | null {
   const { leader } = assessCluster(reports);
   const answers = reports.flatMap(({ status }) => status ?? []);
@@ -137,7 +140,10 @@ export function clusterTable(
   ];
 }
 
-/** Omits what the summary already says: that there is no leader, or why writes cannot commit. */
+/**
+ * Returns the line about a node's problem. Omits what the summary already says: that there is no leader, or why writes
+ * cannot commit.
+ */
 function problemLines(report: NodeReport): string[] {
   if (report.status === null) return [];
   const { node, leader, problem, writeProblem } = report.status;

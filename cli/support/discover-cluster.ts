@@ -7,7 +7,7 @@ import { isGivenServer, RELAY_TIMEOUT_MS, relayAt, relayedUrl } from "./relay.ts
 type ReportedPeer = ReportedStatus["peers"][number];
 type StatusAnswer = Extract<NodeReport, { readonly status: ReportedStatus }>;
 
-/** Adds a report for each member that `given` lacks. Members that were found are sorted in by their ids. */
+/** Adds a report for each member that `given` lacks, and then sorts the reports by id. */
 export async function withOtherMembers(
   given: readonly NodeReport[],
   token: string | null,
@@ -37,7 +37,10 @@ export async function withOtherMembers(
   return [...given, ...found].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1));
 }
 
-/** Through a tunnel or a firewall, a member's address leads nowhere or to another node. Then `source` asks the member. */
+/**
+ * Queries a member directly, or else through `source`. Behind a tunnel or firewall, the member's address may be unreachable
+ * or lead to another node.
+ */
 async function reportOfPeer(
   source: StatusAnswer,
   { id, address: url }: ReportedPeer,
@@ -51,7 +54,10 @@ async function reportOfPeer(
   return { url, ...relayed, reason: direct.status === null ? direct.reason : "another node answers there" };
 }
 
-/** The member's address must not get the token. Only its /health is asked there, which is public. */
+/**
+ * Queries a member through `source`, because the member's address must not get the token. Only the public /health is
+ * requested directly.
+ */
 async function reportByRelay(
   source: StatusAnswer,
   { id, address: url }: ReportedPeer,

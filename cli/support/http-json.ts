@@ -20,13 +20,13 @@ export interface JsonReply {
   readonly status: number;
   /** undefined when the reply was not JSON. */
   readonly body: unknown;
-  /** The body as it came. */
+  /** The raw body. */
   readonly text?: string;
 }
 
 /**
- * Sends one request for a command. Throws `unreachable` in one line, with `reason` and `refused` as details. It does not use
- * fetch, which refuses to call some ports.
+ * Sends one HTTP request. Throws a one-line `unreachable` error, with `reason` and `refused` as details. It does not use
+ * fetch, which blocks some ports.
  */
 export async function requestJson(
   url: string,
@@ -65,7 +65,7 @@ export async function requestJson(
   }
 }
 
-/** As `requestJson`, but resolves with the reason where no reply comes. */
+/** Like `requestJson`, but resolves with the reason instead of throwing if there is no response. */
 export function replyOrReason(url: string, request: JsonRequest): Promise<JsonReply | string> {
   return requestJson(url, request).catch((error: RaftLiteError) => String(error.details.reason));
 }
@@ -109,7 +109,7 @@ export async function firstReached<Result>(
 
 export const HEALTH_TIMEOUT_MS = 3000;
 
-/** The node for a request that is not repeated: a healthy one, else one that answers, else the first. */
+/** Chooses the node for a request that is not retried: a healthy node, else any that responds, else the first. */
 export async function chooseNode(urls: readonly string[]): Promise<string> {
   if (urls.length === 1) return urls[0]!;
   const answering: string[] = [];

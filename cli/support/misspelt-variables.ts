@@ -4,7 +4,7 @@ import { warn } from "../../shared/text/warn.ts";
 import { editDistance } from "./edit-distance.ts";
 import { variableText } from "./variables.ts";
 
-/** A node reads these too. They have no flag. */
+/** The environment variables of a node that have no corresponding flag. */
 const NODE_VARIABLES = ["RAFT_SECRET", "RAFT_CHAOS"];
 /** Words that users add to a name or leave out, after its prefix or at its end. */
 const OPTIONAL_WORDS = /(?<=^raft)(lite|node)+|(ms|list|urls?|path|dir|directory)$/g;
@@ -40,7 +40,7 @@ function stem(name: string): string {
   return bareName(name).replace(OPTIONAL_WORDS, "");
 }
 
-/** Two swapped letters count as one mistake. */
+/** Returns the edit distance, counting two swapped letters as one mistake. */
 function typingMistakes(typed: string, meant: string): number {
   const distance = editDistance(typed, meant);
   return distance === 2 && [...typed].sort().join() === [...meant].sort().join() ? 1 : distance;

@@ -12,7 +12,7 @@ export interface ReportedStatus {
   readonly state: string;
   readonly term: number;
   readonly leader: string | null;
-  /** How many commands of clients its log has held since the beginning. */
+  /** The total number of client commands in the node's log, including compacted ones. */
   readonly logLength: number;
   readonly commitIndex: number;
   readonly lastIndex: number;
@@ -21,25 +21,25 @@ export interface ReportedStatus {
     readonly id: string | null;
     readonly address: string;
     readonly lag: number | null;
-    /** Why calls to it fail. */
+    /** Why RPCs to this peer fail. */
     readonly problem?: string;
   }[];
   /** The cluster sends no heartbeats until the next request. */
   readonly quiet: boolean;
-  /** Why it does not take part; null when all is well. */
+  /** Why the node is not participating in the cluster, or null. */
   readonly problem: string | null;
-  /** The first release does not report it. */
+  /** Absent in release 0.1. */
   readonly disk?: DiskStatus | undefined;
-  /** Absent while it is in no cluster. */
+  /** Absent while the node belongs to no cluster. */
   readonly clusterId?: string;
-  /** The cluster's level. The first release does not report it. */
+  /** The cluster's level. Absent in release 0.1. */
   readonly level?: number;
-  /** The release that it runs. Absent before 0.4. */
+  /** The node's release. Absent before 0.4. */
   readonly version?: string;
   readonly isLearner?: true;
-  /** It lacks entries that were committed an election timeout ago. */
+  /** The node lacks entries that were committed an election timeout ago. */
   readonly lacksEntries?: true;
-  /** Why writes cannot commit; null when they can. Absent: its release does not report it. */
+  /** Why writes cannot commit, or null if they can. Absent if the node's release does not report this. */
   readonly writeProblem?: string | null;
 }
 
@@ -96,7 +96,7 @@ export function readHealth({ status, body }: JsonReply): { healthy: boolean; hea
   return { healthy: status === 200, ...(typeof note === "string" && { healthNote: note }) };
 }
 
-/** null when `body` is not a node's status. Another program may be listening at that port. */
+/** Parses a /status body. Returns null if it is not a node's status, because another program may be listening on the port. */
 export function readStatus(body: unknown): ReportedStatus | null {
   const status = fieldsOf(body);
   const raft = fieldsOf(status.raft);
@@ -104,7 +104,7 @@ export function readStatus(body: unknown): ReportedStatus | null {
   if (typeof node !== "string" || typeof state !== "string") return null;
   if (!isNumber(term) || !isNumber(commitIndex) || !Array.isArray(log)) return null;
   const peers = readPeers(raft.peers);
-  // After the founding, listed nodes that have never joined are part of no majority.
+  // Once the cluster is founded, listed nodes that have never joined do not count towards the majority.
   const open = Number(raft.commitIndex) > 0 ? peers.filter(({ id }) => id === null).length : 0;
   return {
     node,

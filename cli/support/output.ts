@@ -7,7 +7,7 @@ export function errorLine(error: unknown): string {
   if (!(error instanceof Error)) return printable(`raft-lite: unexpected failure: ${String(error)}`);
   const code = (error as NodeJS.ErrnoException).code;
   const missing = code === "ERR_MODULE_NOT_FOUND" ? /package '([^']+)'/.exec(error.message)?.[1] : undefined;
-  // The package has all that its commands need. A checkout has some of it among its devDependencies.
+  // A module can be missing only in a checkout, where some commands need devDependencies. The package includes everything.
   if (missing !== undefined)
     return printable(`raft-lite: ${missing} is not installed: in the checkout, run npm ci --include=dev`);
   const known = code === undefined || error.message.includes(code) ? "" : ` (${code})`;

@@ -15,8 +15,8 @@ const POLL_EVERY_MS = 50;
 const KILLED_WITHIN_MS = 5000;
 
 /**
- * A child that leads a session of its own (`detached`), and what it has started. On Linux that is its session and the sessions
- * of its descendants; on other Unixes its process group; on Windows what `taskkill` finds while the child lives.
+ * A detached child process and its descendants. On Linux these are the child's session and its descendants' sessions; on
+ * other Unixes its process group; on Windows whatever `taskkill` finds while the child lives.
  */
 export class ProcessTree {
   readonly #root: number;
@@ -28,14 +28,17 @@ export class ProcessTree {
     this.#sessions = new Set([root]);
   }
 
-  /** To the child's process group, as a terminal does. On Windows the child shares this process's console, and its signals. */
+  /**
+   * Forwards a signal to the child's process group, as a terminal does. Not needed on Windows, where the child shares this
+   * process's console and signals.
+   */
   pass(signal: NodeJS.Signals): void {
     if (process.platform !== "win32") send(-this.#root, signal);
   }
 
   /**
-   * To the process groups of all descendants, as the first call finds them. Launchers such as `timeout` make groups of their own.
-   * Not on Windows.
+   * Signals the process groups of all descendants, because launchers such as `timeout` create their own groups. The groups
+   * are looked up once, at the first call. Not for Windows.
    */
   signalGroups(signal: NodeJS.Signals): void {
     this.#groups ??= new Set([this.#root, ...this.#members().map(({ group }) => group)]);
@@ -54,7 +57,7 @@ export class ProcessTree {
     return !isAlive;
   }
 
-  /** Returns whether there was any process. */
+  /** Signals all processes of the tree, and returns whether there were any. */
   #signal(signal: NodeJS.Signals | 0): boolean {
     if (process.platform === "linux")
       return this.#members().filter(({ pid }) => send(pid, signal)).length > 0;
@@ -72,7 +75,7 @@ export class ProcessTree {
   }
 }
 
-/** See proc_pid_stat(5). Empty for a process that has ended. */
+/** Reads a process's entry in /proc (proc_pid_stat(5)). Returns an empty list if the process has exited. */
 function listed(name: string): ListedProcess[] {
   if (!/^\d+$/.test(name)) return [];
   try {
@@ -97,7 +100,7 @@ function listedByPs(): ListedProcess[] {
     });
 }
 
-/** Returns whether the process is there. */
+/** Sends a signal, and returns whether the process exists. */
 function send(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(pid, signal);
@@ -106,7 +109,7 @@ function send(pid: number, signal: NodeJS.Signals | 0): boolean {
   }
 }
 
-/** Resolves with the exit code or signal of a child, for people. */
+/** Resolves with a child's exit code or signal, as text for display. */
 export function endOf(child: ChildProcess): Promise<string> {
   return new Promise((resolve) => {
     child.on("exit", (code, signal) => resolve(signal ?? `exit code ${code}`));

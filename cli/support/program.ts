@@ -39,7 +39,8 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
   const program = new Command("raft-lite")
     .description("A replicated log and key-value store on Raft")
     .version(RELEASE)
-    // Otherwise -V would be found in any later word, such as the value -Verbose.
+    // Accept the program's options only before the subcommand. Otherwise -V would match any later argument, such as the
+    // value -Verbose.
     .enablePositionalOptions()
     .helpCommand(true);
   const typed = commandLine([]);
@@ -70,7 +71,10 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
   }
 }
 
-/** After a command, the flag counts only where it cannot be an argument. No URL begins with a hyphen. */
+/**
+ * Whether the line asks for the version. After a subcommand, the flag counts only if it cannot be an argument; a URL never
+ * begins with a hyphen.
+ */
 function asksForVersion({ command, words, flags }: TypedLine): boolean {
   if (words[0] === "version" || words[0] === "-v") return true;
   const hasFlag = flags.some(({ name }) => name === "-V" || name === "--version");
@@ -91,7 +95,7 @@ function checkFlags({ command, operands, flags }: TypedLine): void {
     );
 }
 
-/** commander suggests by spelling alone. Advice by meaning replaces its suggestion. */
+/** Adds advice to an error of commander. A suggestion based on meaning replaces commander's own, which is based on spelling. */
 function withAdvice(text: string, line: TypedLine, program: string): string {
   const meant = meantBy(line);
   if (meant !== undefined)
@@ -100,7 +104,7 @@ function withAdvice(text: string, line: TypedLine, program: string): string {
   return mayBeValue ? `${text}(${HYPHEN_ADVICE})\n` : text;
 }
 
-/** commander's message under this program's name. It repeats what was typed, so it is made printable. */
+/** Prefixes commander's error with this program's name, and escapes control characters, because the message quotes user input. */
 function errorText(text: string): string {
   const lines = text.replace(/^error: /, "raft-lite: ").split("\n");
   return lines.map(printable).join("\n");
@@ -110,7 +114,7 @@ function withSubcommands(command: Command): Command[] {
   return [command, ...command.commands.flatMap(withSubcommands)];
 }
 
-/** The subcommands, or every option and argument. */
+/** Returns a command's usage: its subcommands, or else every option and argument. */
 function usageOf(command: Command): string {
   if (command.commands.length > 0) {
     return `${command.commands.map((subcommand) => subcommand.name()).join(" | ")} [options]`;
@@ -119,7 +123,7 @@ function usageOf(command: Command): string {
   return command.usage().replace("[options]", options.join(" "));
 }
 
-/** `program`: the words by which the user runs this program. */
+/** Returns the usage hint after an error. `program` is how the user invokes this program. */
 function usage(command: Command, program: string): string {
   const name = ["raft-lite", ...pathOf(command)].join(" ");
   return `Usage: ${name} ${command.usage()}\n(${name.replace("raft-lite", () => program)} --help explains it)`;

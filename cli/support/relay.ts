@@ -3,19 +3,19 @@ import type { JsonRequest } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
 
 /**
- * A token goes only to the servers that the user gave. An address in a reply is one of the cluster's network, and on this
- * machine's network it may belong to another program. So a given node asks the other members.
+ * Relays requests to other members through a node whose URL the user gave. Only such URLs may get the token: an address in a
+ * response is valid in the cluster's network, and may belong to another program in this machine's network.
  */
 
-/** A node gives a member 1.5 s to answer in its place. */
+/** Longer than the 1.5 s for which a relaying node waits for the member. */
 export const RELAY_TIMEOUT_MS = 3000;
 
-/** A node at a given URL. */
+/** A node at a URL that the user gave, which relays requests to other members. */
 export interface Relay {
   readonly url: string;
   readonly node: string;
   readonly leader: string | null;
-  /** The Worker in front of it, which serves each member under its id. */
+  /** The URL of the Worker in front of the node, if any. It serves each member under the member's id. */
   readonly workerUrl: string | null;
 }
 
@@ -25,7 +25,7 @@ export function isGivenServer(given: readonly string[], url: string): boolean {
   return given.some((one) => new URL(one).origin === origin);
 }
 
-/** null: no node answers at `url`, or one of release 0.1, which relays nothing. */
+/** Returns the relay at `url`, or null if no node responds there, or the node runs release 0.1, which cannot relay. */
 export async function relayAt(url: string, request: JsonRequest): Promise<Relay | null> {
   const reply = await requestJson(`${url}/v1/observe`, request).catch(() => null);
   const { node, leader, workerPath } = fieldsOf(reply?.body);

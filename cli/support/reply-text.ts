@@ -5,7 +5,7 @@ import type { JsonReply } from "./http-json.ts";
 
 export const PERHAPS_DONE = " (it may have been carried out, or still be)";
 
-/** The node's problem+json as an error, with what it means for the command. */
+/** Converts a node's problem+json response to an error that also says whether the command may have been executed. */
 export function failure(url: string, { status, body }: JsonReply): RaftLiteError {
   const problem = fieldsOf(body);
   const said = problem.detail ?? problem.error;

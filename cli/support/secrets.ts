@@ -5,7 +5,10 @@ import { parseSecrets, withoutBlanks } from "../../shared/http/access/credential
 import { warn } from "../../shared/text/warn.ts";
 import { decodeText } from "../../shared/util/decode-text.ts";
 
-/** RAFT_SECRET; null where it is not set. An empty one is refused, because the user who set it wanted a guarded cluster. */
+/**
+ * Validates and returns RAFT_SECRET, or null if it is unset. An empty value is rejected, because the user evidently wanted a
+ * protected cluster.
+ */
 export function secretOf(environment: string | undefined): string | null {
   if (environment === undefined) return null;
   const text = withoutLineEnd("RAFT_SECRET", environment);
@@ -20,7 +23,7 @@ export const TOKEN_FLAG = ["--token-file <file>", "a file with the client's toke
 export function readToken(file: string | undefined): string | null {
   if (file === undefined) return null;
   const secret = withoutBlanks(readCredentialFile("--token-file", file));
-  // It is sent in an HTTP header.
+  // The token must be valid in an HTTP header.
   if (/^[\x21-\x7e]{1,4096}$/.test(secret)) {
     credentialWarnings(`--token-file ${file}`, secret).forEach(warn);
     return secret;
@@ -29,7 +32,7 @@ export function readToken(file: string | undefined): string | null {
   throw new RaftLiteError("secret-malformed", message);
 }
 
-/** The text of a file, without its last line end. Throws if there is none, or if its encoding leaves it in doubt. */
+/** Reads a file's text, without its final line break. Throws if the file is unreadable or empty, or its encoding is ambiguous. */
 export function readCredentialFile(flag: string, file: string): string {
   let bytes: Uint8Array;
   try {
@@ -43,7 +46,10 @@ export function readCredentialFile(flag: string, file: string): string {
   return withoutLineEnd(`${flag} ${file}`, decodeCredentials(`${flag} ${file}`, bytes));
 }
 
-/** A file does not name its code page. So other encodings than UTF-8 and marked UTF-16 are read only if comments alone differ. */
+/**
+ * Decodes UTF-8, or UTF-16 with a byte order mark. Other encodings cannot be identified, so they are accepted only if all
+ * undecodable bytes are in comments.
+ */
 function decodeCredentials(source: string, bytes: Uint8Array): string {
   const decoded = decodeText(bytes);
   const text = decoded ?? new TextDecoder().decode(bytes);

@@ -19,11 +19,11 @@ export function quoted(word: string): string {
 /** The line that removes a directory with all that is in it. */
 export function removalLine(directory: string, platform = process.platform): string {
   if (platform !== "win32") return `rm -r ${quotedForPosix(directory.replace(/^-/, "./-"))}`;
-  // rmdir takes what follows a slash for a switch.
+  // Use backslashes, because rmdir reads a forward slash as the start of a switch.
   const path = win32.normalize(directory);
   const line = `rmdir /s /q ${quotedForWindows(path)}`;
-  // PowerShell needs `cmd /c`. It expands $ and drops the quotes around a,b or a&b, so another directory would be removed.
-  // Such names get the line that only cmd.exe runs.
+  // PowerShell needs the `cmd /c` prefix. But it expands $ and drops the quotes around a,b or a&b, which would remove the
+  // wrong directory. So such names get no prefix, and their line works only in cmd.exe.
   return /^[\p{L}\p{N} _.:\\-]+$/u.test(path) ? `cmd /c ${line}` : line;
 }
 
@@ -46,21 +46,24 @@ function quotedForPosix(word: string): string {
   return /^(?!=)[\w./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
-/** For cmd.exe, which has only double quotes, and for the program behind it ("Parsing C command-line arguments"). */
+/**
+ * Quotes a word for cmd.exe, which has only double quotes, and for the program that it runs ("Parsing C command-line
+ * arguments").
+ */
 export function quotedForWindows(word: string): string {
   if (/^(?!@)[\w./:\\@+-]+$/.test(word)) return word;
-  // cmd.exe expands %NAME% also within quotes. With quotes between them, the two signs enclose no variable's name.
+  // cmd.exe expands %NAME% even inside quotes. Quoting each part between the percent signs prevents that.
   if (/%.*%/s.test(word)) return word.replace(/[^%]+/g, inDoubleQuotes);
   return inDoubleQuotes(word);
 }
 
 function inDoubleQuotes(text: string): string {
-  // For cmd.exe \" ends the quotes, and an operator behind it would count.
+  // cmd.exe treats \" as a closing quote, and would interpret a later operator. Use "" if the text has an operator.
   const quote = /[&|<>^]/.test(text) ? '""' : '\\"';
   return `"${text.replace(/(\\*)"/g, `$1$1${quote}`).replace(/\\+$/, "$&$&")}"`;
 }
 
-/** The user's working directory. npm runs this package's scripts in the package's. */
+/** Returns the user's working directory. Under `npm start`, the process itself runs in the package's directory. */
 export function shellDirectory(): string {
   return (isNpmStart() && process.env.INIT_CWD) || process.cwd();
 }
@@ -70,14 +73,14 @@ export function isNpmStart(): boolean {
   return process.env.npm_lifecycle_event === "start" && process.env.npm_package_name === "raft-lite";
 }
 
-/** The words that say in which directory to type a line on another machine, if that matters. */
+/** Returns a phrase that says where a printed line must be run on another machine, or "" if any directory will do. */
 export function whereItRuns(): string {
   return program() === NPX ? ", in a checkout or a project that has the package" : "";
 }
 
-/** The shortest words that run the running file from the user's shell. npx is named only where it does not ask the registry. */
+/** Returns the shortest command that runs this program from the user's shell. Uses npx only if npx would not download anything. */
 function program(): string {
-  // npx runs a link in its own cache, which may be gone when the line is pasted.
+  // Resolve links: npx runs a link in its cache, which may be gone by the time the line is pasted.
   const file = realPath(process.argv[1] ?? "raft-lite");
   if (isOnPath(file)) return "raft-lite";
   const local = [BIN, join("node_modules", "raft-lite", BIN)].map((path) => join(shellDirectory(), path));
@@ -86,7 +89,7 @@ function program(): string {
 
 /** Whether the user's shell finds this file as `raft-lite`, as it does after a global install. */
 function isOnPath(file: string): boolean {
-  // npm and npx add directories named node_modules/.bin, for their child alone.
+  // Ignore the node_modules/.bin directories, which npm and npx add only to their child's PATH.
   const searched = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.includes("node_modules"));
   const found = searched.find((directory) => existsSync(join(directory, "raft-lite")));
   if (found === undefined) return false;
@@ -99,7 +102,10 @@ function realPath(path: string): string {
   return existsSync(path) ? realpathSync(path) : path;
 }
 
-/** PowerShell takes a line that begins with a quote for a text, as with "C:\Program Files\nodejs\node.exe". */
+/**
+ * Returns the command for Node. Prefers `node` to a quoted path, because PowerShell reads a line that begins with a quote as
+ * a string.
+ */
 function node(): string {
   const path = quoted(process.execPath);
   const searched = (process.env.PATH ?? "").split(delimiter);

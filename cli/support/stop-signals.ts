@@ -28,7 +28,7 @@ export function onStopSignals(stop: () => void, stopAtOnce: () => void = () => p
   process.on("SIGHUP", () => IS_ON_TERMINAL && onSignal());
 }
 
-/** Calls `reload` at each SIGHUP that is no signal to stop. */
+/** Calls `reload` at each SIGHUP, except on a terminal, where SIGHUP means stop. */
 export function onReloadSignal(reload: () => void): void {
   if (!IS_ON_TERMINAL) process.on("SIGHUP", reload);
 }

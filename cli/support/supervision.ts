@@ -23,6 +23,6 @@ export function onSupervisorGone(stop: () => void): void {
   if (supervisor === undefined) return;
   delete process.env[SUPERVISOR];
   process.on("disconnect", stop);
-  // The process above may have died before this listener was added.
+  // The supervisor may have died before this listener was added.
   if (!process.connected || supervisor !== String(process.ppid)) stop();
 }

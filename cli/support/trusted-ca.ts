@@ -1,6 +1,6 @@
 import { readUrl } from "../../ec2-node/options/checks.ts";
 
-/** A process runs one command, which calls one cluster. */
+/** Module-level state is enough, because a process runs one command against one cluster. */
 let trusted: string[] | undefined;
 
 /** The CAs that this command trusts, as PEM; undefined: Node's own. */

@@ -5,7 +5,7 @@ import { withHyphens } from "./typed-words.ts";
 export interface TypedLine {
   /** The innermost command that the line names. */
   readonly command: Command;
-  /** All words. Dashes are replaced by hyphens in flags only. */
+  /** All arguments. In flags, typographic dashes are replaced by hyphens. */
   readonly words: readonly string[];
   /** The command's own arguments before any `--`. */
   readonly operands: readonly string[];
@@ -48,7 +48,7 @@ export function takes(command: Command, ...names: readonly string[]): boolean {
   return command.registeredArguments.some((argument) => names.includes(argument.name()));
 }
 
-/** The words after `raft-lite`, such as `ec2` and `up`. */
+/** Returns the subcommand names after `raft-lite`, such as `ec2` and `up`. */
 export function pathOf(command: Command): string[] {
   return command.parent === null ? [] : [...pathOf(command.parent), command.name()];
 }

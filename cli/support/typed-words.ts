@@ -20,10 +20,10 @@ export function joinPeerWords(argv: readonly string[]): string[] {
   return joined;
 }
 
-/** Hyphens and dashes by which text documents replace typed hyphens. */
+/** The typographic dashes that word processors substitute for hyphens. */
 const DASHES = /^[\u2010-\u2015\u2212]+-?(?=[a-z])/;
 
-/** The words, with the hyphens of flags that a text document has changed. */
+/** Returns the arguments with the typographic dashes of flags changed back to hyphens. */
 export function withHyphens(argv: readonly string[]): string[] {
   const end = argv.indexOf("--");
   return argv.map((word, at) =>
@@ -33,7 +33,7 @@ export function withHyphens(argv: readonly string[]): string[] {
   );
 }
 
-/** Removes quotes that the shell has left: the curved ones of text documents, and ' in cmd.exe. */
+/** Removes quotes that the shell has not removed: typographic quotes, and ' in cmd.exe. */
 export function withoutQuotes(text: string): string {
   const [, within] = /^['\u2018-\u201f]([^'\u2018-\u201f]*)['\u2018-\u201f]$/.exec(text) ?? [];
   return within ?? text;

@@ -28,7 +28,7 @@ const USUAL: readonly (readonly [typed: RegExp, meant: string])[] = [
   [/^ec2 upgrade$/, "ec2 update"],
 ];
 
-/** What a refused line probably means, without the program's name. */
+/** Returns the command that a rejected line probably meant, without the program's name. */
 export function meantBy({ command, operands, flags }: TypedLine): string | undefined {
   const ends = [operands.slice(0, 2), operands.slice(0, 1), ...flags.map(({ name }) => [name])];
   const lines = ends.map((end) => [...pathOf(command), ...end].join(" ").toLowerCase());

@@ -1,4 +1,4 @@
-/** Beside a service named `raft`, Kubernetes and Docker set RAFT_PORT to such a value. */
+/** Matches the value that Kubernetes and Docker put in RAFT_PORT when a service is named `raft`. */
 const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
 
 /** A variable's value; undefined if it is not set, is empty, or is a platform's link to a service. */

@@ -26,7 +26,7 @@ export async function killWindowsTree(root: number): Promise<void> {
     try {
       process.kill(pid);
     } catch {
-      // It has ended.
+      // The process has already exited.
     }
   }
 }
@@ -34,7 +34,7 @@ export async function killWindowsTree(root: number): Promise<void> {
 async function run(program: string, ...args: string[]): Promise<{ hasFailed: boolean; output: string }> {
   const child = spawn(program, args, { windowsHide: true, stdio: ["ignore", "pipe", "ignore"] });
   let output = "";
-  // It may be UTF-16.
+  // Strip zero bytes, because the output may be UTF-16.
   child.stdout.setEncoding("latin1").on("data", (text: string) => {
     output += text.replaceAll("\0", "");
   });
@@ -47,8 +47,8 @@ async function run(program: string, ...args: string[]): Promise<{ hasFailed: boo
 }
 
 /**
- * The line for cmd.exe that runs `program`, if that is a batch file such as npm, which Node starts only through a shell.
- * null: it is another kind of program, or there is none.
+ * Returns the cmd.exe line that runs `program` if it is a batch file such as npm, which Node starts only through a shell.
+ * Returns null for any other or missing program.
  */
 export function batchLine(program: string, args: readonly string[], env: NodeJS.ProcessEnv): string | null {
   const directories = /[\\/]/.test(program) ? ["."] : [".", ...(env.PATH ?? "").split(delimiter)];

@@ -3,7 +3,7 @@ import type { Verdict } from "../../shared/recording/verdict.ts";
 import { verifyRecordings } from "../../shared/recording/verify.ts";
 import { findRecordings } from "./find-recordings.ts";
 
-/** Enough: a running node removes a file every few minutes at most. */
+/** Ten attempts are plenty, because a running node removes a recording file at most every few minutes. */
 const MAX_ATTEMPTS = 10;
 
 /**

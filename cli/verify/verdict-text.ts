@@ -34,7 +34,7 @@ function rowOf(recording: RecordingSummary): string[] {
   return [node, shortStore(store), starts, ...span, records, term, last, commit, ended ?? "open"].map(String);
 }
 
-/** A record written by hand may have any number there. */
+/** Formats a timestamp. An invalid one, as in a hand-edited record, is printed as a number. */
 function timeText(wall: number): string {
   const date = new Date(wall);
   return Number.isNaN(date.getTime()) ? String(wall) : date.toISOString();
@@ -50,7 +50,7 @@ function clusterText({ clusterId, leaders, commit }: ClusterSummary): string[] {
   ];
 }
 
-/** 1, 2, 3, 7 as "1-3, 7". */
+/** Formats 1, 2, 3, 7 as "1-3, 7". */
 function rangesText(numbers: readonly number[]): string {
   const ranges: [number, number][] = [];
   for (const number of numbers) {

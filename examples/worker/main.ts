@@ -2,17 +2,17 @@ import { DurableObject } from "cloudflare:workers";
 import { createRaftObject, createRaftWorker } from "raft-lite/worker";
 import { tally } from "../tally.ts";
 
-/** A tally as three Durable Objects. The name of an object is its node's id. */
+/** A tally on three Durable Objects. Each Durable Object is named after its node's id. */
 export class Tally extends createRaftObject(DurableObject, {
   binding: "TALLY",
   stateMachine: () => tally.create(),
-  // Beside the node's own routes, of which POST /command takes `add {"client":"me","number":1,"by":5}`.
+  // An extra route. The node's own routes remain: POST /command accepts `add {"client":"me","number":1,"by":5}`.
   async fetch({ url, method }, node) {
     if (method !== "GET" || new URL(url).pathname !== "/tally") return undefined;
     return Response.json(await node.read(({ state: { count, queue } }) => ({ count, queue })));
   },
 }) {
-  /** For the program itself, by RPC: `cluster.call(env, (node) => node.add("me", 1, 5))`. */
+  /** An RPC method for the Worker's own code: `cluster.call(env, (node) => node.add("me", 1, 5))`. */
   async add(client: string, number: number, by: number): Promise<number> {
     return (await this.node.execute(tally.commands.add({ client, number, by }))).result;
   }
@@ -30,7 +30,7 @@ export default {
     if (pathname === "/raft" || pathname.startsWith("/raft/")) return await cluster.fetch(request, env);
     if (request.method !== "POST" || pathname !== "/visit")
       return new Response("POST /visit", { status: 404 });
-    // A visitor that asks again under the same number is counted once.
+    // A visitor that retries with the same number is counted once.
     const visitor = searchParams.get("visitor") ?? "";
     const number = Number(searchParams.get("number"));
     const visits = await cluster.call(env, (node) => node.add(visitor, number, 1), { retryUnknown: true });

@@ -9,7 +9,7 @@ export interface KeyDraft extends Editable {
   readonly hasConflict?: boolean;
 }
 
-/** By the id of their text box. Only Cancel or a successful change removes a draft. */
+/** The drafts, by the id of their text box. Only Cancel or a successful change removes a draft. */
 export const drafts: Map<string, KeyDraft> = new Map();
 
 /** Moves a draft onto the key as it is stored now. A deleted key gets the index 0, so that Save creates it. */

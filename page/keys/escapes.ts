@@ -6,7 +6,10 @@ const INVISIBLE =
 const ESCAPE = /\\(?:[nrt]|u[\da-fA-F]{4})/;
 const BYTE_ORDER_MARK = "\ufeff";
 
-/** A key as the page shows it. Different keys give different texts: where a text has an escape, backslashes are doubled. */
+/**
+ * Formats a key for display. If the text contains an escape, backslashes are doubled, so that different keys never look the
+ * same.
+ */
 export function keyText(key: string): string {
   const escaped = (text: string) => printable(text).replace(INVISIBLE, unicodeEscapes);
   return ESCAPE.test(escaped(key)) ? escaped(key.replaceAll("\\", "\\\\")) : key;
@@ -19,11 +22,11 @@ function unicodeEscapes(character: string): string {
 /** A text for a text box, and how to restore what the box would hide or change. A box turns CR and CR LF into LF. */
 export interface Editable {
   readonly text: string;
-  /** It began with a byte order mark. */
+  /** The value began with a byte order mark. */
   readonly hasMark: boolean;
-  /** All its lines ended with CR LF. */
+  /** All lines of the value ended with CR LF. */
   readonly hasCrLf: boolean;
-  /** Its other control characters are escapes, and its backslashes are doubled. */
+  /** In `text`, other control characters are escaped, and backslashes are doubled. */
   readonly hasEscapes: boolean;
 }
 
@@ -44,7 +47,7 @@ function withEscapes(plain: string, parts: RegExp): Pick<Editable, "text" | "has
   return { text: hasEscapes ? escaped(plain.replaceAll("\\", "\\\\")) : plain, hasEscapes };
 }
 
-/** What the text in a box stands for. Returns an error with a sentence for the user if the text cannot be stored. */
+/** Converts the text in a box back to the value to store. Returns an Error with a message for the user if the text is invalid. */
 export function restored({ hasMark, hasCrLf, hasEscapes }: Editable, text: string): string | Error {
   let value = hasCrLf ? text.replaceAll("\n", "\r\n") : text;
   if (hasEscapes) {

@@ -23,11 +23,11 @@ export interface FoundList<Item> {
 export const NOT_READ: FoundList<never> = { items: [], next: null, isComplete: false, problem: null };
 
 const CHECK_EVERY_MS = 50;
-/** A search waits for the next keystroke. */
+/** The debounce time of a search. */
 const TYPING_MS = 150;
 /** The list is read again after this time if the read failed, or if it shows times that count down. */
 const AGAIN_MS = 1000;
-/** A list costs a busy node milliseconds. So after this many changes it is read only every few seconds. */
+/** After this many changes, a list is reread only every few seconds, because each read costs a busy node milliseconds. */
 const MANY_CHANGES = 200;
 const BUSY_EVERY_MS = 3000;
 /** A search that took several requests is repeated after this multiple of its duration at the earliest. */
@@ -80,7 +80,10 @@ export function followList<Item>(
     }
   }
 
-  /** A node scans a limited number of keys for one request, so a search asks until the page is full. Returns how often. */
+  /**
+   * Reads one page, and returns the number of requests. A search may need several, because a node scans a limited number of
+   * keys per request.
+   */
   async function read(url: string): Promise<number> {
     const items: Item[] = [];
     const asked = new URLSearchParams(parameters);
@@ -105,12 +108,12 @@ export function followList<Item>(
   }
 }
 
-/** Nodes before 0.4 have only the route `keys`. */
+/** Whether the node has all list routes. Nodes before 0.4 have only the route `keys`. */
 export function hasListRoutes({ report }: LiveNode): boolean {
   return report.sessionsIndex !== undefined;
 }
 
-/** The node that answers, and the URL up to the parameters. Only the leader knows times. */
+/** Chooses the node to query, and returns it with the URL up to the parameters. Only the leader knows expiry times. */
 function sourceOf(
   watcher: Watcher,
   route: ListQuery["route"],

@@ -2,7 +2,7 @@
 export interface Place {
   /** Empty, or ends with a slash. */
   readonly folder: string;
-  /** While it is not empty, the list has the matches among all keys in place of the folder. */
+  /** The search text. Unless it is empty, the list shows matches among all keys instead of the folder. */
   readonly search: string;
   /** The cursor of the list's page; empty for the first page. */
   readonly after: string;
@@ -13,7 +13,7 @@ export interface Place {
 export const CLUSTER_HREF = "#/";
 const KEYS_HREF = "#/keys";
 
-/** null: the fragment belongs to the cluster's tab. */
+/** Parses a URL fragment. Returns null if it belongs to the Cluster tab. */
 export function placeOf(hash: string): Place | null {
   if (hash !== KEYS_HREF && !hash.startsWith(`${KEYS_HREF}?`)) return null;
   const query = new URLSearchParams(hash.slice(KEYS_HREF.length));

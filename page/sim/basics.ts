@@ -18,7 +18,7 @@ function holdersOf({ nodes }: Simulation, command: string): string[] {
   return idsOf(nodes.filter(({ entries }) => entries.some(({ data }) => data === command)));
 }
 
-/** The client's request travels, and the node takes it. */
+/** Animates a client's request, and then submits it to the node. */
 function* request(simulation: Simulation, node: string, command: string): Script {
   simulation.clients.sending(node, command, simulation.now);
   yield CLIENT_LATENCY_MS;

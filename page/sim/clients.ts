@@ -2,12 +2,15 @@ import type { Entry } from "../../shared/raft/types.ts";
 import { printable } from "../../shared/text/printable.ts";
 import type { SimNode } from "./sim-node.ts";
 
-/** How long a client's request or its answer is seen on its way. */
+/** How long a client's request or response is shown in flight. */
 export const CLIENT_LATENCY_MS = 40;
 /** The picture has room for this many clients. */
 const MAX_CLIENTS = 2;
 
-/** It talks to one node, and knows only what that node has told it. After a restart it asks that node again. */
+/**
+ * A simulated client. It talks to one node, and knows only that node's responses. After the node restarts, the client asks
+ * it again.
+ */
 export interface SimClient {
   readonly node: string;
   readonly command: string;
@@ -24,7 +27,7 @@ export class SimClients {
   /** The result of the last command. */
   reply: string | null = null;
 
-  /** For scripts, which give the command to the node when it has arrived. */
+  /** Shows a request in flight. The lesson's script submits the command to the node on arrival. */
   sending(node: string, command: string, now: number): void {
     this.#put({ node, command, state: "sending", sinceMs: now });
   }
@@ -34,7 +37,7 @@ export class SimClients {
     this.reply = `${id} took ${printable(command)}. The client has no OK yet.`;
   }
 
-  /** `node`: undefined if the command is for the current leader. */
+  /** Records a command that was not accepted. `node` is undefined if the command was meant for the current leader. */
   refused(node: SimNode | undefined, command: string, now: number): void {
     if (node === undefined) {
       this.reply = `${printable(command)} waits for a leader.`;

@@ -18,11 +18,11 @@ import {
 const ALIASES = ["S1", "S2", "S3", "S4", "S5"];
 const SECTION = "Raft paper, section 5.4.2 and Figure 8";
 
-/** From the start to the moment at which A knows a majority to have the entry of term 2. */
+/** Plays from the start until A knows that a majority has the entry of term 2. */
 function* toMajority(simulation: Simulation): Script {
   for (const node of simulation.nodes) {
     node.hardState = { term: 1, votedFor: null };
-    // An old entry can then arrive without the leader's no-op behind it, as it does after a long backlog.
+    // With one entry per message, an old entry can arrive without the leader's no-op, as it does after a long backlog.
     node.maxMessageEntries = 1;
   }
   yield* found(simulation);

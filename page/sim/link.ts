@@ -16,11 +16,11 @@ export interface SimMoment {
   readonly choices: readonly UserChoice[];
   /** null: the beginning. */
   readonly atMs: number | null;
-  /** The digest of the simulation then. Another release of the core may come to another state. */
+  /** The simulation's digest at that moment. Another release of the core may reach a different state. */
   readonly state: string | null;
 }
 
-/** Every link is replayed from the start, which takes a moment at these limits. */
+/** Runs and links are limited, because opening a link replays the simulation from the start. */
 export const MAX_RUN_MS = 600_000;
 export const MAX_LINK = 6000;
 export const MAX_COMMAND = 40;
@@ -49,14 +49,14 @@ function writeChoice(choice: UserChoice): string {
   return [choice.atMs, choice.type, target, ...command].join(":");
 }
 
-/** A command as a link can hold it. Half of a surrogate pair, as after a cut, cannot be encoded. */
+/** Shortens a command for a link, and replaces any lone surrogate, which cannot be URL-encoded. */
 export function linkable(command: string): string {
   return new TextDecoder("utf-8", { ignoreBOM: true }).decode(
     new TextEncoder().encode(command.slice(0, MAX_COMMAND)),
   );
 }
 
-/** Also the characters at which mail and chat programs end a link. */
+/** URL-encodes a text, including the characters at which mail and chat programs cut a link. */
 function escaped(text: string): string {
   return encodeURIComponent(text).replace(
     /[!'()*~]/g,
@@ -68,7 +68,7 @@ function sumOf(text: string): string {
   return hashText(text).toString(36).slice(-6);
 }
 
-/** The moment, or a sentence that says why there is none. `seed`: for a link that names none. */
+/** Parses a link. Returns the moment, or an error message. `seed` is the default for a link without a seed. */
 export function readLink(link: string, seed: number): SimMoment | string {
   if (link.length > MAX_LINK)
     return `This link is too long: it has ${link.length} characters, and the simulator writes ${MAX_LINK} at most.`;

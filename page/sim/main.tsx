@@ -5,7 +5,7 @@ import { SimPage } from "./views/sim-page.tsx";
 
 /** Browsers limit how often a page may replace its address. */
 const ADDRESS_EVERY_MS = 500;
-/** A tab that was hidden does not jump ahead. */
+/** Limits the time of one frame, so that the simulation does not jump ahead after the tab was hidden. */
 const MAX_FRAME_MS = 250;
 
 const player = new Player(location.hash.slice(1), randomSeed());
@@ -14,7 +14,7 @@ let addressTimer: number | undefined;
 let addressedMs = Number.NEGATIVE_INFINITY;
 
 addEventListener("hashchange", ({ newURL }) => {
-  // A simulation that plays may have replaced the address again by now.
+  // Use the event's URL, because a running simulation may have replaced the address again by now.
   player.open(new URL(newURL).hash.slice(1), randomSeed());
   draw();
 });
@@ -36,7 +36,7 @@ function frame(): void {
   draw();
 }
 
-/** While the simulation is paused, its link is written to the address bar at once. */
+/** Writes the simulation's link to the address bar: at once while paused, and throttled while playing. */
 function keepAddress(): void {
   if (player.isPlaying && performance.now() - addressedMs < ADDRESS_EVERY_MS) return;
   clearTimeout(addressTimer);

@@ -11,7 +11,7 @@ export function entryName({ index, kind, data, configuration }: Entry): string {
   return gone === undefined ? `learner ${learner.id}` : `remove ${gone.id}`;
 }
 
-/** The word on a message in the picture. null: a heartbeat or its answer, which is a dot. */
+/** Returns a message's label in the picture, or null for a heartbeat or its response, which are drawn as dots. */
 export function wordOf({ message, isReceipt }: Packet): string | null {
   switch (message.type) {
     case "RequestVote":
@@ -56,7 +56,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   conflictTerm: "the follower's term there",
 };
 
-/** The fields that the paper has too, and those that make catching up quick. */
+/** Returns the fields to show for a message: those of the Raft paper, and the conflict hints that speed up catching up. */
 export function fieldsOf(message: Message): [name: string, value: string, meaning: string][] {
   const isAnswer = message.type === "AppendEntriesResponse";
   const unused = !isAnswer

@@ -1,10 +1,10 @@
 import type { Message } from "../../shared/raft/types.ts";
 
 export interface Packet {
-  /** From 1, in the order of sending. A link names a message by it. */
+  /** The message's sequence number, from 1. Links refer to messages by this number. */
   readonly number: number;
   readonly message: Message;
-  /** It answers a message with entries. */
+  /** Whether this is the response to a message with entries. */
   readonly isReceipt: boolean;
   /** At `fromMs` the message had travelled the share `fromPart` of its way. */
   fromMs: number;
@@ -61,7 +61,7 @@ export class SimNetwork {
   }
 }
 
-/** How much of its way a message has come, from 0 to 1. */
+/** Returns the fraction of its path that a message has travelled, from 0 to 1. */
 export function partOf({ fromMs, fromPart, arrivesMs }: Packet, now: number): number {
   return fromPart + (1 - fromPart) * Math.min(1, (now - fromMs) / (arrivesMs - fromMs));
 }

@@ -14,12 +14,12 @@ export class Player {
   isPlaying = false;
   /** Milliseconds of simulated time for each real millisecond. */
   speed = 0.1;
-  /** Why a link or a choice was not taken as it is. */
+  /** A message for the user about a link or an action that could not be applied as given. */
   notice: string | null = null;
   /** The earliest moment that is shown, and the latest that was reached. */
   firstMs = 0;
   lastMs = 0;
-  /** How many scenes its scenario has. */
+  /** The number of scenes in the current scenario. */
   sceneCount = 0;
   /** The user has asked for the controls of free play in a lesson. */
   hasTakenOver = false;
@@ -82,12 +82,12 @@ export class Player {
     return writeLink(this.moment);
   }
 
-  /** For drawing, between two milliseconds. */
+  /** The simulated time for drawing, including fractions of a millisecond. */
   get drawnMs(): number {
     return this.simulation.now + this.#fractionMs;
   }
 
-  /** The scene that is being told. */
+  /** The current scene of the lesson. */
   get scene(): Scene | undefined {
     return this.simulation.isScripted && !this.hasTakenOver ? this.simulation.scenes.at(-1) : undefined;
   }
@@ -101,7 +101,7 @@ export class Player {
     return new Set(this.scene?.atMs === this.simulation.now ? this.scene.marks : []);
   }
 
-  /** null: the course ends, and free play follows. */
+  /** The next lesson, or null after the last one, when free play follows. */
   get nextLesson(): SimMoment["scenario"] {
     return SCENARIOS[SCENARIOS.indexOf(this.scenario!) + 1] ?? null;
   }
@@ -127,7 +127,7 @@ export class Player {
     this.#chosenPacket = number;
   }
 
-  /** The same node again closes its state. */
+  /** Selects the node whose state is shown. Choosing the selected node deselects it. */
   chooseNode(id: string | null): void {
     this.chosenNode = id === this.chosenNode ? null : id;
   }
@@ -137,7 +137,7 @@ export class Player {
     this.#fractionMs = 0;
   }
 
-  /** `clockMs` have passed in the user's time. */
+  /** Advances the simulation for `clockMs` of real time. */
   play(clockMs: number): void {
     const { simulation } = this;
     const scenes = simulation.scenes.length;
@@ -154,7 +154,7 @@ export class Player {
     this.notice = "A simulation ends after ten minutes of its own time. Go back, or press Reset.";
   }
 
-  /** To the next message that arrives, or the next timer. */
+  /** Advances to the next message arrival or timer. */
   step(): void {
     this.pause();
     if (this.simulation.nextMs > MAX_RUN_MS) return;
@@ -172,7 +172,7 @@ export class Player {
     this.goTo(scenes.findLast(({ atMs }) => atMs < now)?.atMs ?? 0);
   }
 
-  /** Later choices are kept, and are replayed when their time comes. */
+  /** Jumps to a time. The user's later choices are kept, and are replayed when their time comes. */
   goTo(ms: number): void {
     this.pause();
     this.simulation = this.#begin(this.#moment.choices);
@@ -180,7 +180,7 @@ export class Player {
     this.lastMs = Math.max(this.lastMs, this.simulation.now);
   }
 
-  /** It replaces all later choices. */
+  /** Applies a user's action now, and discards all later choices. */
   choose(action: UserAction): void {
     const { now } = this.simulation;
     const choice = {
@@ -189,7 +189,7 @@ export class Player {
       atMs: now,
     };
     const choices = [...this.#moment.choices.filter(({ atMs }) => atMs <= now), choice];
-    // The time and the state of a later moment may be longer.
+    // Leave some room in the link, because the time and digest of a later moment may be longer.
     if (writeLink({ ...this.moment, choices }).length > MAX_LINK - 10) {
       this.notice = "The link cannot hold more choices. Go back, or press Reset.";
       return;

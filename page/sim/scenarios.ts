@@ -26,7 +26,7 @@ const splitVote: SimScenario = {
     crash(simulation, "A");
     yield FORGET_LEADER_MS + ROUND_TRIP_MS;
     for (const id of "BE") simulation.node(id).timeOut(simulation.now);
-    // Each request reaches the far voter late.
+    // Delay each candidate's RequestVote to the more distant voter, so that the votes split.
     const delayed = new Set<Packet>();
     const isFar = ({ message }: Packet) =>
       message.type === "RequestVote" && !message.preVote && ["BD", "EC"].includes(message.from + message.to);

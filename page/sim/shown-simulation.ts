@@ -4,10 +4,13 @@ import { entryName } from "./names.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { Simulation } from "./simulation.ts";
 
-/** A timeout that a scenario holds back does not look as if it had run out. */
+/** The most that is drawn of an election timeout that a scenario holds back, so that it does not look expired. */
 const HELD_SILENCE = 0.85;
 
-/** `showsAll`: with Raft's own entries and indexes. Otherwise the log has commands alone, from 0, as in /status. */
+/**
+ * Converts the simulation's nodes for the views. With `showsAll`, the logs include Raft's own entries and use Raft's
+ * indexes. Otherwise they hold only commands, numbered from 0, as in /status.
+ */
 export function shownNodes(simulation: Simulation, drawnMs: number, showsAll: boolean): ShownNode[] {
   const { leader, groups } = simulation;
   const peers = leader?.raft?.view().peers ?? [];
@@ -53,7 +56,7 @@ function roleOf({ leader }: Simulation, { id, raft }: SimNode): string {
   return isLearner ? "Learner" : raft.role;
 }
 
-/** Who leads, and why. The title follows the name of `id`. */
+/** Returns the headline, which says which node leads and why. The title is shown after the name of node `id`. */
 export function headlineOf(simulation: Simulation): {
   readonly id?: string;
   readonly title: string;

@@ -20,13 +20,13 @@ export interface SimNodeEvents {
   traced(node: SimNode, trace: RaftTrace, dropped: readonly Entry[]): void;
 }
 
-/** The core that ships, on a host with a disk that takes no time. All times are the simulation's, in whole milliseconds. */
+/** A simulated node: the production Raft core with an instant disk. All times are simulated, in whole milliseconds. */
 export class SimNode {
   readonly id: string;
-  /** null: it is down. */
+  /** null while the node is down. */
   raft: Raft | null = null;
   isCutOff = false;
-  /** Its side of a partition. */
+  /** The node's side of a partition. */
   group = 0;
   /** The disk. Entry n is at position n - 1. */
   entries: Entry[] = [];
@@ -45,13 +45,13 @@ export class SimNode {
     this.#events = events;
   }
 
-  /** `founders`: the voters that it has found, if its log names none. */
+  /** Starts the node from its disk. `founders` is the initial configuration, used if the log has none. */
   start(now: number, seed: number, founders: Configuration | null): void {
     const { id, entries, hardState, commitIndex, maxMessageEntries } = this;
     const settings = {
       ...defaultLimits,
       ...TIMINGS,
-      // The first election is to show the timeouts.
+      // Wait for an election timeout even in the first election, so that the user sees the timers.
       waitsToFound: true,
       id,
       storeId: id,
@@ -78,9 +78,9 @@ export class SimNode {
     this.deadline = Number.POSITIVE_INFINITY;
   }
 
-  /** Its election timeout runs out at once. */
+  /** Makes the node's election timeout expire now. */
   timeOut(now: number): void {
-    // A core that is woken late waits once more for its peers.
+    // An overdue deadline needs two steps, because a core that wakes late first waits once more for its peers.
     const steps = now - this.deadline > TIMINGS.heartbeatMs ? 2 : 1;
     for (let step = 0; step < steps; step++) {
       this.#aheadMs += Math.max(0, this.deadline - now);
@@ -88,7 +88,7 @@ export class SimNode {
     }
   }
 
-  /** Steps the core, and does the work that it asks for. null: the node is down. */
+  /** Passes an event to the core, and performs the resulting work. Returns null if the node is down. */
   step(event: RaftEvent, now: number): StepResult | null {
     const { raft } = this;
     if (raft === null) return null;

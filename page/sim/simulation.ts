@@ -14,21 +14,21 @@ export type UserChoice = { readonly atMs: number } & UserAction;
 
 export type UserAction =
   | { readonly type: FaultName | "timeout"; readonly node: string }
-  /** Each group is the ids of nodes that reach only each other. None: the network is whole. */
+  /** Each group holds the ids of nodes that reach only each other. An empty list heals the network. */
   | { readonly type: "partition"; readonly groups: readonly string[] }
   /** `node`: empty for the current leader. */
   | { readonly type: "send"; readonly node: string; readonly command: string }
   | { readonly type: "delay" | "drop" | "repeat"; readonly packet: number };
 
-/** Yields what it waits for: a number of milliseconds, or a condition. */
+/** A lesson's script. It waits by yielding a number of milliseconds or a condition. */
 export type Script = Generator<number | (() => boolean), void>;
 
 export interface SimSetup {
   readonly seed: number;
   readonly nodes: number;
-  /** Starts the nodes itself. Default: they start with empty disks. */
+  /** A script must start the nodes itself. Without a script, they start with empty disks. */
   readonly script?: ((simulation: Simulation) => Script) | undefined;
-  /** While the script runs, a pre-vote takes no time and is not told. So an election looks as in the paper. */
+  /** While the script runs, pre-votes are instant and hidden, so that elections look as in the paper. */
   readonly hidesPreVotes?: boolean | undefined;
 }
 
@@ -38,16 +38,19 @@ export interface Scene extends SceneOptions {
   readonly title: string;
   readonly text: string;
   /**
-   * The elements that it mentions: a node `A`, an entry `A#2`, an index `#2`, `client`, `messages`, `timers`, `votes`
-   * or `indexes`.
+   * The elements that the scene highlights: a node `A`, an entry `A#2`, an index `#2`, `client`, `messages`, `timers`,
+   * `votes` or `indexes`.
    */
   readonly marks: readonly string[];
 }
 
 interface SceneOptions {
-  /** How long the script rests after it. A change moves all later moments of the scenario, and so breaks their links. */
+  /**
+   * How long the script pauses after the scene. Changing this shifts all later moments of the scenario, and breaks links to
+   * them.
+   */
   readonly lastsMs?: number;
-  /** The player does not stop at it, so its text stays during the next scene. */
+  /** The player does not stop at this scene, so the next scene shows its text too. */
   readonly playsOn?: boolean;
   /** Until the next scene, time runs faster than usual by this factor. */
   readonly pace?: number;
@@ -56,8 +59,8 @@ interface SceneOptions {
 const NODE_IDS = "ABCDEFG";
 
 /**
- * A cluster in virtual time. Its state is a function of the setup, the choices and the time alone, so it goes back by
- * beginning again.
+ * A cluster in virtual time. Its state depends only on the setup, the user's choices and the time, so rewinding replays from
+ * the start.
  */
 export class Simulation {
   now = 0;
@@ -72,15 +75,15 @@ export class Simulation {
   /** Every time at which something has happened. */
   readonly eventTimes: number[] = [0];
   readonly founders: Configuration;
-  /** A choice has ended the script before its end. */
+  /** A user's choice has aborted the script. */
   isScriptCut = false;
   /** For scripts: no election timeout runs out by itself. */
   holdsTimeouts = false;
   /** For scripts: the messages that the network loses. */
   loses: ((message: Message) => boolean) | null = null;
   /**
-   * The mistake of the paper's Figure 8: a leader commits whatever a majority has, also an entry of an earlier term. The core
-   * cannot do that, so this host does it behind the core's back.
+   * Enables the bug of the paper's Figure 8: a leader commits any entry that a majority has, even one of an earlier term.
+   * The core never does that, so the simulation bypasses the core.
    */
   commitsByCount = false;
   readonly #choices: readonly UserChoice[];
@@ -96,7 +99,7 @@ export class Simulation {
 
   /** `choices`: in the order of their times. */
   constructor({ seed, nodes, script, hidesPreVotes = false }: SimSetup, choices: readonly UserChoice[] = []) {
-    // Small seeds would make xorshift begin with small numbers.
+    // Hash the seed, because xorshift starts with small numbers after a small seed.
     this.#randomState = seedRandom(hashText(String(seed)) % 2 ** 32);
     this.#choices = choices;
     this.chronicle.hidesPreVotes = hidesPreVotes;
@@ -118,7 +121,7 @@ export class Simulation {
     return value;
   }
 
-  /** It is down, and its disk is empty. */
+  /** Adds a node that is down and has an empty disk. */
   addNode(id: string): SimNode {
     const node = new SimNode(id, {
       send: (message) => this.#send(message),
@@ -136,7 +139,7 @@ export class Simulation {
     for (const node of this.nodes) this.#start(node);
   }
 
-  /** For scripts: new nodes with empty disks take the place of all. */
+  /** For scripts: replaces all nodes by new ones with empty disks. */
   replaceNodes(): void {
     for (const { id } of this.nodes.splice(0)) this.addNode(id);
     this.network.packets = [];
@@ -160,7 +163,7 @@ export class Simulation {
     return this.#script !== null;
   }
 
-  /** For scripts. Returns what they are to yield. */
+  /** For scripts: adds a scene, and returns the pause for the script to yield. */
   scene(title: string, text: string, marks: string, options: SceneOptions = {}): number {
     this.scenes.push({ ...options, atMs: this.now, title, text, marks: marks.split(" ") });
     return options.lastsMs ?? 20;
@@ -180,7 +183,7 @@ export class Simulation {
     return Math.max(next, this.eventTimes.at(-1)! + 1);
   }
 
-  /** Runs up to and including `ms`. `stopsAtScene`: or to the next scene, if that comes first. */
+  /** Runs up to and including `ms`. With `stopsAtScene`, stops earlier at the next scene. */
   runTo(ms: number, stopsAtScene = false): void {
     const scenes = this.scenes.length;
     while (this.nextMs <= ms) {
@@ -234,7 +237,7 @@ export class Simulation {
     }
   }
 
-  /** What a script waits for may never come once the user has interfered. */
+  /** Aborts the script, because its conditions may never be met once the user has interfered. */
   #cutScript(): void {
     if (this.#script === null) return;
     this.isScriptCut = true;
@@ -248,7 +251,7 @@ export class Simulation {
     this.holdsTimeouts = false;
   }
 
-  /** An action that has no meaning at this moment does nothing. */
+  /** Applies a user's action. Does nothing if the action makes no sense at this moment. */
   act(action: UserAction): void {
     if ("packet" in action) {
       const packet = this.network.packets.find(({ number }) => number === action.packet);
@@ -282,7 +285,7 @@ export class Simulation {
     this.network.lose(({ from, to }) => !this.node(from).reaches(this.node(to)));
   }
 
-  /** The ids of the nodes in each side of a partition. One group: there is none. */
+  /** The ids of the nodes on each side of a partition. Without a partition there is one group. */
   get groups(): string[][] {
     const numbers = [...new Set(this.nodes.map(({ group }) => group))];
     return numbers.map((number) => this.nodes.filter(({ group }) => group === number).map(({ id }) => id));

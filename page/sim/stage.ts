@@ -8,16 +8,16 @@ export interface SimScenario {
   /** The scenario's name in a link. */
   readonly name: string;
   readonly title: string;
-  /** Two sentences. */
+  /** Two sentences that tell the user what to watch for. */
   readonly lookFor: string;
   readonly section: string;
   readonly nodes: number;
   /** Default: 1. */
   readonly seed?: number;
   readonly hidesPreVotes?: boolean;
-  /** It does not draw nextIndex and matchIndex. */
+  /** Hides nextIndex and matchIndex. */
   readonly hidesIndexes?: boolean;
-  /** What the paper calls its nodes. */
+  /** The nodes' names in the Raft paper. */
   readonly aliases?: readonly string[];
   readonly script: (simulation: Simulation) => Script;
 }
@@ -27,7 +27,7 @@ export const FORGET_LEADER_MS = TIMINGS.electionTimeoutMinMs;
 /** A request and its response take less than this. */
 export const ROUND_TRIP_MS = 100;
 
-/** Messages that were just sent cover each other in the picture. */
+/** A wait that lets new messages spread out, because at first they overlap in the picture. */
 export const HALF_WAY_MS = 20;
 
 /** Starts all nodes, and has A found the cluster. From then on only the script lets timeouts run out. */
@@ -38,7 +38,7 @@ export function* found(simulation: Simulation): Script {
   yield* settle(simulation);
 }
 
-/** Lets a node's timeout run out until it leads. It may first have to learn the newest term. */
+/** Expires a node's election timeout repeatedly until the node is leader. It may first have to learn the newest term. */
 export function* elect(simulation: Simulation, id: string): Script {
   const node = simulation.node(id);
   while (node.raft?.role !== "Leader") {
@@ -61,7 +61,7 @@ export function carries(message: Message, index: number): boolean {
   return message.type === "AppendEntries" && message.entries.some((entry) => entry.index === index);
 }
 
-/** What the node has sent is lost with it. */
+/** Crashes a node, and drops the messages that it has in flight. */
 export function crash(simulation: Simulation, node: string): void {
   simulation.act({ type: "stop", node });
   simulation.network.lose(({ from }) => from === node);

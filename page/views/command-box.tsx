@@ -7,7 +7,7 @@ import type { Watcher } from "../watcher.ts";
 import { CommandForm } from "./command-form.tsx";
 
 const HELP = "SET x=5 writes, GET x reads, DEL x deletes, CAS x 5 6 replaces.";
-/** Its own key, so that the experiment changes nothing that the user has written. */
+/** The partition demo writes its own key, so that it changes none of the user's data. */
 const STRANDED = "SET lost=1";
 
 export function CommandBox({
@@ -33,7 +33,8 @@ export function CommandBox({
         : Promise.resolve(`${target} does not answer, so nothing was sent.`),
     );
   };
-  // A leader that is cut off steps down within a second, which is too short to type a command.
+  // Cuts the leader off and sends it a write at once. The leader steps down within a second, too soon for a user to type a
+  // command.
   const isolate = async () => {
     if (!leader || leader.isRelayed) return "This page reaches no leader that it could cut off.";
     await wake(watcher);

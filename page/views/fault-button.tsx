@@ -9,7 +9,7 @@ interface FaultButtonProps {
   readonly onFault: (fault: FaultName) => void;
 }
 
-/** It stays the same element when its fault turns into the opposite, and so keeps the focus. */
+/** A button that causes or ends a fault. It remains the same element when it switches between the two, and so keeps the focus. */
 export function FaultButton({ fault, id, onFault }: FaultButtonProps): VNode {
   return (
     <button type="button" class="small" onClick={() => onFault(fault)}>

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import type { ShownNode } from "../shown.ts";
 import { NodeBadge } from "./badge.tsx";
 
-/** What the page says first. The title follows the name of `node`. */
+/** The page's headline. If `node` is set, its name is shown before the title. */
 export function Headline({
   node,
   title,

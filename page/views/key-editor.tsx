@@ -12,7 +12,7 @@ import { shortened } from "../words.ts";
 import { ListNote } from "./list-end.tsx";
 import { useList } from "./use-list.ts";
 
-/** `outcome`: a sentence for the user. `to`: what the list shows next, if not the same as before. */
+/** Closes the editor. `outcome` is a message for the user. `to` is what the list shows next, if that changes. */
 type Close = (outcome?: string, to?: Partial<Place>) => void;
 
 interface KeyEditorProps {
@@ -27,7 +27,7 @@ interface KeyEditorProps {
 interface OpenKeyProps extends KeyEditorProps {
   readonly box: string;
   readonly read: KeyPreview;
-  /** The state of a new read of the key, until its answer comes. */
+  /** A status note that is shown while the key is being read again. */
   readonly reading: VNode | null;
 }
 
@@ -64,7 +64,7 @@ function OpenKey({ watcher, name, box, read, reading, reopen, close }: OpenKeyPr
   );
   const live = useList<KeyPreview>(watcher, { route: "key", parameters: { key: name } });
   const [seen] = live.items;
-  // The answer may come from a node that is behind the first one.
+  // Ignore an older version of the key, which may come from a lagging node.
   const newest = seen && seen.modifyIndex > modifyIndex ? seen : read;
   const { lock } = newest;
   const isDeleted = modifyIndex > 0 && live.isComplete && seen === undefined;
@@ -126,7 +126,7 @@ function OpenKey({ watcher, name, box, read, reading, reopen, close }: OpenKeyPr
   );
 }
 
-/** The other side of a conflict. */
+/** Shows the stored value that conflicts with the user's draft. */
 function StoredValue({
   stored: { value, bytes, modifyIndex },
   isReplaceable,
@@ -218,7 +218,10 @@ interface TextBoxProps {
   readonly children: ComponentChildren;
 }
 
-/** The page is drawn many times a second, and a text may have a megabyte. So the box is filled only once. */
+/**
+ * An uncontrolled text box. It is filled only once, because the page is redrawn many times a second, and a text may be a
+ * megabyte long.
+ */
 function TextBox({ id, editable, isReadOnly = false, isLine = false, children }: TextBoxProps): VNode {
   const box = useRef<HTMLInputElement & HTMLTextAreaElement>(null);
   useLayoutEffect(() => {
@@ -253,7 +256,7 @@ function TextBox({ id, editable, isReadOnly = false, isLine = false, children }:
 interface ChangeControls {
   readonly form: { current: HTMLFormElement | null };
   readonly note: string;
-  /** Runs one change at a time, and closes the editor if it succeeds. An error is only shown. */
+  /** Runs one change at a time, and closes the editor on success. If `change` is an Error, only displays it. */
   readonly send: (change: Error | (() => Promise<string | null>), ...closing: Parameters<Close>) => void;
   /** Drops the drafts, and closes the editor. */
   readonly leave: Close;

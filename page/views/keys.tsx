@@ -8,7 +8,7 @@ import { shortened } from "../words.ts";
 import { ListNote } from "./list-end.tsx";
 import { useList } from "./use-list.ts";
 
-/** The first few keys, beside the logs that have written them. They are edited in the tab Keys. */
+/** Shows the first few keys beside the logs. Editing happens in the Keys tab. */
 export function Keys({ watcher }: { readonly watcher: Watcher }): VNode {
   const [search, setSearch] = useState("");
   const list = useList<KeySearchItem>(watcher, { route: "keys", parameters: { search } });

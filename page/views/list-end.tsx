@@ -17,14 +17,14 @@ export function ListNote({
 }
 
 interface PagerProps {
-  /** What the buttons turn: `Next page`, `Next locks`. */
+  /** The noun in the buttons' labels, as in `Next page` or `Next locks`. */
   readonly noun: string;
   readonly after: string;
   readonly next: string | null;
   readonly onTurn: (after: string) => void;
 }
 
-/** A cursor leads only forwards, so the pager remembers the pages that it has left. */
+/** Paging buttons. The pager remembers earlier pages, because a cursor leads only forwards. */
 export function Pager({ noun, after, next, onTurn }: PagerProps): VNode | null {
   const previous = useRef(new Map<string, string>()).current;
   if (after === "" && next === null) return null;

@@ -5,13 +5,13 @@ import type { ShownNode, ShownState } from "../shown.ts";
 import { NodeBadge } from "./badge.tsx";
 import { termClass } from "./term-class.ts";
 
-/** As many as a node reports. */
+/** The number of log entries that a node reports. */
 const COLUMNS = 50;
 
 interface LogsProps {
   readonly nodes: readonly ShownNode[];
   readonly faultsOf?: ((position: number) => VNode) | undefined;
-  /** What stands out: a node `A`, an entry `A#2`, an index `#2`, or the leader's `indexes`. */
+  /** The elements to highlight: a node `A`, an entry `A#2`, an index `#2`, or the leader's `indexes`. */
   readonly marks?: ReadonlySet<string>;
   readonly onChoose?: (id: string) => void;
   /** 1: the logs have Raft's own entries and indexes. 0: commands alone, as in /status. */
@@ -24,7 +24,7 @@ interface LogsProps {
 
 const endOf = ({ logStart, log }: ShownState): number => logStart + log.length;
 
-/** One row for each node, in which entries of the same index stand above each other. */
+/** Shows each node's log in a row, with the entries aligned by index. */
 export function Logs({
   nodes,
   faultsOf,
@@ -37,7 +37,7 @@ export function Logs({
   const end = Math.max(0, ...nodes.map(({ state }) => (state === null ? 0 : endOf(state))));
   const box = useRef<HTMLDivElement>(null);
   const isAtEnd = useRef(true);
-  // It follows the newest entry, unless the user has scrolled back.
+  // Scroll to the newest entry, unless the user has scrolled back.
   useLayoutEffect(() => {
     if (isAtEnd.current) box.current?.scrollTo({ left: box.current.scrollWidth });
   }, [end, innerWidth]);
@@ -135,7 +135,7 @@ function Facts({
   );
 }
 
-/** `first`: the index of the first column. A log that ends before it shows its own newest entries. */
+/** Shows one log from the index `first`. A log that ends before that index shows its own newest entries instead. */
 function Log({
   state,
   progress,

@@ -7,7 +7,7 @@ import type { Watcher } from "../watcher.ts";
 import { clockTime } from "../words.ts";
 import { Headline } from "./headline.tsx";
 
-/** What the page says about the health of a living cluster, and in place of one that it cannot show. */
+/** Notices about a running cluster's health, and about a cluster that the page cannot show. */
 
 export function Margin({ situation }: { readonly situation: Situation }): VNode {
   const { voters, majority, working, margin } = situation;
@@ -62,7 +62,7 @@ export function TokenForm({
 }): VNode {
   const [token, setToken] = useState("");
   const box = useRef<HTMLInputElement>(null);
-  // A form that appears by itself must not take the keystrokes that were meant for an editor.
+  // Focus the box only if the user has opened the form. Otherwise it could capture keystrokes meant for an editor.
   useLayoutEffect(() => {
     if (!watcher.needsToken) box.current!.focus();
   }, []);

@@ -6,7 +6,10 @@ import type { LiveNode, SeenNode } from "../seen-node.ts";
 import { isLive, knownLag } from "../seen-node.ts";
 import { duration } from "../words.ts";
 
-/** `own`: what the node says, while it answers. `peer` and `leader`: what the leader says of it, and its whole report. */
+/**
+ * Computes a table cell. `own` is the node's report, or null while it does not respond. `peer` is the leader's view of the
+ * node, and `leader` is the leader's report.
+ */
 type Cell = (
   own: ObserveReply | null,
   peer: PeerStatus | undefined,
@@ -32,7 +35,7 @@ const COLUMNS: Readonly<Record<string, Cell>> = {
   Elections: (own) => own?.observed?.elections,
   Starts: (own) => own?.observed?.starts,
   Level: (own) => own?.raft.level,
-  // The three releases before 0.4 all call themselves 0.1.0.
+  // Releases 0.1 to 0.3 cannot be distinguished, because all have the version number 0.1.0.
   Release: (own) => own && (own.raft.version ?? "before 0.4"),
 };
 

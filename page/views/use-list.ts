@@ -3,9 +3,9 @@ import type { FoundList, ListQuery } from "../keys/follow-list.ts";
 import { followList, NOT_READ } from "../keys/follow-list.ts";
 import type { Watcher } from "../watcher.ts";
 
-/** The list of `query`, kept up to date. It never returns the items of an earlier query. null: nothing is asked. */
+/** Returns the list for `query`, kept up to date, and never the items of an earlier query. A null query requests nothing. */
 export function useList<Item>(watcher: Watcher, query: ListQuery | null): FoundList<Item> {
-  // A query that returns after another one gets a new id.
+  // Each change of the query gets a new id, even a change back to an earlier query.
   const id = useMemo(() => Symbol(), [JSON.stringify(query)]);
   const [found, setFound] = useState<{ readonly id: symbol; readonly list: FoundList<Item> } | null>(null);
   useEffect(

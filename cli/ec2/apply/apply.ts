@@ -7,7 +7,7 @@ import * as network from "./network.ts";
 import * as storage from "./storage.ts";
 import type { ApplyContext } from "./work.ts";
 
-/** An action that makes a resource may resolve with its id or address. */
+/** The function for each kind of step. A function that creates a resource may resolve with its id or address. */
 const ACTIONS: {
   readonly [Kind in DeployStep["kind"]]: (work: ApplyContext, step: StepOf<Kind>) => Promise<unknown>;
 } = {
@@ -50,8 +50,8 @@ const ACTIONS: {
 };
 
 /**
- * Executes one step, and resolves with the id or address that it has made, or "". May be repeated after a crash at
- * any point. Throws RaftLiteErrors of one line each.
+ * Executes one step, and resolves with the id or address that it created, or "". Safe to repeat after a crash at any point.
+ * Throws one-line RaftLiteErrors.
  */
 export async function applyStep(work: ApplyContext, step: DeployStep): Promise<string> {
   const action = ACTIONS[step.kind] as (work: ApplyContext, step: DeployStep) => Promise<unknown>;

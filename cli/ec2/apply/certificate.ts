@@ -9,7 +9,7 @@ import { FETCH_SECRET_LINE } from "../user-data.ts";
 import { changedMeanwhile, createEncrypted } from "./identity.ts";
 import type { ApplyContext } from "./work.ts";
 
-/** For scripts on the instance, and for tunnels. */
+/** The certificate also names these hosts, for scripts on the instance and for tunnels. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
 
 /**
@@ -19,7 +19,7 @@ const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
 export async function writeCertificate(work: ApplyContext): Promise<string> {
   const { account, found } = work;
   const ids = found.record?.nodes.map(({ id }) => id) ?? [];
-  // Another run at the same time may have given the nodes other addresses, or started them.
+  // Read the state again, because a concurrent run may have started the nodes or changed their addresses.
   const [addresses, instances] = await Promise.all([findAddresses(account), findInstances(account)]);
   const now = { ...found, instances };
   const outdated = ids.filter((id) => instanceOf(now, id)?.state === "running" && !isCertified(now, id));
@@ -29,11 +29,11 @@ export async function writeCertificate(work: ApplyContext): Promise<string> {
     .map(({ address }) => address);
   const hosts = [...new Set([...LOCAL_HOSTS, ...ids.flatMap((id) => hostsOfNode(found, id)), ...allocated])];
   const { key, cert } = await work.issuer.issueCertificate(ca, hosts, APPLE_MAX_DAYS);
-  // bundle/fetch-secret takes the last certificate for the CA's.
+  // The order matters: bundle/fetch-secret treats the last certificate as the CA's.
   const parameter = { Name: account.names.certificate, Value: key + cert + ca.cert };
   const overwrite = (Value: string) =>
     account.ssm.putParameter({ ...parameter, Value, Type: "SecureString", Overwrite: true });
-  // The mark stays if this run is interrupted, and makes the next one begin again.
+  // If this run is interrupted, the NOT_FETCHED marker remains, and makes the next run repeat this step.
   const first = (outdated.length > 0 ? NOT_FETCHED : "") + parameter.Value;
   if (!(await createEncrypted(account, parameter.Name, first))) await overwrite(first);
   found.tls = { ca: ca.cert, hosts };

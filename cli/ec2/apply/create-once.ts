@@ -9,20 +9,20 @@ export const SEEN_WITHIN_MS = 60_000;
 const TOKENS = 4;
 
 export interface Creation<T> {
-  /** The resource in words, for an error's message. */
+  /** A description of the resource, for error messages. */
   readonly what: string;
-  /** Parts of the token. */
+  /** The strings from which the idempotency token is derived. */
   readonly words: readonly string[];
-  /** Resolves with the id of the resource, whether this call made it or an earlier one with this token. */
+  /** Creates the resource, and resolves with its id. For a token that was used before, that is the earlier resource's id. */
   readonly create: (token: string) => Promise<string | undefined>;
   /** Resolves with undefined while the resource is not there. */
   readonly find: (id: string) => Promise<T | undefined>;
 }
 
 /**
- * Makes a resource with a token that is the same in every run, so that a run which died after its request does not make
- * it twice. AWS answers a known token with the first resource made for it, even when that one was deleted since. So a
- * resource that does not appear in time is made with the next token.
+ * Creates a resource with an idempotency token that is the same in every run, so that a rerun after a crash creates no
+ * duplicate. For a known token AWS returns the original resource, even if it has been deleted. So if the resource does not
+ * appear in time, the next token is tried.
  */
 export async function createOnce<T>(work: ApplyContext, creation: Creation<T>): Promise<T> {
   const { account } = work;

@@ -2,7 +2,10 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import type { StepOf } from "../steps.ts";
 import type { ApplyContext } from "./work.ts";
 
-/** A resource may stay in use for moments after its user has ended. EC2 has two answers for an interface in use. */
+/**
+ * Errors for a resource that briefly stays in use after its user is gone. EC2 has two different errors for an interface in
+ * use.
+ */
 const IN_USE = {
   notYet:
     /^(DependencyViolation|InvalidNetworkInterface\.InUse|VolumeInUse|IncorrectState)$|^InvalidParameterValue: .*\bin use\b/,

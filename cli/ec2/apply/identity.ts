@@ -28,7 +28,7 @@ export async function writeRecord(
   const { account } = work;
   if (!isNew) await requireUnchanged(work);
   const parameter = { Name: account.names.record, Value: JSON.stringify(record), Type: "String" as const };
-  // AWS takes tags only with a new parameter.
+  // AWS accepts tags only when a parameter is created.
   const input = isNew ? { ...parameter, Tags: tags(account) } : { ...parameter, Overwrite: true };
   const written = await account.ask(/^ParameterAlreadyExists$/, () => account.ssm.putParameter(input));
   if (written === undefined) throw changedMeanwhile(account);
@@ -36,8 +36,8 @@ export async function writeRecord(
 }
 
 /**
- * AWS cannot make a write conditional. A change in the moment between this check and the write is lost, but not one in
- * the minutes between a plan and its steps.
+ * Throws if another run has changed the record since the plan was made. AWS has no conditional write here, so a change in
+ * the short time between this check and the write is still lost.
  */
 async function requireUnchanged({ account, found }: ApplyContext): Promise<void> {
   const record = await findRecord(account).catch(() => null);
@@ -57,7 +57,7 @@ export async function createSecret({ account }: ApplyContext): Promise<void> {
   await createEncrypted(account, account.names.secret, randomBytes(SECRET_BYTES).toString("hex"));
 }
 
-/** Makes an encrypted SSM parameter. False where it exists. */
+/** Creates an encrypted SSM parameter. Returns false if it already exists. */
 export async function createEncrypted(account: Account, Name: string, Value: string): Promise<boolean> {
   const put = () => account.ssm.putParameter({ Name, Value, Type: "SecureString", Tags: tags(account) });
   return (await account.ask(/^ParameterAlreadyExists$/, put)) !== undefined;
@@ -65,7 +65,7 @@ export async function createEncrypted(account: Account, Name: string, Value: str
 
 export async function createBucket({ account }: ApplyContext): Promise<void> {
   const Bucket = account.names.bucket;
-  // S3 wants a location for every region but the first.
+  // S3 requires a location constraint in every region except us-east-1.
   const location =
     account.region === "us-east-1"
       ? {}
@@ -152,7 +152,7 @@ export async function addRoleToProfile({ account }: ApplyContext): Promise<void>
     try {
       await account.iam.addRoleToInstanceProfile({ InstanceProfileName: profile, RoleName: role });
     } catch (error) {
-      // A profile holds one role. A full profile is no error if it holds this role.
+      // An instance profile holds only one role. LimitExceeded is not an error if the profile already holds this role.
       const isFull = /^LimitExceeded/.test(awsCode(error));
       const held = isFull ? (await readProfile(account))?.Roles : [];
       if (!held?.some(({ RoleName }) => RoleName === role)) throw error;

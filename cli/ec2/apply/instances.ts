@@ -18,7 +18,7 @@ import type { ApplyContext } from "./work.ts";
 import { changed, tagged } from "./work.ts";
 
 const STATE_WITHIN_MS = 300_000;
-/** How often a launch is tried whose instance ended right after its start, or long ago. */
+/** The maximum number of launch attempts. An attempt fails if its instance terminates at once, or was terminated long ago. */
 const LAUNCHES = 3;
 
 /** One attempt to give a node an instance on its own interface. */
@@ -46,7 +46,10 @@ export async function runInstance(work: ApplyContext, { node }: StepOf<"run-inst
   );
 }
 
-/** Null where the instance made with this generation's token is gone. An earlier run that died may have made it. */
+/**
+ * Launches an instance with this generation's token. Returns null if the token's instance, perhaps from an earlier crashed
+ * run, is gone.
+ */
 async function launchOnce(work: ApplyContext, launch: Launch): Promise<FoundInstance | null> {
   const { account } = work;
   const { record, own, node } = launch;
@@ -62,7 +65,7 @@ async function launchOnce(work: ApplyContext, launch: Launch): Promise<FoundInst
   } catch (error) {
     const code = awsCode(error);
     if (code !== "IdempotentParameterMismatch" && code !== "InvalidNetworkInterface.InUse") throw error;
-    // A run that died had started the instance already, perhaps with other parameters, and AWS did not show it yet.
+    // A crashed run has already launched the instance, perhaps with other parameters. Wait until AWS lists it.
     const find = async (): Promise<FoundInstance | undefined> =>
       (await findInstances(account)).find((one) => one.node === node && one.state !== "shutting-down");
     const seen = await poll(account.pace, find, { withinMs: SEEN_WITHIN_MS });
@@ -72,8 +75,8 @@ async function launchOnce(work: ApplyContext, launch: Launch): Promise<FoundInst
 }
 
 /**
- * EC2 may not know a new interface yet, or a new profile, which it learns of from IAM. Also, an interface may
- * stay in use for moments after its instance has ended.
+ * Launch errors to retry. A new interface or IAM profile may not be visible to EC2 yet, and an interface may briefly stay in
+ * use after its instance has terminated.
  */
 const TOO_EARLY =
   /^(InvalidNetworkInterfaceID|InvalidGroup)\.NotFound$|^InvalidNetworkInterface\.InUse$|^InvalidIamInstanceProfile|^InvalidParameterValue: .*instance ?profile/i;
@@ -120,7 +123,7 @@ async function launchInput(
     ],
     MetadataOptions: { HttpEndpoint: "enabled", HttpTokens: "required", HttpPutResponseHopLimit: 1 },
     UserData: Buffer.from(text).toString("base64"),
-    // The root volume does not get the node's id: that marks volumes with data.
+    // The root volume is not tagged with the node's id, because that tag identifies data volumes.
     TagSpecifications: [tagged("instance", account, node, marks), tagged("volume", account)],
   };
 }
@@ -153,7 +156,7 @@ async function waitUntilGone(work: ApplyContext, ids: readonly string[]): Promis
   work.found = withoutInstances(work.found, ids);
 }
 
-/** An instance that AWS no longer knows counts as terminated. */
+/** Waits until an instance is in one of `states`. An instance that AWS no longer lists counts as terminated. */
 export async function waitForInstance(
   account: Account,
   id: string,

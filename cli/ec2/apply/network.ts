@@ -30,7 +30,7 @@ export async function createGroup(work: ApplyContext, { vpcId }: StepOf<"create-
   return work.found.group.id;
 }
 
-/** The group with the cluster's name, once AWS shows its tags. A new group is first shown without them. */
+/** Finds the cluster's security group by name, and waits for its tags. AWS first lists a new group without tags. */
 async function existingGroup({ account }: ApplyContext, vpcId: string): Promise<FoundGroup> {
   const { group } = account.names;
   const Filters = [
@@ -86,8 +86,8 @@ export async function createInterface(
 ): Promise<string> {
   const made = await makeInterface(work, node).catch(async (refused: unknown) => {
     if (awsCode(refused) !== "InvalidIPAddress.InUse") throw refused;
-    // The recorded address is in use. Most likely the node's own interface has it, made by a run that died a moment ago,
-    // and AWS does not show it yet. If another interface has it, the refusal stands.
+    // The recorded address is in use, most likely by the node's own interface, which a crashed run has just created and AWS
+    // does not list yet. If that interface does not appear, rethrow the error.
     const { privateAddress } = placedNode(work.found, node);
     const isWanted = (one: FoundInterface) => one.node === node && one.privateAddress === privateAddress;
     const find = async () => (await findInterfaces(work.account)).find(isWanted);
@@ -125,13 +125,13 @@ async function makeInterface(work: ApplyContext, node: NodeName): Promise<FoundI
       const found = await account.ask(/^InvalidNetworkInterfaceID\.NotFound$/, () =>
         account.ec2.describeNetworkInterfaces({ NetworkInterfaceIds: [id] }),
       );
-      // Its tags may not be shown yet.
+      // Set `node` here, because the new interface's tags may not be visible yet.
       return found?.NetworkInterfaces?.map((one) => ({ ...readInterface(one), node }))[0];
     },
   });
 }
 
-/** Writes the interface's address into the record, from which a new interface of the node would take it. */
+/** Stores the interface's private address in the record, so that a later interface of the node gets the same address. */
 export async function recordAddress(work: ApplyContext, { node }: StepOf<"record-address">): Promise<void> {
   // Read again, because another run may be recording the addresses of other nodes.
   const record = (await findRecord(work.account)) ?? work.found.record;
@@ -174,7 +174,7 @@ export async function associateAddress(
   );
 }
 
-/** Disassociates the address first: EC2 releases no associated one, even where no instance uses the interface. */
+/** Disassociates and releases an Elastic IP. EC2 cannot release an associated address, even if no instance uses the interface. */
 export async function releaseAddress(
   work: ApplyContext,
   { allocationId }: StepOf<"release-address">,

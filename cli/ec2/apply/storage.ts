@@ -40,7 +40,7 @@ export async function createVolume(work: ApplyContext, { node }: StepOf<"create-
         account.ec2.describeVolumes({ VolumeIds: [id] }),
       );
       const living = found?.Volumes?.find((one) => !isDeleted(one));
-      // Its tags may not be shown yet.
+      // Set `node` here, because the new volume's tags may not be visible yet.
       return living && { ...readVolume(living), node };
     },
   });
@@ -48,7 +48,7 @@ export async function createVolume(work: ApplyContext, { node }: StepOf<"create-
   return made.id;
 }
 
-/** The node that the volume belonged to was replaced, so no later cluster is to take the volume up again. */
+/** Tags the volume of a replaced node, so that no later cluster reuses it. */
 export async function retireVolume(
   work: ApplyContext,
   { node, volumeId }: StepOf<"retire-volume">,
@@ -57,7 +57,7 @@ export async function retireVolume(
   work.found.volumes = changed(work.found.volumes, volumeId, { node: null });
 }
 
-/** Waits until the instance can take a volume and the volume is free. */
+/** Attaches the node's data volume, once the instance is ready and the volume is free. */
 export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-volume">): Promise<void> {
   const { account } = work;
   const volume = volumeOf(work.found, node);
@@ -77,7 +77,7 @@ export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-
     const own = Volumes[0]?.Attachments?.find(({ InstanceId }) => InstanceId === instance.id);
     if (own !== undefined) return own.State === "attached";
     if (Volumes[0]?.State === "available") {
-      // The instance may have ended meanwhile, and is named as the cause then.
+      // Check the instance again, so that the error names it if it has terminated meanwhile.
       if (++attempts > 1) await untilReady();
       await account.ask(
         // Another run was faster, or the volume or the instance is not ready after all. The next poll shows which.

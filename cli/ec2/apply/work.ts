@@ -12,17 +12,17 @@ export interface ApplyContext {
   readonly account: Account;
   /** Steps add the record, addresses and ids that later steps need. */
   found: { -readonly [Part in keyof FoundResources]: FoundResources[Part] };
-  /** Called only where a bundle must be uploaded. */
+  /** Called only if a bundle must be uploaded. */
   readonly loadBundle: () => Promise<Bundle>;
   readonly issuer: Issuer;
 }
 
-/** The resources, with a change to the one of this id. */
+/** Returns a copy of the list, with `change` applied to the resource with this id. */
 export function changed<T extends { id: string }>(all: readonly T[], id: string, change: Partial<T>): T[] {
   return all.map((one) => (one.id === id ? { ...one, ...change } : one));
 }
 
-/** The tags of a resource: the cluster's, the node's where it belongs to one, and a name for AWS's console. */
+/** Returns a resource's tags: its cluster, its node if it has one, and a name for the AWS console. */
 export function tags(account: Account, node?: NodeName, more: Readonly<Record<string, string>> = {}): Tag[] {
   return Object.entries({
     [CLUSTER_TAG]: account.cluster,
@@ -32,7 +32,7 @@ export function tags(account: Account, node?: NodeName, more: Readonly<Record<st
   }).map(([Key, Value]) => ({ Key, Value }));
 }
 
-/** The same for EC2, which takes them with the kind of resource. */
+/** Returns `tags` as a TagSpecification for EC2. */
 export function tagged(ResourceType: ResourceType, ...of: Parameters<typeof tags>): TagSpecification {
   return { ResourceType, Tags: tags(...of) };
 }

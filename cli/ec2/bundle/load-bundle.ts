@@ -24,10 +24,10 @@ async function load(): Promise<Bundle> {
   return { bytes, sha256, version: RELEASE };
 }
 
-/** scripts/build.ts writes it, below dist/. */
+/** The prebuilt bundle, which scripts/build.ts writes below dist/. */
 const PREBUILT = packageFile("ec2-node/aws/bundle/raft-lite.tar.gz");
 
-/** The script is imported by a computed name, because the package does not contain it. */
+/** Builds the bundle from the sources. The import path is computed, because the package does not contain the build script. */
 async function build(): Promise<Uint8Array> {
   const script = pathToFileURL(packageFile("scripts/build-bundle.ts"));
   const { buildBundle } = (await import(script.href)) as { buildBundle: () => Promise<Uint8Array> };

@@ -22,15 +22,16 @@ await runProgram([
 ]);
 
 /**
- * The instance that this process is the service of; undefined without the variables of its user data. The request to
- * replace the node's earlier self is a file, which is deleted once the node is a voter. So a later loss is refused again.
+ * Describes the EC2 instance that runs this process, or returns undefined if the user data's variables are not set. A marker
+ * file allows the node to replace the earlier member with its id. The file is deleted once the node is a voter, so the node
+ * is rejected again after a later loss of data.
  */
 function thisInstance(environment: NodeJS.ProcessEnv): ManagedMachine | undefined {
   const { RAFT_CLUSTER: cluster, RAFT_ID: id, AWS_REGION: region } = environment;
   if (!cluster || !id || !region) return undefined;
   return {
     keepsId: existsSync(KEEP_ID_FILE),
-    // It is typed on the operator's machine, where the command is installed.
+    // The operator runs this line on their own machine, where `raft-lite` is installed.
     keepIdLine: ec2Line(`replace ${id} --keep-id`, cluster, region, "raft-lite"),
     onMember() {
       if (!existsSync(KEEP_ID_FILE)) return;

@@ -11,7 +11,7 @@ import type { RequestedCluster } from "../wanted.ts";
 
 export interface DoctorOptions extends CommonOptions {
   readonly requested: RequestedCluster;
-  /** Print the operator's policy alone. */
+  /** Print only the operator's IAM policy. */
   readonly policy?: boolean;
 }
 

@@ -16,7 +16,10 @@ export interface LogsOptions extends CommonOptions {
   readonly lines: number;
 }
 
-/** The node, and its installation: by cloud-init, or by a unit of its own after a restart in the middle of it. */
+/**
+ * The systemd units whose logs are shown: the node, its installation by cloud-init, and the unit that resumes the
+ * installation after a reboot.
+ */
 const UNITS = "-u raft-lite.service -u raft-lite-boot.service -u cloud-final.service";
 const READ_WITHIN_SECONDS = 30;
 const ASK_AGAIN_MS = 3_000;

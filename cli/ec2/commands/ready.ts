@@ -13,7 +13,7 @@ import { instanceOf, interfaceOf } from "../plan.ts";
 const CONSOLE_LINES = 25;
 const ASK_EVERY_MS = 2_000;
 
-/** The nodes as they stand in the document. `nodeLines` shows the same values in the same order. */
+/** Describes the nodes for the JSON output. `nodeLines` shows the same values in the same order. */
 export function describeNodes(cluster: DeployedCluster): Record<string, string | null>[] {
   return cluster.record.nodes.map(({ id, zone }) => ({
     id,
@@ -30,9 +30,8 @@ export function nodeLines(cluster: DeployedCluster): string[] {
 }
 
 /**
- * Waits until a leader is known and the nodes of `ids` have caught up and are members. Resolves with true, or with null
- * at once where `waitSeconds` is 0. After that time it shows the end of the console of the first node that is missing,
- * and throws `not-ready`.
+ * Waits until there is a leader, and the nodes in `ids` are members and have caught up. Resolves with true, or at once with
+ * null if `waitSeconds` is 0. On timeout, prints the last console output of the first missing node, and throws `not-ready`.
  */
 export async function awaitHealth(
   context: DeployContext,
@@ -72,7 +71,7 @@ async function consoleTail(account: Account, InstanceId: string): Promise<string
   const read = (Latest: boolean) =>
     account.ask(/^UnsupportedOperation$/, () => account.ec2.getConsoleOutput({ InstanceId, Latest }));
   try {
-    // Only instances on Nitro show the console as it is now. Others show it as it was some time after their start.
+    // Only Nitro instances provide the latest console output. Other instances provide a copy from shortly after their start.
     const output = (await read(true)) ?? (await read(false));
     const text = Buffer.from(output?.Output ?? "", "base64").toString("utf8");
     const lines = text.split(/\r?\n/).filter((line) => line.trim() !== "");

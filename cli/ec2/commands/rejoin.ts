@@ -22,8 +22,8 @@ const HEARD_WITHIN_MS = 2_000;
 type Asked = Extract<Rejoin, { stage: "asked" }>;
 
 /**
- * `raft-lite ec2 replace NODE --keep-id`: the node comes back with its id, its addresses and an empty volume. The record
- * holds the stage (model.ts, `Rejoin`), so that the same line goes on after an interruption.
+ * `raft-lite ec2 replace NODE --keep-id`: the node rejoins with its id, its addresses and an empty volume. The record stores
+ * the progress (`Rejoin` in model.ts), so that rerunning the command resumes after an interruption.
  */
 export async function rejoin(
   context: DeployContext,
@@ -120,13 +120,13 @@ function statusOf({ nodes }: ClusterHealth, node: NodeName) {
   return nodes.find(({ id }) => id === node)?.status ?? null;
 }
 
-/** The node has a cluster's log, and nothing keeps it from serving. It may be behind. */
+/** Whether the node has a cluster's log and reports no problem. It may still be lagging. */
 function takesPart(health: ClusterHealth, node: NodeName): boolean {
   const status = statusOf(health, node);
   return status?.clusterId !== undefined && status.problem === null;
 }
 
-/** Throws the reason why the cluster would not take the node back, or why that looks like a mistake. */
+/** Throws if the cluster would not accept the node again, or if the request looks like a mistake. */
 async function requirePossible(
   context: DeployContext,
   found: DeployedCluster,
@@ -166,7 +166,7 @@ async function requirePossible(
   );
 }
 
-/** Removing the earlier member needs a majority of the others. No flag overrides that. */
+/** Throws unless the other nodes form a majority, which is needed to remove the old member. No flag overrides this check. */
 function requireMajority(context: DeployContext, health: ClusterHealth, node: NodeName): void {
   const ill = othersBehind(health, node);
   if ((health.nodes.length - 1 - ill.length) * 2 > health.nodes.length && health.view.quorum) return;
@@ -179,7 +179,7 @@ function requireMajority(context: DeployContext, health: ClusterHealth, node: No
   );
 }
 
-/** All volumes with the node's id are retired, because a copy from a snapshot may have that id too. */
+/** Creates a rejoin request. It retires all volumes with the node's id, because a copy from a snapshot may have that id too. */
 function newRequest(found: DeployedCluster, node: NodeName): Asked {
   return {
     count: (rejoinOf(found, node)?.count ?? 0) + 1,
@@ -194,7 +194,10 @@ function withoutOld(found: FoundResources, { oldInstance, oldVolumes }: Asked): 
   return withoutInstances({ ...found, volumes }, [oldInstance ?? ""]);
 }
 
-/** The request is in the record before anything is ended, so that no later run takes a new resource for an old one. */
+/**
+ * Plans the rejoin. The request is recorded before anything is terminated, so that no later run mistakes a new resource for
+ * an old one.
+ */
 function plan(
   context: DeployContext,
   record: ClusterRecord,

@@ -11,7 +11,7 @@ import type { DeployStep } from "../steps.ts";
 
 export interface ReplaceOptions extends CommonOptions {
   readonly node: string;
-  /** The node's data is damaged: a new node takes its place, as where the volume is gone. */
+  /** The node's data is damaged: replace it with a new node, as if the volume were gone. */
   readonly newNode?: boolean;
   /** The node's data is lost or damaged: it comes back with its id, its addresses and an empty volume. */
   readonly keepId?: boolean;
@@ -19,7 +19,7 @@ export interface ReplaceOptions extends CommonOptions {
   readonly yes?: boolean;
   /** Replaces the node even if the others have no majority without it. With `keepId`: even if the node is healthy. */
   readonly force?: boolean;
-  /** Seconds. Default: the usual time, or 0 where no node answered before the replacement either. */
+  /** Seconds to wait for the node. Defaults to USUAL_WAIT_SECONDS, or to 0 if no node responded before the replacement. */
   readonly wait?: number | undefined;
 }
 
@@ -70,7 +70,7 @@ export async function withInstanceType(
   return { ...record, instanceType };
 }
 
-/** Two replacements at once, perhaps by two users, could leave no majority. */
+/** Throws if another node is being replaced. Two concurrent replacements, perhaps by two users, could lose the majority. */
 export function refuseSecondReplacement(
   context: DeployContext,
   node: NodeName,

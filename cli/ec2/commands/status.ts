@@ -21,7 +21,7 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
     for (const line of textTable([HEADING, ...rows.map(cellsOf)])) context.say(line);
     for (const { id, reason, status } of nodes) {
       if (reason !== "") context.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
-      // Which of several volumes is the node's may be unclear. That must not fail this command.
+      // Skip the check for lost data if the node has several volumes, because that ambiguity must not fail `status`.
       const hasSeveral = cluster.volumes.filter(({ node }) => node === id).length > 1;
       const advice =
         !hasSeveral && hasLostData(id, cluster)
@@ -44,7 +44,7 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
 
 type StatusRow = Readonly<Record<string, string | number | null>>;
 
-/** A node as it stands in the document. The table has the same values in the same order. */
+/** Describes a node for the JSON output. The table has the same values in the same order. */
 function describe(node: NodeHealth, cluster: DeployedCluster, now: number): StatusRow {
   const { record } = cluster;
   const instance = instanceOf(cluster, node.id);
@@ -83,7 +83,7 @@ function cellsOf(row: StatusRow): string[] {
   });
 }
 
-/** `3d 4h`, `5h 12m`, `40m`, `12s`. */
+/** Formats a duration as `3d 4h`, `5h 12m`, `40m` or `12s`. */
 function durationText(seconds: number): string {
   const minutes = Math.floor(seconds / 60);
   const hours = Math.floor(minutes / 60);

@@ -24,14 +24,14 @@ export interface UpOptions extends CommonOptions {
   readonly clientCidr?: string | undefined;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
-  /** Seconds. */
+  /** Seconds to wait until the cluster is ready. */
   readonly wait: number;
 }
 
-/** How many plans are made when other runs change the cluster in the meantime. */
+/** The maximum number of attempts to plan, when concurrent runs change the cluster. */
 const PLANS = 3;
 
-/** `raft-lite ec2 up`: makes what is missing of a cluster, and waits until the cluster can be used. */
+/** `raft-lite ec2 up`: creates the cluster's missing resources, and waits until the cluster is ready. */
 export function up(options: UpOptions, tools: Tools): Promise<number> {
   // Checked before the first request to AWS.
   const given = givenCidrs(options.clientCidr);
@@ -67,7 +67,7 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
       found,
     );
   const first = planFor(decided);
-  // The user data of an instance says whether its node joins.
+  // Before a launch, check whether the cluster is founded, because an instance's user data says whether its node joins.
   const launches = first.steps.some(({ kind }) => kind === "run-instance");
   const record =
     found.record !== null && launches ? await markFounded(context, { ...found, record: decided }) : decided;
@@ -99,7 +99,7 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   return finish(context, options, plan, await discover(account));
 }
 
-/** Nodes that join come one after the other: each is a member before the next one starts. */
+/** Executes the plan. Joining nodes start one at a time: each must be a member before the next one starts. */
 async function executePlan(
   context: DeployContext,
   { steps }: DeployPlan,
@@ -134,7 +134,7 @@ async function decideRecord(
   if (requested.nodes !== undefined && requested.nodes > record.nodes.length) {
     return withMoreNodes(context, { ...found, record }, requested.nodes);
   }
-  // An earlier run died before it uploaded its bundle. No instance runs that one, so this one takes its place.
+  // If an earlier run crashed before it uploaded its bundle, no instance runs that bundle. Use the local bundle instead.
   const isLost = !found.bucket?.bundles.includes(record.bundle.sha256) && found.instances.length === 0;
   return isLost ? { ...record, bundle } : record;
 }

@@ -20,16 +20,16 @@ import { awaitHealth } from "./ready.ts";
 export interface UpdateOptions extends CommonOptions {
   readonly rollback?: boolean;
   readonly yes?: boolean;
-  /** Seconds, for each node. */
+  /** Seconds to wait for each node. */
   readonly wait: number;
 }
 
 /** Long enough to install Node from the distribution too. */
 const INSTALL_WITHIN_SECONDS = 300;
-/** With `--wait 0` the node updated before may still be starting. */
+/** How long to wait for the other nodes. With `--wait 0`, the previously updated node may still be starting. */
 const OTHERS_WITHIN_MS = 30_000;
 
-/** `raft-lite ec2 update`: gives the nodes this version one after the other, the leader last. Stops at a failure. */
+/** `raft-lite ec2 update`: installs this version on one node at a time, the leader last. Stops at the first failure. */
 export function update(options: UpdateOptions, tools: Tools): Promise<number> {
   return DeployContext.run(options, tools, async (context) => {
     const found = await context.existing();
@@ -78,7 +78,10 @@ async function updated(context: DeployContext, cluster: DeployedCluster): Promis
   return { ...record, bundle: { sha256, version }, previousBundle, isRolledBack: false };
 }
 
-/** The bundle for a rollback: the one that most nodes run, and not one whose update stopped at the first node. */
+/**
+ * Chooses the bundle for a later rollback: the one that most nodes run. So an update that stopped at the first node is not
+ * chosen.
+ */
 function bundleBefore(cluster: DeployedCluster, next: string): BundleName {
   const { nodes, bundle, previousBundle } = cluster.record;
   if (previousBundle === null || previousBundle.sha256 === next) return bundle;
@@ -108,7 +111,10 @@ function preparation({ record, bucket }: DeployedCluster, wanted: ClusterRecord)
   return steps;
 }
 
-/** Nodes that are down come first: stopping them costs nothing, and the new version may be what repairs them. */
+/**
+ * Sorts nodes for an update, the leader last. Nodes that are down come first: stopping them costs nothing, and the new
+ * version may repair them.
+ */
 function leaderLast(nodes: readonly NodeName[], { nodes: health, view }: ClusterHealth): NodeName[] {
   const rank = (id: NodeName): number => {
     if (id === view.leader?.node) return 2;

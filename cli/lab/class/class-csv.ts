@@ -3,7 +3,7 @@ import type { ClassRow } from "./class-result.ts";
 const HEAD = ["submission", "verdict", "faults", "codes", "report"];
 
 const FORMULA = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]|^#[A-Z]+[!?]$/;
-/** A spreadsheet shows these numbers, such as students' ids, as they are written. */
+/** Numbers that a spreadsheet displays unchanged, such as student ids. */
 const WHOLE_NUMBER = /^(0|[1-9]\d{0,10})$/;
 const MONTH =
   "jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t|tember)?|oct(ober)?|nov(ember)?|dec(ember)?";
@@ -17,12 +17,15 @@ export function classCsv(rows: readonly ClassRow[]): string {
   return table(rows, ",");
 }
 
-/** Excel reads `classCsv` in the system's code page, and in many countries splits at semicolons. This form depends on neither. */
+/**
+ * Returns the table for Excel: tab-separated UTF-16. Excel reads `classCsv` in the system's code page, and in many countries
+ * splits it at semicolons.
+ */
 export function excelCsv(rows: readonly ClassRow[]): Buffer {
   return Buffer.from(`\ufeff${table(rows, "\t")}`, "utf16le");
 }
 
-/** It has no times and no evidence, so that two runs with the same verdicts give the same file. */
+/** Formats the table. It omits times and evidence, so that two runs with the same verdicts produce the same file. */
 function table(rows: readonly ClassRow[], separator: string): string {
   const lines = rows.map(({ submission, verdict, faults, codes, report }) => [
     asText(submission),
@@ -34,7 +37,7 @@ function table(rows: readonly ClassRow[], separator: string): string {
   return [HEAD, ...lines].map((cells) => `${cells.map(field).join(separator)}\r\n`).join("");
 }
 
-/** Quotes do not keep a spreadsheet from computing or converting a cell. An apostrophe before it does. */
+/** Prefixes an apostrophe if a spreadsheet would evaluate or convert the cell. Quotes do not prevent that. */
 function asText(name: string): string {
   return FORMULA.test(name) || (NUMBER_OR_DATE.test(name) && !WHOLE_NUMBER.test(name)) ? `'${name}` : name;
 }

@@ -13,7 +13,7 @@ export const OVERVIEW_FILE = "index.html";
 export const REPORT_LIST = ".raft-lite-reports";
 const REPORT_FILES = ["report.html", "report.md", "result.json"];
 
-/** What a class writes below `--out`. */
+/** The files that `lab --each` writes below `--out`. */
 export class ClassFiles {
   readonly #out: string;
 
@@ -38,17 +38,20 @@ export class ClassFiles {
     }
   }
 
-  /** Keeps what is judged so far. */
+  /** Saves the results so far. */
   update(result: ClassResult): void {
     try {
       this.#writeOverview(result);
       this.#writeCsv(CSV_FILE, result);
     } catch {
-      // A spreadsheet may hold the file for now. `finish` reports what remains.
+      // A spreadsheet may have locked the file. `finish` reports the error if it persists.
     }
   }
 
-  /** If a spreadsheet holds the table, it gets another name, which the error tells. */
+  /**
+   * Writes the final results. If a spreadsheet has locked the table, writes it under another name, and throws an error with
+   * that name.
+   */
   finish(result: ClassResult): void {
     const spare = `class-${result.date.replace(/\D/g, "").slice(0, 14)}.csv`;
     try {
@@ -64,7 +67,7 @@ export class ClassFiles {
     }
   }
 
-  /** Adds to a submission's folder what its lab does not write. Returns the row with the report that it has then. */
+  /** Writes a submission's result.json, or a fallback report if its lab had no result. Returns the row with the report's path. */
   addReport(folder: string, row: ClassRow, result: LabResult | null): ClassRow {
     const directory = join(this.#out, folder);
     try {
@@ -77,7 +80,7 @@ export class ClassFiles {
       }
       return { ...row, report: `${folder}/report.html` };
     } catch {
-      // The table still has the verdict and its reason.
+      // Ignore the error: the table still has the verdict and its reason.
       return row;
     }
   }
@@ -96,7 +99,7 @@ export class ClassFiles {
     try {
       rmdirSync(directory);
     } catch {
-      // It has files of the teacher's, or does not exist.
+      // The folder contains the teacher's own files, or does not exist.
     }
   }
 

@@ -5,7 +5,7 @@ import type { ClassResult, ClassRow } from "./class-result.ts";
 
 const MARKS: Record<ClassRow["verdict"], string> = { passed: "✓", failed: "✗", "not judged": "?" };
 
-/** Nothing depends on a background or a colour, which printers drop. */
+/** The style does not rely on backgrounds or colours, which printers drop. */
 const STYLE = `
 body { max-width: 1080px; margin: 32px auto; padding: 0 16px; background: #fff; color: #14232b; font: 16px/1.5 system-ui, sans-serif; }
 h2 { margin: 36px 0 0; padding-top: 12px; border-top: 2px solid; break-after: avoid; }

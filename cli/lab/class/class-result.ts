@@ -2,21 +2,21 @@ import type { LabResult } from "../report/result.ts";
 import type { RuleName } from "../rules.ts";
 
 export interface Submission {
-  /** The name of its folder. */
+  /** The name of the submission's folder. */
   readonly name: string;
   /** Absolute, so that the template may change the directory. */
   readonly path: string;
-  /** Below `--out`: its name, unless that is taken. */
+  /** The report's folder below `--out`. It has the submission's name, unless that name is taken. */
   readonly reportFolder: string;
-  /** Why it cannot be run. */
+  /** Why the submission cannot be run, or null. */
   readonly obstacle: string | null;
 }
 
 /** The result of a class as plain data, which `--each --json` prints. */
 export interface ClassResult {
-  /** false: the run goes on, or was interrupted. */
+  /** false if the run is still in progress, or was interrupted. */
   readonly complete: boolean;
-  /** The template. */
+  /** The `--cmd` template. */
   readonly program: string;
   /** The flags that each lab got. */
   readonly flags: readonly string[];
@@ -35,7 +35,7 @@ export interface ClassRow {
   /** The codes of its faults, without duplicates, in alphabetical order. */
   readonly codes: readonly RuleName[];
   readonly summary: string;
-  /** Relative to `--out`, with a forward slash. null: it has none. */
+  /** The report's path relative to `--out`, with a forward slash, or null if there is no report. */
   readonly report: string | null;
 }
 

@@ -13,9 +13,9 @@ import type { LabResult } from "../report/result.ts";
 import { shortened } from "../words.ts";
 
 export interface LabChildOptions {
-  /** The words after `lab --json`. */
+  /** The arguments after `lab --json`. */
   readonly flags: readonly string[];
-  /** false: it runs in an empty directory of its own. */
+  /** Whether the lab runs in the current directory. Otherwise it gets an empty directory. */
   readonly sharesDirectory: boolean;
   readonly limitMs: number;
   readonly signal: AbortSignal;
@@ -77,7 +77,7 @@ async function runIn(
     const outcome = `The lab was stopped, because it had no result after ${Math.round(limitMs / 1000)} s.`;
     return { outcome, mayComeFromLoad: true };
   }
-  // On Windows a process that the lab left behind may keep the pipes open.
+  // Limit the wait for the output: on Windows, a process that the lab left behind may keep the pipes open.
   const [stdout = "", stderr = ""] = await Promise.race([output, sleep(STOPS_WITHIN_MS, [], { ref: false })]);
   try {
     const { mayComeFromLoad, ...outcome } = JSON.parse(stdout) as LabResult & { mayComeFromLoad: boolean };

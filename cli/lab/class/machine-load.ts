@@ -7,8 +7,8 @@ const MIN_SHARE = 1 / 5;
 const MAX_DELAY_MS = 2000;
 
 /**
- * Notices when processes get too little time. It computes for a moment each second, and compares the processor time with the
- * clock. Unlike the load average, that works on Windows and under a container's quota.
+ * Detects CPU starvation. It runs a short busy loop each second, and compares processor time with wall time. Unlike the load
+ * average, this works on Windows and under a container's quota.
  */
 export class MachineLoad {
   readonly #timer = setInterval(() => this.#probe(), PROBE_EVERY_MS).unref();
@@ -16,7 +16,7 @@ export class MachineLoad {
   #probedAt = Date.now();
   #starvedAt = Number.NEGATIVE_INFINITY;
 
-  /** `since`: of `Date.now()`, which also counts the time of a suspension. */
+  /** Whether the machine was overloaded after `since`. That is a `Date.now()` value, which includes time spent suspended. */
   wasStarved(since: number): boolean {
     return this.#starvedAt >= since;
   }

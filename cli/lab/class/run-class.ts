@@ -16,7 +16,7 @@ export interface ClassOptions {
   readonly out: string;
   /** How many labs run at a time. undefined: one more than the machine has cores, because a lab mostly waits. */
   readonly jobs: number | undefined;
-  /** For each lab. */
+  /** The flags that are passed to each lab. */
   readonly flags: readonly string[];
   readonly waitTimeoutMs: number;
   readonly signal: AbortSignal;
@@ -87,7 +87,10 @@ class ClassRun {
     return result;
   }
 
-  /** Resolves with true if the other labs may have caused the result. It does not count then, and the lab must run again alone. */
+  /**
+   * Judges one submission. Resolves with true if concurrent labs may have caused the result. That result is discarded, and
+   * the lab must run again alone.
+   */
   async #judge(submission: Submission, hasCompany: boolean): Promise<boolean> {
     const { signal, onProgress } = this.#options;
     if (signal.aborted) return false;
@@ -152,7 +155,7 @@ class ClassRun {
   }
 }
 
-/** Why the machine, and not the submission, may have caused a result. */
+/** Returns a reason to blame the machine for a result instead of the submission, or null. */
 function doubtOf({ verdict }: ClassRow, outcome: LabResult | string, suspectsLoad: boolean): string | null {
   if (verdict === "passed") return null;
   if (PORT_IN_USE.test(JSON.stringify(outcome))) return "a port was in use";

@@ -7,13 +7,13 @@ import { EXAMPLE_TEMPLATE } from "../harness/template.ts";
 const PLACEHOLDER = /(?<!\$)\{submission\}/g;
 const EXAMPLE = EXAMPLE_TEMPLATE.replace("node.py", "{submission}/node.py");
 
-/** Throws a usage error unless `--cmd` tells the submissions apart. */
+/** Returns the `--cmd` template. Throws a usage error unless it contains {submission}. */
 export function classTemplate(template: string | undefined): string {
   if (template !== undefined && template.search(PLACEHOLDER) >= 0) return template;
   throw usageError(`--each needs a --cmd with {submission}: write e.g. "${EXAMPLE}"`);
 }
 
-/** The template of one submission's lab. The shell reads `path` unchanged, also where the placeholder stands within quotes. */
+/** Substitutes `path` for {submission}, escaped for the shell, even if the placeholder is inside quotes. */
 export function withSubmission(template: string, path: string, platform = process.platform): string {
   const write = platform === "win32" ? forCmd : forPosix;
   return template.replace(PLACEHOLDER, (_, at: number) => write(path, template.slice(0, at)));
@@ -47,7 +47,7 @@ function forCmd(path: string, before: string): string {
   const word = withoutPlaceholders(quotedForWindows(path), '"');
   const isInQuotes = before.split('"').length % 2 === 0;
   if (!isInQuotes || word === path) return word;
-  // Programs read two quotes in a row as a literal one, so the word uses the template's.
+  // Programs read two adjacent quotes as a literal quote, so reuse the template's quotes instead of doubling them.
   return `"${word}"`.replace(/^""|""$/g, "");
 }
 

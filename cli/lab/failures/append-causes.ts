@@ -7,7 +7,7 @@ import { entriesOf, indexOf, isCommand, lacks, logEnd } from "../status.ts";
 import { entryText, logText, seconds } from "../words.ts";
 import { causeOfError, isError } from "./handler-causes.ts";
 
-/** Follows the first write that a follower lacks, or has in the wrong place. */
+/** Finds the cause by tracing the first write that a follower lacks, or has at the wrong index. */
 export function faultyAppend(cluster: LabCluster): Cause | undefined {
   const { observer, writes, connectedIds, lastCommand } = cluster;
   const nodes = IDS.flatMap((id) => (connectedIds.includes(id) && observer.last.get(id)) || []);
@@ -15,7 +15,7 @@ export function faultyAppend(cluster: LabCluster): Cause | undefined {
     .filter(({ role }) => role === "Leader")
     .sort((a, b) => (b.term ?? 0) - (a.term ?? 0))[0];
   if (leader === undefined || observer.traffic.ofType("append").length === 0) return undefined;
-  // A follower with a wrong entry comes before one that may only be late.
+  // Examine followers with a conflicting entry first. The others may only be lagging.
   const conflicts = (node: Sample) => Number(entriesOf(node).some((one) => lacks(leader, ...one)));
   const followers = nodes
     .filter((node) => node !== leader && node.log !== null)
@@ -54,7 +54,7 @@ export function faultyAppend(cluster: LabCluster): Cause | undefined {
   return behind && isCommitted ? causeOfOldCommit(cluster, behind, appendsTo(behind)) : undefined;
 }
 
-/** The followers have the write, or cannot be seen, and its client got no OK. */
+/** Explains a write that was not acknowledged to its client, when the followers have it or their logs are not visible. */
 export function unansweredWrite(cluster: LabCluster): Cause | undefined {
   const { observer, lastCommand } = cluster;
   if (lastCommand === null) return undefined;
@@ -85,9 +85,9 @@ interface MissingWrite {
   readonly command: string;
   /** The position of the write in the leader's log, from 0. */
   readonly index: number;
-  /** The same in the program's numbering. */
+  /** The write's index in the program's own numbering. */
   readonly place: number | null;
-  /** The calls from this leader to the node. */
+  /** The RPCs from this leader to the node. */
   readonly rpcs: readonly EndedRpc[];
 }
 
@@ -129,7 +129,7 @@ function causeOfGap(cluster: LabCluster, gap: MissingWrite): Cause {
   };
 }
 
-/** The follower has confirmed the write, and does not have it where the leader has. */
+/** Explains a write that the follower has acknowledged, but does not have at the leader's index. */
 function causeOfMisplacement({ node, command, index }: MissingWrite, rpc: EndedRpc): Cause {
   const { request, endMs } = rpc;
   const confirmed = `At ${seconds(endMs)} ${node.id} confirmed ${command} for index ${index}`;
@@ -151,7 +151,7 @@ function causeOfMisplacement({ node, command, index }: MissingWrite, rpc: EndedR
   };
 }
 
-/** The leader sends the write, and the follower does not take it. */
+/** Explains a write that the leader sends and the follower does not accept. */
 function causeOfRefusal(
   cluster: LabCluster,
   { leader, node, command }: MissingWrite,
@@ -168,7 +168,7 @@ function causeOfRefusal(
       `Look where the leader reads the reply of ${route}. A higher term in it must make it a follower.`,
     );
   const skipped = cluster.observer.inference.entriesBefore(last.request);
-  // In its numbering, the call's last entry would lie beyond the end of the leader's own log.
+  // Check whether prevLogIndex is so high that the RPC's last entry would lie beyond the leader's own log.
   const end = leader.isLogInferred
     ? cluster.observer.inference.sentCommands
     : logEnd(leader) - cluster.dummyEntries;
@@ -188,7 +188,10 @@ function causeOfRefusal(
   );
 }
 
-/** The follower shows only the length of its log, and has accepted a call that takes it to be longer. */
+/**
+ * Detects a follower that has accepted an AppendEntries beyond the end of its log. For programs that report only the log's
+ * length.
+ */
 function causeOfShortLog(
   { observer, dummyEntries }: LabCluster,
   { id, logLength, askedMs }: Sample,
@@ -213,7 +216,7 @@ function unconfirmedText(command: string, carrying: readonly EndedRpc[]): string
   return `${from} sent ${command} to ${to} ${carrying.length === 1 ? "once" : `${carrying.length} times`}, and ${to} never confirmed it${how}.`;
 }
 
-/** The follower has all entries, and does not call them committed. */
+/** Explains a follower that has all entries, but does not report them as committed. */
 function causeOfOldCommit(
   cluster: LabCluster,
   { id, commitIndex }: Sample,
@@ -254,7 +257,7 @@ function carries({ request }: EndedRpc, command: string): boolean {
   return request.entries.some((entry) => isCommand(entry, command));
 }
 
-/** The index that a call gives to a write. null: it does not carry the write, or has no prevLogIndex. */
+/** Returns a write's index according to an AppendEntries, or null if the RPC lacks the write or a prevLogIndex. */
 function placeIn({ request }: EndedRpc, command: string): number | null {
   const at = request.entries.findIndex((entry) => isCommand(entry, command));
   return at < 0 || request.prevLogIndex === null ? null : request.prevLogIndex + 1 + at;

@@ -6,14 +6,14 @@ import { TITLES } from "../scenario-list.ts";
 /** How far a scenario had come when it ended. */
 export type ScenarioProgress = "preparing" | "playing" | "decided";
 
-/** Decides which scenarios a fault fails: the first that shows it, and those that are about it. */
+/** Decides which scenarios fail because of a fault: the first scenario that shows the fault, and those that test for it. */
 export class Blame {
   readonly #unchosen: readonly Scenario[];
   readonly #notes: Set<string>;
   #coming: readonly Scenario[];
   /** By code, the number of the first scenario that has failed with it. */
   readonly #known = new Map<RuleName, number>();
-  /** Failures that wait for the scenario which owns their rule. */
+  /** Failures that are deferred to the scenario which owns their rule. */
   readonly #handedOn = new Map<Scenario, ScenarioResult>();
 
   constructor(chosen: readonly Scenario[], unchosen: readonly Scenario[], notes: Set<string>) {
@@ -22,7 +22,7 @@ export class Blame {
     this.#notes = notes;
   }
 
-  /** To be called once for each chosen scenario, in their order. */
+  /** Returns a scenario's final result. Call this once for each chosen scenario, in order. */
   assign(scenario: Scenario, result: ScenarioResult, progress: ScenarioProgress): ScenarioResult {
     this.#coming = this.#coming.filter((one) => one !== scenario);
     const own = this.#judge(scenario, result, progress);

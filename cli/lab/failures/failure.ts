@@ -18,11 +18,11 @@ import {
   voteOfCandidate,
 } from "./vote-causes.ts";
 
-/** Finds in the calls between the nodes why a rule was broken. Nothing here makes a scenario fail. */
+/** Searches the RPCs for the reason why a rule was broken. A finder only explains, and never fails a scenario. */
 
 type CauseFinder = (cluster: LabCluster) => Cause | undefined;
 
-/** A gap in a log explains a broken safety rule only in part, so the hint stays that of the rule. */
+/** Like `faultyAppend`, but keeps the safety rule's own hint, because a gap in a log only partly explains the violation. */
 const unsafeAppend: CauseFinder = (cluster) => {
   const cause = faultyAppend(cluster);
   return cause === undefined || cause.rule !== undefined ? cause : { ...cause, hint: undefined };
@@ -46,7 +46,7 @@ export function failureOf(
   violation: LabViolation,
   { isInMemory, isOwn }: Program,
 ): Failure {
-  // A node that has forgotten its term wins that term again, or votes in it again.
+  // Blame an earlier loss of state for two leaders: a node that has forgotten its term can win or vote in that term again.
   const loss = violation.rule === "one-leader" && !isInMemory ? cluster.loss : null;
   const cause: Cause | undefined = loss
     ? { rule: "survives-restart", text: `Before that: ${loss.message}.`, hint: loss.details.cause?.hint }
@@ -72,7 +72,10 @@ function findCause(cluster: LabCluster, rule: RuleName): Cause | undefined {
   return undefined;
 }
 
-/** The calls that the cause names, or else the last one of the rule's type. With them, the lab's request that showed the symptom. */
+/**
+ * Returns the requests that the report shows: the cause's RPCs, or else the last RPC relevant to the rule, plus the lab's
+ * request that showed the symptom.
+ */
 function exchangesOf(
   { observer, lastCommand }: LabCluster,
   { rule, details: { node, exchange } }: LabViolation,
@@ -85,7 +88,7 @@ function exchangesOf(
   const last: EndedRpc | undefined =
     ofType.findLast(({ from, to }) => (ABOUT_VOTES.includes(code) ? from : to) === node) ??
     ofType.findLast(({ from, to }) => node === undefined || from === node || to === node);
-  // Where the lab's own request decides, as the first status after a restart does, no call of the nodes matters.
+  // Show no RPC if the lab's own request is the evidence, such as the first status after a restart.
   const rpcs = cause?.rpcs ?? (exchange === undefined && last ? [last] : []);
   const isUnanswered =
     rule === "answers" && lastCommand?.exchange.to === node && lastCommand?.reason === undefined;

@@ -3,11 +3,11 @@ import type { EndedRpc } from "../rpcs/traffic.ts";
 import type { Cause } from "../rules.ts";
 import { printedError } from "./printed-errors.ts";
 
-/** This many failed calls in a row are no accident. */
+/** This many failed RPCs in a row indicate a bug. */
 const RPCS_IN_A_ROW = 4;
 const NO_ROUTE = [404, 405, 501];
 
-/** The last calls of one type have all ended in an error. */
+/** Detects a broken handler: the last RPCs of one type have all ended in an error. */
 export function failingHandler(cluster: LabCluster): Cause | undefined {
   for (const type of ["vote", "append"] as const) {
     const rpcs = cluster.observer.traffic.ofType(type).slice(-RPCS_IN_A_ROW);
@@ -18,7 +18,10 @@ export function failingHandler(cluster: LabCluster): Cause | undefined {
   return undefined;
 }
 
-/** The handler has not decided the call. Some programs give an ordinary refusal a status of 400 or more, with their term. */
+/**
+ * Whether the RPC failed, as opposed to being rejected. Some programs send an ordinary rejection with a status of 400 or
+ * more, but include their term.
+ */
 export function isError({ reply, status }: EndedRpc): boolean {
   return reply === null || (reply.term === null && (status! >= 500 || NO_ROUTE.includes(status!)));
 }

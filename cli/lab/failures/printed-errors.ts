@@ -19,7 +19,7 @@ const FAILED_RPC =
 /** Neither a partition nor a slow machine causes these errors. */
 export const CODING_ERROR = /\b(Name|UnboundLocal|Reference|Syntax|Indentation|Import|ModuleNotFound)Error\b/;
 
-/** The error of this cluster's nodes that most likely explains a failure. Among equals it is the newest, of `node` if it has one. */
+/** Returns the printed error that most likely explains a failure. Ties go to errors of `node`, and then to the newest. */
 export function printedError({ journal, traffic }: Observer, node?: string): PrintedError | undefined {
   // The journal also has the lines of earlier clusters.
   const sinceMs = Math.min(traffic.rpcs[0]?.atMs ?? journal.now, ...IDS.map((id) => traffic.startedAt(id)));

@@ -4,11 +4,11 @@ import { indexOf, isCommand } from "../status.ts";
 import { seconds } from "../words.ts";
 import { printedError } from "./printed-errors.ts";
 
-/** Causes outside the calls between the nodes. They are told beside the cause that the calls show. */
+/** Finds causes other than the RPCs between the nodes. The report adds them to the cause that the RPCs show. */
 
 const AFTER_A_COMMAND: readonly RuleName[] = ["answers", "serves", "keeps-committed", "catches-up"];
 
-/** The failure has followed a command whose form the program has not been seen to understand. */
+/** Detects a failure that followed a command whose format the lab only guessed. */
 export function guessedRequest(cluster: LabCluster, { rule }: LabViolation): Cause | undefined {
   const { findings, observer, lastCommand } = cluster;
   const { guesses } = findings.sender;
@@ -26,7 +26,7 @@ export function guessedRequest(cluster: LabCluster, { rule }: LabViolation): Cau
   };
 }
 
-/** `told`: the evidence and the cause so far, which may quote the error already. */
+/** Returns an error from the nodes' output as a cause, unless `told`, the explanation so far, already quotes it. */
 export function causeInOutput({ observer }: LabCluster, told: string, node?: string): Cause | undefined {
   const error = printedError(observer, node);
   if (error === undefined || told.includes(error.text)) return undefined;

@@ -2,7 +2,7 @@ import type { LabCluster } from "../cluster.ts";
 import type { Cause } from "../rules.ts";
 import { inTerm, seconds } from "../words.ts";
 
-/** A leader has heard of a higher term, and still leads its own. */
+/** Detects a leader that has seen a higher term and has not stepped down. */
 export function leaderThatStays({ observer: { traffic, last } }: LabCluster): Cause | undefined {
   for (const { id, role, term, askedMs } of last.values()) {
     if (role !== "Leader" || term === null) continue;
@@ -24,7 +24,7 @@ export function leaderThatStays({ observer: { traffic, last } }: LabCluster): Ca
   return undefined;
 }
 
-/** A node has accepted entries of a deposed leader. */
+/** Detects a node that has accepted entries from a deposed leader. */
 export function appendOfOldTerm({ observer: { traffic, safety } }: LabCluster): Cause | undefined {
   const accepted = traffic.ofType("append").filter(({ reply }) => reply?.isYes);
   const rpc = accepted.findLast(

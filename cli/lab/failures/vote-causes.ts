@@ -5,7 +5,7 @@ import type { Sample } from "../status.ts";
 import { indexOf, logEnd } from "../status.ts";
 import { inTerm, seconds } from "../words.ts";
 
-/** A candidate's own request may pass the lab this long after it has refused another's. */
+/** The lab may see a candidate's own RequestVote up to this long after the candidate has rejected a rival's. */
 const ASKS_WITHIN_MS = 100;
 
 export function doubleVote({ observer: { traffic } }: LabCluster): Cause | undefined {
@@ -19,7 +19,7 @@ export function doubleVote({ observer: { traffic } }: LabCluster): Cause | undef
   return { rule: "one-leader", text, hint, rpcs: [first, second] };
 }
 
-/** A candidate's vote for itself is no call. Only its request shows it. */
+/** Detects a candidate that also voted for another node in its term. Its vote for itself is inferred from its RequestVote. */
 export function voteOfCandidate({ observer: { traffic } }: LabCluster): Cause | undefined {
   const requests = traffic.ofType("vote");
   for (const vote of traffic.votes.toReversed()) {
@@ -48,7 +48,7 @@ export function leaderWithoutVote({ observer: { traffic, last } }: LabCluster): 
   };
 }
 
-/** Candidates of one term are right to refuse each other. The fault is then in the election timer. */
+/** Detects lasting split votes. Candidates of one term are right to reject each other, so the fault is in the election timer. */
 export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | undefined {
   const { traffic, journal, waitTimeoutMs } = observer;
   const requests = traffic.ofType("vote");
@@ -73,7 +73,7 @@ export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | 
     requests.some(
       (own) => own.from === to && own.request.term === request.term && own.atMs <= endMs + ASKS_WITHIN_MS,
     );
-  // The calls of the newest term may still be under way.
+  // Ignore the newest term, whose RPCs may still be in flight.
   const earlier = requests.filter(({ request }) => request.term !== term).slice(-6);
   if (earlier.length < 6 || !earlier.every(isRefusedByRival)) return undefined;
   return {

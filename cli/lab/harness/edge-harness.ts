@@ -36,7 +36,7 @@ const CONFIGURATION = {
   },
 };
 
-/** As in scripts/dev.ts: wrangler calls no server, and does not trace. */
+/** Turns off wrangler's network requests and tracing, as scripts/dev.ts does. */
 const ENVIRONMENT = {
   NO_COLOR: "1",
   FORCE_COLOR: "0",

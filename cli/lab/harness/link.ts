@@ -10,7 +10,10 @@ export interface LinkEvents {
   connected(): void;
   /** The called node has sent bytes. */
   answered?(): void;
-  /** Returns what is to be called with the reply. If absent, the link reads nothing, and waits for no call. */
+  /**
+   * Reports an RPC, and returns a callback for its response. If absent, the link parses nothing, and does not wait for RPCs
+   * in flight.
+   */
   readonly recordRpc?: ((request: HttpMessage) => (reply: HttpMessage | null) => void) | undefined;
 }
 
@@ -20,8 +23,8 @@ export type LinkState = "open" | "refusing" | "silent";
 const RPC_ENDS_WITHIN_MS = 2000;
 
 /**
- * The port by which one node calls another, with any protocol over TCP. It breaks no HTTP call off: Python's urllib
- * reports a refused connection as `URLError`, but not a broken one, and many programs catch nothing else.
+ * A TCP proxy from one node to another, for any protocol. It avoids aborting an HTTP request in flight: Python's urllib
+ * raises `URLError` for a refused connection but not for a broken one, and many programs catch nothing else.
  */
 export class Link {
   readonly port: number;
@@ -43,7 +46,7 @@ export class Link {
     return this.#state;
   }
 
-  /** New connections get the state at once. Resolves when the calls under way have ended too. */
+  /** Changes the link's state, at once for new connections. Resolves when the RPCs in flight have ended. */
   async set(state: LinkState): Promise<void> {
     this.#onReply = null;
     if (state === this.#state) return;
@@ -61,7 +64,7 @@ export class Link {
     await Promise.all(ending);
   }
 
-  /** Refuses from the next reply on, before the caller has that reply. */
+  /** Starts refusing connections at the next response, before the caller receives that response. */
   closeAfterReply(onReply: () => void): void {
     this.#onReply = onReply;
   }
@@ -89,7 +92,7 @@ export class Link {
   }
 }
 
-/** Passes bytes on in both directions, and reads them on the way. */
+/** One proxied connection. Forwards bytes in both directions, and parses them. */
 class LinkConnection {
   readonly #caller: Socket;
   readonly #target: Socket;
@@ -119,7 +122,7 @@ class LinkConnection {
     target.on("end", () => this.#end());
   }
 
-  /** Ends the connection after the call under way. */
+  /** Closes the connection after the RPC in flight. */
   async finish(): Promise<void> {
     this.#isFinishing = true;
     this.#hangUpIfDone();

@@ -17,7 +17,7 @@ export interface FormTrial {
 }
 
 const POLL_EVERY_MS = 20;
-/** A node asks its second peer at most this long after its first. */
+/** A node contacts its second peer at most this long after its first. */
 const SECOND_RPC_MS = 1000;
 /** The share of the time in which only the forms with a host are tried. */
 const HEAD_START = 1 / 6;
@@ -30,9 +30,9 @@ const REFUSAL = JSON.stringify({
 });
 
 /**
- * Starts one node for each form of the peer list, and waits until one calls its peers. Resolves with the best trial first.
- * The nodes are named from D on, so that they share no file with each other, or with A, B and C. Forms without a host come
- * later, and only if they are needed: a program that expects a host would take their port or id for one.
+ * Starts one node for each format of the peer list, and waits until a node contacts its peers. Resolves with the trials,
+ * best first. Node ids start at D, so that the nodes share no file with each other or with A, B and C. Formats without a
+ * host are tried later, and only if needed, because a program might mistake their port or id for a host.
  */
 export async function tryPeerForms(
   template: string,
@@ -57,7 +57,8 @@ export async function tryPeerForms(
     let endMs = startMs + ms;
     for (let hadRpc = false; isOpen() && performance.now() < endMs; await sleep(POLL_EVERY_MS)) {
       signal.throwIfAborted();
-      // A form that is read only in part reaches one peer. The right one may have drawn twice that election timeout.
+      // Keep waiting after the first RPC: a half-understood format reaches one peer, and the node with the right format may
+      // have drawn an election timeout twice as long.
       if (!hadRpc && hasRpc()) endMs = 2 * performance.now() - startMs + SECOND_RPC_MS;
       hadRpc = hasRpc();
     }

@@ -6,14 +6,17 @@ import { readFileSync } from "node:fs";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
 import { listenError } from "../../start/free-ports.ts";
 
-/** Consecutive ports that are this process's own until they are given back. */
+/** Consecutive ports that are reserved for this process until `release`. */
 export interface ReservedPorts {
   readonly ports: readonly number[];
   release(): void;
 }
 
 const FIRST = 10_240;
-/** Windows and macOS give out 0.0.0.0 although the port is taken on loopback, and their firewalls then ask the user. */
+/**
+ * Use loopback outside Linux. Windows and macOS allow binding 0.0.0.0 although the port is taken on loopback, and their
+ * firewalls then prompt the user.
+ */
 const HOST = process.platform === "linux" ? "0.0.0.0" : LOCAL_HOST;
 
 /**
@@ -50,7 +53,7 @@ function firstEphemeralPort(): number {
   }
 }
 
-/** null: the token or the port is taken. */
+/** Binds the UDP port that reserves `port`. Returns null if the UDP or the TCP port is in use. */
 async function holdToken(port: number): Promise<Socket | null> {
   const token = createSocket("udp4");
   try {

@@ -16,11 +16,14 @@ const STOPPED_WITHIN_MS = 5;
 
 export interface ProcessProgram {
   readonly commandOf: (place: NodePlace) => string;
-  /** Raft Lite takes a refused connection for a crash. So its partitions are silent, and show the election timeout. */
+  /**
+   * Whether the nodes run Raft Lite, which treats a refused connection as a crash. Its partitions therefore drop traffic
+   * silently, so that the election timeout is visible.
+   */
   readonly isOwn: boolean;
 }
 
-/** Nodes as processes of any program. Each calls each other one through a link that the lab can cut. */
+/** Runs the nodes as processes of any program. Each node reaches each peer through a proxy that the lab can cut. */
 export async function openProcessHarness(
   { commandOf, isOwn }: ProcessProgram,
   scratch: string,
@@ -47,7 +50,10 @@ export async function openProcessHarness(
     return isOwn ? "silent" : "refusing";
   }
 
-  /** A port that closes resets the connections that it has not accepted yet. So their callers are stopped for that moment. */
+  /**
+   * Applies the links' states. Closing a port resets connections that are not yet accepted, so the calling nodes are paused
+   * meanwhile.
+   */
   async function setLinks(): Promise<void> {
     const closing = links.filter(
       ({ from, to, link }) => link.state === "open" && stateOf(from, to) !== "open",
@@ -55,7 +61,7 @@ export async function openProcessHarness(
     const callers = IDS.filter((id) => listening.has(id) && closing.some(({ from }) => from === id));
     const stopped = HAS_SIGNALS && !isOwn ? callers.filter((id) => !paused.has(id)) : [];
     for (const id of stopped) running.get(id)?.signal("SIGSTOP");
-    // The loop polls its sockets between two timers.
+    // Sleep twice, so that the event loop polls its sockets in between.
     if (stopped.length > 0) await sleep(STOPPED_WITHIN_MS).then(() => sleep(1));
     const settings = links.map(({ from, to, link }) => link.set(stateOf(from, to)));
     for (const id of stopped) running.get(id)?.signal("SIGCONT");
@@ -112,7 +118,7 @@ export async function openProcessHarness(
         }
       : undefined,
     async close() {
-      // A call to a node that hangs need not be waited for.
+      // Kill the nodes first, so that closing the links does not wait for an RPC to a hung node.
       const trees = [...running.values()];
       running.clear();
       listening.clear();

@@ -7,17 +7,20 @@ import { killWindowsTree } from "../../support/windows-processes.ts";
 
 export const HAS_SIGNALS: boolean = process.platform !== "win32";
 
-/** Runs the line `$0`. A second process reads a pipe of the lab, and ends the whole group when the lab has died. */
+/**
+ * A shell script that runs the command line `$0`. A background process waits on a pipe from the lab, and kills the process
+ * group if the lab dies.
+ */
 const GUARDED = '(read _ <&3; kill -9 0) >/dev/null 2>&1 & exec sh -c "$0" 3<&-';
 
 /** A command line that a shell runs, with all processes that it starts. */
 export interface ShellRun {
-  /** Resolves with the exit code or signal of the command, for people. */
+  /** Resolves with the command's exit code or signal, as text for display. */
   readonly ended: Promise<string>;
   signal(signal: "SIGKILL" | "SIGSTOP" | "SIGCONT"): void;
 }
 
-/** Python buffers what it prints into a pipe unless it is told otherwise. No call between nodes may go to a proxy. */
+/** Turns off Python's output buffering for pipes, and keeps RPCs between nodes away from an HTTP proxy. */
 const NODE_ENVIRONMENT = {
   PYTHONUNBUFFERED: "1",
   PYTHONIOENCODING: "utf-8",
@@ -42,7 +45,7 @@ export function runInShell(line: string, options: SpawnOptions, onLine: (line: s
   return { ended: endOf(child), signal: (signal) => tree?.signalGroups(signal) };
 }
 
-/** On Windows every signal kills. The run has ended when the shell's descendants have too. */
+/** Wraps a child process on Windows, where every signal kills. `ended` also waits until the shell's descendants are killed. */
 function killable(child: ChildProcess): ShellRun {
   let killing: Promise<void> | undefined;
   return {

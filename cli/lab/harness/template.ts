@@ -16,7 +16,7 @@ export interface PeerForm {
   readonly placeholder?: string;
   readonly write: (id: string, address: string) => string;
   readonly separator: string;
-  /** It has no host. */
+  /** Whether the format omits the host. */
   readonly isBare?: boolean;
 }
 
@@ -24,7 +24,7 @@ const asUrl = (_: string, address: string): string => `http://${address}`;
 const asAddress = (_: string, address: string): string => address;
 const asPort = (_: string, address: string): string => address.replace(/.*:/, "");
 
-/** The commonest first. */
+/** The known formats of a peer list, the most common first. */
 export const PEER_FORMS: readonly PeerForm[] = [
   { placeholder: "peers", write: asUrl, separator: "," },
   { placeholder: "addresses", write: asAddress, separator: "," },
@@ -58,8 +58,8 @@ const PYTHON = process.platform === "win32" ? "python" : "python3";
 export const EXAMPLE_TEMPLATE = `${PYTHON} node.py --id {id} --port {port} --peers {peers}`;
 
 /**
- * Reads `--cmd`. Other braces than those of the placeholders are the shell's. `form` replaces the template's own. Throws a
- * usage error for an empty one.
+ * Parses `--cmd`. Braces that are not placeholders are left to the shell. `form` overrides the template's peer list format.
+ * Throws a usage error for an empty template.
  */
 export function readTemplate(template: string, form?: PeerForm): (place: NodePlace) => string {
   if (template.trim() === "") throw usageError(`--cmd is empty: write e.g. "${EXAMPLE_TEMPLATE}"`);
@@ -70,7 +70,7 @@ export function readTemplate(template: string, form?: PeerForm): (place: NodePla
     });
 }
 
-/** What a template seems to lack, as sentences. */
+/** Returns warnings about placeholders that a template lacks. */
 export function templateNotes(template: string): string[] {
   const notes: string[] = [];
   if (!template.includes("{port}"))

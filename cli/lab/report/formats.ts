@@ -121,7 +121,7 @@ function markdownTable([head = [], ...rows]: readonly (readonly string[])[]): st
   return [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
 }
 
-/** As GitHub and editors derive it from a heading in Markdown. */
+/** Returns the anchor that GitHub and editors derive from a Markdown heading. */
 function anchorOf(heading: string): string {
   return heading
     .toLowerCase()

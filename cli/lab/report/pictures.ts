@@ -16,7 +16,7 @@ const MAX_TICKS = 10;
 
 type LineStyle = "solid" | "outlined" | "dashed";
 
-/** A row for each node, with what it was at each moment. */
+/** Draws a timeline with a row for each node, which shows its role at each moment. */
 export function timelinePicture(timeline: readonly RolePhase[], fromMs: number, toMs: number): string {
   const spanMs = Math.max(1, toMs - fromMs);
   const xOf = (ms: number) =>
@@ -43,7 +43,10 @@ export function timelinePicture(timeline: readonly RolePhase[], fromMs: number, 
   return picture(caption, [...boxes, ...ticks]);
 }
 
-/** Multiples of 1, 2 or 5 times a power of ten. The last leaves room for its label. @internal for tests */
+/**
+ * Returns axis ticks at multiples of 1, 2 or 5 times a power of ten. The last tick leaves room for its label.
+ * @internal for tests
+ */
 export function roundTicks(fromMs: number, toMs: number): number[] {
   const minMs = Math.max(1, (toMs - fromMs) / MAX_TICKS);
   const power = 10 ** Math.floor(Math.log10(minMs));
@@ -53,7 +56,7 @@ export function roundTicks(fromMs: number, toMs: number): number[] {
   return ticks.filter((ms) => ms <= toMs - 0.06 * (toMs - fromMs));
 }
 
-/** The newest entries of the logs, those of one index above each other. */
+/** Draws the newest entries of the nodes' logs, aligned by index. */
 export function logsPicture(nodes: readonly NodeResult[]): string {
   const end = Math.max(...nodes.map(({ log }) => (log?.at(-1)?.index ?? -1) + 1));
   const first = Math.max(0, end - LOG_COLUMNS);
@@ -75,7 +78,7 @@ export function logsPicture(nodes: readonly NodeResult[]): string {
   return picture(caption, [...boxes, ...indexes]);
 }
 
-/** `names`: the first that fits is written. */
+/** Draws a box, labelled with the first of `names` that fits. */
 function box(
   x: number,
   row: number,

@@ -20,9 +20,9 @@ export interface LabResult {
   readonly notes: readonly string[];
   /** The rules of the paper's Figure 2 that this run has not confirmed. */
   readonly unchecked: readonly string[];
-  /** What a node of a program that was not judged has printed last. */
+  /** The last output of one node, if the program was not judged. */
   readonly lastLines: readonly Line[];
-  /** `cluster`: from 1. Terms begin again with each. */
+  /** The leader of each term. Clusters are numbered from 1, and terms start over in each cluster. */
   readonly leaders: readonly {
     readonly cluster: number;
     readonly term: number;
@@ -34,7 +34,7 @@ export interface LabResult {
 }
 
 export interface ScenarioResult {
-  /** From 1. It and `name` are what `--scenarios` takes. */
+  /** The scenario's number, from 1. `--scenarios` accepts the number or `name`. */
   readonly number: number;
   readonly name: ScenarioName;
   readonly title: string;
@@ -51,14 +51,14 @@ export interface ScenarioResult {
   readonly startLines: readonly string[];
   /** What the lab did, as curl commands with their replies. */
   readonly steps: readonly TranscriptStep[];
-  /** The first and the last of what the nodes printed, and what the lab did. */
+  /** The first and last lines of each node's output, and the lab's actions. */
   readonly lines: readonly Line[];
 }
 
 export interface Failure {
   readonly code: RuleName;
   readonly evidence: string;
-  /** What a node did that led to it. null: the calls do not show it. */
+  /** The node behaviour that led to the failure, or null if the RPCs do not show it. */
   readonly cause: string | null;
   /** The last requests and replies that matter, oldest first. */
   readonly exchanges: readonly Exchange[];

@@ -7,12 +7,12 @@ export interface HttpMessage {
 const MAX_MESSAGE_BYTES = 1 << 20;
 const FIRST_LINE = /^([A-Z]+ \S+ HTTP\/1\.[01]|HTTP\/1\.[01] [2-5]\d\d.*)$/;
 
-/** Reads the HTTP/1 messages of one direction of a connection, from bytes that pass by. */
+/** Parses the HTTP/1 messages in one direction of a proxied connection. */
 export class HttpReader {
-  /** The bytes are of another protocol, or an endless stream. Nothing more is read. */
+  /** Set when the bytes turn out to be another protocol or an endless stream. Parsing then stops. */
   hasGivenUp = false;
   readonly #onMessage: (message: HttpMessage) => void;
-  /** One character for each byte. */
+  /** The unparsed bytes, as a Latin-1 string. */
   #bytes = "";
 
   constructor(onMessage: (message: HttpMessage) => void) {
@@ -30,7 +30,7 @@ export class HttpReader {
     if (this.#bytes.length > MAX_MESSAGE_BYTES || !/^([A-Z]{3}|[A-Z]*$)/.test(this.#bytes)) this.#giveUp();
   }
 
-  /** A response without a length ends with its connection. */
+  /** Call this when the connection closes. It completes a response that has no Content-Length. */
   end(): void {
     this.#take(true);
   }
@@ -62,7 +62,7 @@ interface FramedBody {
   readonly size: number;
 }
 
-/** null: the body is not complete yet. */
+/** Returns a body that is not chunked, or null if it is incomplete. */
 function plain(head: string, rest: string, hasEnded: boolean): FramedBody | null {
   const length = /^content-length: *(\d+)/im.exec(head)?.[1];
   const endsWithConnection = length === undefined && /^HTTP\S+ (?!204|304)/.test(head);

@@ -7,21 +7,21 @@ import { inTerm, seconds } from "../words.ts";
 import type { RpcRequest } from "./rpc.ts";
 import type { EndedRpc, PeerRpc } from "./traffic.ts";
 
-/** What a node's calls and replies have shown since its start. */
+/** A node's state, as inferred from its RPCs and responses since it started. */
 export interface InferredRole {
   role: RoleName;
   term: number | null;
-  /** When it last called or replied. */
+  /** When the node last sent an RPC or a response. */
   heardMs: number;
   firstVoteRequest: RpcRequest | null;
-  /** Its log has at least this many entries. */
+  /** The node's log has at least this many entries. */
   logLength: number | null;
 }
 
 interface InferredNode extends InferredRole {
-  /** Its AppendEntries in a term in which it was not seen as a candidate. */
+  /** How many AppendEntries the node has sent in a term in which it was not seen as a candidate. */
   unexplainedAppends: number;
-  /** The last entry that it has confirmed, with the term of the call. */
+  /** The term of the last entry that the node has acknowledged, and the term of that RPC. */
   confirmed: { readonly entryTerm: number; readonly term: number } | null;
 }
 
@@ -36,36 +36,36 @@ interface KnownCommand {
 const STRAY_APPENDS = 2;
 
 /**
- * Infers roles and logs from the calls, for programs whose /status does not show them. An inferred log has only the lab's
- * own writes.
+ * Infers roles and logs from the RPCs, for programs whose /status does not show them. An inferred log has only the lab's own
+ * writes.
  */
 export class Inference {
-  /** The first broken rule that only the calls show. */
+  /** The first rule violation that is visible only in the RPCs. */
   violation: LabViolation | null = null;
-  /** A candidate has had a log before the first write. */
+  /** Whether a candidate had a non-empty log before the lab's first write. */
   hasOldLogs = false;
   readonly #nodes = new Map<string, InferredNode>();
   readonly #commands = new Map<string, KnownCommand>();
-  /** Requests whose receiver had already shown a later term. A success in reply to one proves no copy. */
+  /** Requests whose receiver had already shown a later term. A success response to such a request does not prove replication. */
   readonly #outdated = new WeakSet<RpcRequest>();
   #hasAppends = false;
   #hasCarried = false;
   #hasUnreadable = false;
   /** `leaderCommit` minus `prevLogIndex` while the log is empty. Programs count one of them from 0, and one from 1. */
   #commitOffset: number | null = null;
-  /** What these fields are while the log is empty. */
+  /** The values that the program sends in these fields while its log is empty. */
   readonly #empty: { prevLogIndex?: number; lastLogIndex?: number } = {};
 
   started(id: string): void {
     this.#nodes.delete(id);
   }
 
-  /** The node has come back without its log. */
+  /** Records that a node has restarted without its log. */
   forgetLog(id: string): void {
     for (const { holders } of this.#commands.values()) holders.delete(id);
   }
 
-  /** The lab sends this write. */
+  /** Registers a write that the lab is about to send. */
   expect(command: string): void {
     getOrAdd(this.#commands, command, () => ({ term: null, holders: new Set<string>(), hasCopy: false }));
   }
@@ -89,13 +89,16 @@ export class Inference {
     return lastLogIndex === null || empty === undefined ? null : lastLogIndex - empty;
   }
 
-  /** How many entries a call takes the follower to have. null: the call or the program's numbering does not show it. */
+  /**
+   * Returns how many entries an AppendEntries assumes the follower has, or null if the field or the program's numbering is
+   * unknown.
+   */
   entriesBefore({ prevLogIndex }: RpcRequest): number | null {
     const empty = this.#empty.prevLogIndex;
     return prevLogIndex === null || empty === undefined ? null : prevLogIndex - empty;
   }
 
-  /** null: writes may travel in a form that the lab cannot read. */
+  /** Returns a node's inferred log, or null if the program may replicate writes in a format that the lab cannot parse. */
   logOf(id: string): LabEntry[] | null {
     if (!this.#hasCarried && (this.#hasUnreadable || !this.#hasAppends)) return null;
     return [...this.#commands]
@@ -125,7 +128,7 @@ export class Inference {
     const isRefused =
       reply?.isYes === false || (reply?.isYes !== true && ownTerm > (request.term ?? ownTerm));
     if (!isRefused && carried.length > 0) {
-      // The call's entries conflict with those that the leader lacks, so the follower no longer holds those.
+      // The RPC's entries overwrite the follower's entries that the leader lacks.
       for (const { holders } of this.#commands.values()) if (!holders.has(from)) holders.delete(to);
       for (const { known } of carried) {
         known.holders.add(to);
@@ -186,12 +189,12 @@ export class Inference {
     if (hasStood || ++node.unexplainedAppends > STRAY_APPENDS) this.#enter(node, "Leader", term);
   }
 
-  /** From heartbeats alone: programs differ in what prevLogIndex means beside entries. */
+  /** Updates a node's log length, but only from heartbeats: programs differ in what prevLogIndex means in an RPC with entries. */
   #recordLength(node: InferredNode, request: RpcRequest): void {
     if (request.entries.length === 0) node.logLength = this.entriesBefore(request) ?? node.logLength;
   }
 
-  /** A node that has confirmed a newer leader's log cannot hold an older entry that no other node ever had. */
+  /** Checks that a node which has acknowledged a newer leader's log no longer holds an older entry that was never replicated. */
   #checkReplaced({ confirmed }: InferredNode, { from, request, atMs }: PeerRpc): void {
     if (confirmed === null || request.term! <= confirmed.term) return;
     const kept = this.#carriedBy(request).find(
@@ -256,8 +259,8 @@ function keptConflict(id: string, confirmedTerm: number, keptTerm: number, shown
 }
 
 /**
- * A leader that refuses a rival of its own term remains the leader. A follower may refuse its leader because of its
- * log.
+ * Whether a leader has rejected the RPC. A leader that rejects a rival in its own term remains leader. A follower's
+ * rejection may only mean a log mismatch.
  */
 function isRefusedBy({ role }: InferredNode, { reply }: EndedRpc): boolean {
   return role === "Leader" && reply?.isYes !== true;

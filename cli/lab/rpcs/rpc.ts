@@ -3,10 +3,13 @@ import type { LabEntry } from "../status.ts";
 import { fieldReader, readEntry, whole } from "../status.ts";
 import type { HttpMessage } from "./http-reader.ts";
 
-/** A call between two nodes, by the paper's Figure 2. Indexes are in the program's numbering. null: it has no such field. */
+/**
+ * An RPC between two nodes, with the fields of the paper's Figure 2. Indexes use the program's numbering. A missing field is
+ * null.
+ */
 export interface RpcRequest {
   readonly type: "vote" | "pre-vote" | "append" | "other";
-  /** For people, as `POST /append_entries`. */
+  /** The route for display, such as `POST /append_entries`. */
   readonly route: string;
   readonly isJson: boolean;
   readonly term: number | null;
@@ -27,7 +30,7 @@ export interface RpcReply {
 const ENVELOPES = ["data", "args", "params", "payload", "result"];
 const YES_FIELDS = ["votegranted", "granted", "vote", "success", "accepted", "ack", "ok"];
 
-/** Reads a request under the names that students give its route and its fields. */
+/** Parses an RPC, accepting the various names that students use for routes and fields. */
 export function readRpc({ line, body }: HttpMessage): RpcRequest {
   const json = parseJson(body);
   const field = fieldReader(flattened(json));
@@ -66,12 +69,12 @@ function flattened(json: unknown): Record<string, unknown> {
   return Object.assign({}, ...ENVELOPES.map((name) => fieldsOf(outer[name])), outer);
 }
 
-/** A call that is taken for the wrong type would give false evidence, so a doubtful one is `other`. */
+/** Classifies an RPC. Doubtful cases are `other`, because a wrong type would produce false evidence. */
 function typeOf(route: string, field: (name: string) => unknown): RpcRequest["type"] {
   const has = (...names: string[]) => names.some((name) => field(name) !== undefined);
   const named = ["type", "rpc", "method", "action"].map(field).filter((one) => typeof one === "string");
   const name = [route, ...named].join(" ");
-  // Some programs send a reply as a call of its own.
+  // Some programs send a response as a separate request.
   if (/reply|response|result|ack\b/i.test(name) || has("success", "votegranted", "granted")) return "other";
   if (/pre.?vote/i.test(name) || field("prevote") === true) return "pre-vote";
   if (/vote/i.test(name) || has("candidateid", "candidate")) return "vote";
@@ -79,7 +82,7 @@ function typeOf(route: string, field: (name: string) => unknown): RpcRequest["ty
   return isAppend ? "append" : "other";
 }
 
-/** An entry without a command is a leader's no-op. */
+/** Extracts an RPC's entries. An entry without a command is a leader's no-op. */
 function entriesIn(field: (name: string) => unknown): LabEntry[] {
   const names = ["entries", "log", "logs", "logentries", "newentries", "suffix", "entry", "command", "cmd"];
   const found = names.map(field).find((value) => value !== undefined && value !== null && value !== "");

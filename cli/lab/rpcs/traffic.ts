@@ -13,7 +13,7 @@ export interface PeerRpc {
 
 export interface EndedRpc extends PeerRpc {
   readonly endMs: number;
-  /** null: the connection ended without one. */
+  /** null if the connection closed without a response. */
   readonly reply: RpcReply | null;
   /** The HTTP status of the reply. */
   readonly status: number | null;
@@ -27,11 +27,11 @@ export interface RpcListener {
 
 const MAX_RPCS = 20_000;
 
-/** The calls that have passed the lab's links. */
+/** Records the RPCs that pass through the lab's proxies. */
 export class Traffic {
   /** Some node has connected to a peer, by any protocol. */
   isAny = false;
-  /** In the order of their ends. */
+  /** The finished RPCs, in order of completion. */
   readonly rpcs: EndedRpc[] = [];
   readonly #now: () => number;
   readonly #listener: RpcListener;
@@ -43,7 +43,7 @@ export class Traffic {
     this.#listener = listener;
   }
 
-  /** Returns what is to be called with the reply. */
+  /** Records a request, and returns a callback for its response. */
   record(from: string, to: string, message: HttpMessage): (reply: HttpMessage | null) => void {
     const rpc = { from, to, atMs: this.#now(), request: readRpc(message) };
     this.#listener.began(rpc);
@@ -75,7 +75,7 @@ export class Traffic {
     this.#starts.push({ id, atMs: this.#now() });
   }
 
-  /** The node's last start, or its last one up to `untilMs`. */
+  /** Returns the time of the node's last start up to `untilMs`. */
   startedAt(id: string, untilMs = Number.POSITIVE_INFINITY): number {
     return this.#starts.findLast((start) => start.id === id && start.atMs <= untilMs)?.atMs ?? 0;
   }

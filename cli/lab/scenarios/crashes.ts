@@ -9,9 +9,9 @@ import { electedAt, electionStory } from "./election-story.ts";
 import { foundCluster } from "./first-election.ts";
 import { restart } from "./restarts.ts";
 
-/** The scenarios in which the network works. Each goes on with the cluster that the one before has left. */
+/** The scenarios without network faults. Each continues with the cluster of the previous scenario. */
 
-/** A node may show an entry that is still on its way to the disk. */
+/** The wait before a crash, because a node may report an entry that is not on disk yet. */
 const SAVED_WITHIN_MS = 500;
 
 export const election: Scenario = {
@@ -86,7 +86,7 @@ export const followerFailure: Scenario = {
   },
 };
 
-/** Restarts a node. Lost entries are no failure here if it catches up. If it does not, the loss is named as the cause. */
+/** Restarts a node. Lost entries are tolerated if the node catches up. Otherwise the loss is reported as the cause. */
 async function comeBack(cluster: LabCluster, program: Program, id: string): Promise<Sample> {
   await restart(cluster, [id], program);
   const { term, isRoleInferred } = cluster.observer.last.get(id)!;
@@ -114,7 +114,7 @@ export const reads: Scenario = {
   about: [],
   question: "Do all nodes hold the same log?",
   async *run(cluster, { isOwn }) {
-    // Without a write of its own it would depend on whether an earlier scenario has left one.
+    // Make sure that there is a write, so that this scenario does not depend on earlier ones.
     if (cluster.writes.length === 0) await cluster.write("x", 5);
     const leader = await cluster.converge();
     if (!leader.log?.length) throw new LeftOut("the lab sees no entries");
@@ -142,7 +142,7 @@ export const powerFailure: Scenario = {
   obstacle: (_, { isInMemory }) =>
     isInMemory && "the lab was run with --in-memory, which allows a node to forget",
   async *run(cluster, program) {
-    // Older entries may have been saved along with a new term. This one shows whether appending saves.
+    // Write once more, to test that an append is persisted. Older entries may have been saved only along with a new term.
     await cluster.write("last", 4);
     const { log, isLogInferred } = await cluster.converge();
     await cluster.observer.watchFor(SAVED_WITHIN_MS);

@@ -25,7 +25,7 @@ export function electedAt({ observer }: LabCluster, { id, term }: Sample): numbe
   return (observer.safety.leaders.get(term ?? -1) ?? observer.journal.phaseOf(id)).atMs;
 }
 
-/** Which node won, why, and by which votes. They come from its calls, or from the course's log lines. */
+/** Describes which node won, why, and with which votes. The votes come from its RPCs, or from log lines in the course's format. */
 export async function electionStory(
   { observer }: LabCluster,
   { id, term }: Sample,
@@ -52,7 +52,7 @@ export async function electionStory(
   return `${id} won the election${inTerm(term)}. ${why} ${votes}`;
 }
 
-/** The lines from the one before a candidacy, which may name its cause, to its success. */
+/** Returns the log lines of a successful candidacy, plus the preceding line, which may name its cause. */
 function candidacy(lines: readonly string[], term: number | null): readonly string[] | undefined {
   const first = lines.findLastIndex((line) => line.includes(`Candidate (term ${term})`));
   const end = lines.findIndex((line, at) => at > first && /(Became|>|→) Leader/.test(line));

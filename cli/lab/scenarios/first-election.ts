@@ -5,7 +5,7 @@ import type { Sample } from "../status.ts";
 import { seconds } from "../words.ts";
 import { electedAt } from "./election-story.ts";
 
-/** From a candidate's new term to its first call. */
+/** The time allowed between a candidate's new term and its first RPC. */
 const RPCS_WITHIN_MS = 1000;
 
 /** Starts a fresh cluster, and resolves with its first leader. The lab's first election also shows what the program is like. */
@@ -42,7 +42,7 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
   const hasTried = (samples: readonly Sample[]) =>
     samples.some(({ term }, at) => (term ?? 0) > (first[at]!.term ?? 0)) ||
     journal.lines.some(({ id, atMs, text }) => id !== null && atMs > sinceMs && /candidate/i.test(text));
-  // The search for another form of the peers tries the template's too, so it may begin early.
+  // Wait less if other peer list formats can still be tried, because that search includes the template's format.
   const isEarly = findings.mayTryPeerForms;
   await observer.until(
     (samples) => isReached(samples) || hasTried(samples),

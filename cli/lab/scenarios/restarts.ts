@@ -27,7 +27,8 @@ export async function restart(
     try {
       await untilVoteRequest(cluster, ids);
     } finally {
-      // The wait throws if the candidate wins an old term at once. Its loss is then the cause of the two leaders.
+      // Record the loss even if the wait throws. It throws if the candidate wins an old term at once, and the loss then
+      // explains the two leaders.
       recordLoss(cluster, before, fromVoteRequests(cluster, started));
     }
   }
@@ -47,7 +48,10 @@ function recordLoss(
   }
 }
 
-/** A node without /status shows what it has restored when it asks for votes. Only the first such candidate is judged. */
+/**
+ * Waits for the first RequestVote of a restarted node. Without /status, only that RPC shows the restored state. Only the
+ * first candidate is judged.
+ */
 async function untilVoteRequest(cluster: LabCluster, ids: readonly string[]): Promise<void> {
   const { observer, harness } = cluster;
   await harness.openOnly?.(WAYS.filter(([, to]) => ids.length === IDS.length || !ids.includes(to)));
@@ -64,13 +68,16 @@ function fromVoteRequests({ observer }: LabCluster, samples: readonly Sample[]):
   });
 }
 
-/** Without a length, a node that has lost its term is taken to have lost all. */
+/** Whether a node has lost its log in a restart. If the log's length is unknown, a lost term counts as a lost log. */
 function hasLostLog(cluster: LabCluster, before: Sample, after: Sample): boolean {
   if (after.logLength === null) return hasLostTerm(cluster, before, after);
   return after.logLength <= cluster.dummyEntries;
 }
 
-/** A term in /status may not be durable yet. A term in which all nodes have followed a leader is durable. */
+/**
+ * Whether a node has lost a durable term. A term in /status may not be durable yet, so only terms in which all nodes
+ * followed a leader count.
+ */
 function hasLostTerm({ settledTerm }: LabCluster, before: Sample, after: Sample): boolean {
   return (after.term ?? 0) < Math.min(before.term ?? 0, settledTerm);
 }

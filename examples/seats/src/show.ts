@@ -29,7 +29,7 @@ export const show = defineObject({
   remote: true,
   schemas: { hold: booking, book: booking },
   commands: {
-    /** Returns when the hold ends. */
+    /** Holds a free seat, and returns the time at which the hold expires. */
     hold(state, { seat, who }) {
       if (state.seats.has(seat)) throw taken(seat);
       const until = Date.now() + HOLD_MS;

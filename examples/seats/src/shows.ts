@@ -2,7 +2,7 @@ import { DurableObject, env } from "cloudflare:workers";
 import { createRaftGroups } from "raft-lite/worker";
 import { show } from "./show.ts";
 
-/** Every name that is written becomes three billed objects, so the public cannot choose names. */
+/** Each name that is written to creates three billed Durable Objects, so the public may use only these names. */
 export const NAMES = ["friday", "saturday"];
 const PUBLIC_METHODS = ["seats", "hold", "book"];
 
@@ -11,12 +11,12 @@ export const shows = createRaftGroups(DurableObject, {
   binding: "SHOWS",
   machine: show,
   alarm: (group) => group.expire(),
-  // The other routes under /g can delete a show, or download it.
+  // All other routes under /g need the admin token, because they can delete or download a show.
   authorize: (request, name, method = "") =>
     (NAMES.includes(name) && PUBLIC_METHODS.includes(method)) || isAdmin(request),
 });
 
-/** Without the secret ADMIN_TOKEN no request is an admin's. */
+/** Whether the request carries the secret ADMIN_TOKEN. Always false if that secret is not set. */
 function isAdmin({ headers }: Request): boolean {
   const { ADMIN_TOKEN } = env as Env & { ADMIN_TOKEN?: string };
   if (!ADMIN_TOKEN) return false;

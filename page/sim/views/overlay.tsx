@@ -23,7 +23,7 @@ const CLIENT_STATES = {
   refused: "is refused",
 } as const;
 
-/** One from the middle outwards, between any two neighbours on the ring that are in different groups. */
+/** Draws a partition: a wall from the centre outwards between any two neighbours that are in different groups. */
 export function Walls({ player, geometry: { placeOf, middle } }: OverlayProps): VNode {
   const { nodes } = player.simulation;
   const walls = nodes.flatMap((node, at) => {
@@ -72,7 +72,7 @@ export function Ballots({ player: { simulation, marks }, geometry }: OverlayProp
   );
 }
 
-/** In the upper corners, each on the side of its node. */
+/** Draws the clients in the upper corners, each on the side of its node. */
 export function Clients({ player, geometry }: OverlayProps): VNode {
   const xOf = ({ node }: SimClient) => geometry.placeOf(node).x;
   const clients = player.simulation.clients.all.toSorted((a, b) => xOf(a) - xOf(b));

@@ -13,7 +13,7 @@ import { FieldTable } from "./field-table.tsx";
 const LOST_AT = 0.5;
 const TAMPERINGS = { delay: "Delay", drop: "Drop", repeat: "Repeat" } as const;
 
-/** The messages in the picture. A pointer chooses one here, and a keyboard in the inspector. */
+/** Draws the messages in flight. The user selects one here with a pointer, or in the inspector with the keyboard. */
 export function Packets({
   player,
   change,

@@ -18,12 +18,12 @@ const ACTIONS: Readonly<Record<string, (player: Player) => void>> = {
   Escape: (player) => player.chooseNode(null),
 };
 
-/** The keys of a presenter, with their list. */
+/** Keyboard shortcuts for presenters, and the dialog that lists them. */
 export function Shortcuts({ player, change }: Controls): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
-  // The player is always the same, and `change` always draws the page.
+  // The listeners are added only once: the player never changes, and `change` always redraws the page.
   useLayoutEffect(() => {
-    // A control that was reached by Tab keeps the space bar. One that was clicked does not.
+    // The space bar goes to a control that was focused with Tab. After a click it remains a shortcut.
     let wasClicked = false;
     addEventListener("pointerdown", () => {
       wasClicked = true;

@@ -16,7 +16,7 @@ import { PacketLegend, Packets } from "./packets.tsx";
 import { PartitionForm } from "./partition-form.tsx";
 import { SceneCard } from "./scenario-views.tsx";
 
-/** Figure 7 has so many nodes, and logs that fit only in narrow cells. */
+/** From this many nodes on, logs are drawn with narrow cells, as Figure 7 needs. */
 const DENSE_FROM = 7;
 
 interface StageParts extends Controls {
@@ -39,7 +39,7 @@ export function FreeStage(controls: Controls): VNode {
   const { player, change } = controls;
   const { simulation, scenario } = player;
   const [wantsAll, setWantsAll] = useState(false);
-  // The fields of a message, and the state of a node, have Raft's indexes.
+  // Show Raft's own indexes while a message or a node is inspected, because its fields use those indexes.
   const mustShowAll = scenario !== null || player.chosenPacket !== undefined || player.chosenNode !== null;
   const showsAll = wantsAll || mustShowAll;
   const nodes = nodesOf(player, showsAll);
