@@ -17,7 +17,7 @@ export interface MemberReply<Answer> {
   readonly answer: Answer;
   /** Absent unless the answer is an error. */
   readonly problem?: MemberProblem | undefined;
-  /** The log's time: that of the call's entry, or that by which the call was refused. */
+  /** The log time of the call's entry, or the log time at which the call was refused. */
   readonly time?: number | undefined;
 }
 
@@ -42,9 +42,9 @@ export interface GroupRequest<Answer> {
   readonly waitMs?: number;
   /** The signal of the client's request. */
   readonly signal?: AbortSignal;
-  /** Rejects for an error of the platform. */
+  /** Sends one attempt to a member. Rejects if the platform fails. */
   send(attempt: MemberAttempt): Promise<MemberReply<Answer>>;
-  /** Frees an answer that came after another one was taken. */
+  /** Releases a response that arrived after another response was accepted. */
   discard?(answer: Answer): void;
 }
 
@@ -52,11 +52,14 @@ export interface GroupRequest<Answer> {
 export class Attempts<Answer> {
   /** The answer for the client. */
   taken: MemberReply<Answer> | null = null;
-  /** The call has taken effect, and a member no longer has its result. An open attempt may still bring that. */
+  /**
+   * A reply saying that the call took effect but the member no longer has its result. A pending attempt may still return the
+   * result.
+   */
   withoutResult: MemberReply<Answer> | null = null;
   /**
-   * The call's `until` does not fit the log's time, so a further attempt is useless. An open attempt may still return a
-   * result.
+   * A reply saying that the call's `until` does not fit the log's time, so a retry is useless. A pending attempt may still
+   * return a result.
    */
   misdated: MemberReply<Answer> | null = null;
   readonly #request: GroupRequest<Answer>;
@@ -64,7 +67,7 @@ export class Attempts<Answer> {
   readonly #stopwatch: Stopwatch;
   readonly #onFailure: (member: string) => void;
   readonly #open = new Map<string, { readonly abort: AbortController; readonly ended: Promise<void> }>();
-  /** Resolves when an answer is taken, or none is needed any more. */
+  /** Resolves when a response is accepted, or when no response is needed any more. */
   readonly #done = Promise.withResolvers<void>();
   /** The members whose newest attempt has ended with `no-leader`. */
   readonly #leaderless = new Set<string>();
@@ -72,11 +75,11 @@ export class Attempts<Answer> {
   readonly #lasting = new Set<string>();
   /** The members that the platform has refused as overloaded or over a limit. They are not asked again. */
   readonly #barred = new Set<string>();
-  /** The members whose newest attempts have ended with other errors of the platform. `until`: by the stopwatch. */
+  /** The backoff of each member whose latest attempts ended with other platform errors. `until` is a stopwatch time. */
   readonly #pauses = new Map<string, { readonly nextMs: number; readonly until: number }>();
   readonly #refusers = new Set<string>();
   #isClosed = false;
-  /** The newest error of an attempt that has changed nothing, and of one that may have. */
+  /** The latest error of an attempt that changed nothing (`#refused`), and of an attempt with an unknown outcome (`#unknown`). */
   #refused: MemberReply<Answer> | null = null;
   #unknown: MemberReply<Answer> | null = null;
   /** An attempt that has ended may have executed the write, or may still arrive. */
@@ -149,7 +152,7 @@ export class Attempts<Answer> {
     return ended;
   }
 
-  /** A hot reload is no failure of the member, so the attempt is sent to it once more. */
+  /** Sends the attempt, and retries once after a hot reload, which is not a failure of the member. */
   async #send(attempt: MemberAttempt): Promise<MemberReply<Answer>> {
     try {
       return await this.#request.send(attempt);
@@ -179,7 +182,7 @@ export class Attempts<Answer> {
     this.#pauses.set(member, { nextMs, until: this.#stopwatch.elapsedMs + pauseMs });
   }
 
-  /** `reply` null: the platform has failed. */
+  /** Records the end of an attempt. `reply` is null after a platform error. */
   #end(member: string, reply: MemberReply<Answer> | null): void {
     this.#open.delete(member);
     if (this.taken !== null || this.#isClosed) {
@@ -227,10 +230,10 @@ export class Attempts<Answer> {
     return !this.#request.isWrite || (!this.#mayHaveWritten && this.#open.size === 0);
   }
 
-  /** The outcome is `none` only if it was so for every attempt. */
+  /** Returns the final response, or throws. An error has the outcome `none` only if every attempt had that outcome. */
   conclude(): Answer {
     const { misdated } = this;
-    // Without a majority the third member can only say that it has no leader, which would hide the cause.
+    // If the platform refuses two members, ignore the third member's error: its "no leader" would hide the cause.
     const [refused, unknown] = this.#barred.size > 1 ? [null, null] : [this.#refused, this.#unknown];
     const reply = this.taken ?? this.withoutResult ?? (this.#hasNotWritten ? (misdated ?? refused) : null);
     if (reply !== null) return reply.answer;

@@ -7,8 +7,8 @@ import type { CommandRequest, MemberAnswer } from "./member-rpc.ts";
 import { errorAnswer } from "./member-rpc.ts";
 
 /**
- * A member without tables is *blank*, and never becomes blank again. Every write makes it write its tables. A read does not:
- * if one other member is blank too, no majority has ever committed anything.
+ * A member without tables is *blank*. Once it has tables, it never becomes blank again. Any write creates the tables. A read
+ * need not create them: if one other member is blank too, no majority has ever committed anything.
  */
 export interface FoundingMember {
   readonly isBlank: boolean;
@@ -20,7 +20,7 @@ export interface FoundingMember {
   node(): Promise<Pick<NodeApi, "execute">>;
 }
 
-/** For a read: whether the group was empty when the read came. Otherwise the member has its tables afterwards. */
+/** Returns whether the group was empty when a read arrived. If it returns false, this member's tables exist afterwards. */
 export async function isGroupEmpty(member: FoundingMember, host: GroupHost): Promise<boolean> {
   if (!member.isBlank) return false;
   if (await isAnotherBlank(member, host)) return true;
@@ -28,7 +28,7 @@ export async function isGroupEmpty(member: FoundingMember, host: GroupHost): Pro
   return false;
 }
 
-/** The first answer decides. Throws `no-leader` if there is none. */
+/** Returns whether the first other member to respond is blank. Throws `no-leader` if no member responds. */
 async function isAnotherBlank(member: FoundingMember, host: GroupHost): Promise<boolean> {
   const answers = member.askOthers().map(async (asked) => (await asked) ?? Promise.reject(noAnswerError()));
   const answer = await host.withTimeout(
@@ -45,8 +45,8 @@ function noAnswerError(): RaftLiteError {
 }
 
 /**
- * Resolves with the log's answer to a call, and rejects if there is none. Even the deletion of an empty group takes an entry,
- * because only its id in the log keeps a late attempt from erasing later writes.
+ * Executes a call and resolves with the result of its log entry. Rejects if there is no result. Even the deletion of an
+ * empty group needs an entry, because only the call id in the log keeps a late retry from erasing later writes.
  */
 export async function executeCall(
   member: FoundingMember,

@@ -23,8 +23,11 @@ export const CALL_MARGIN_MS = 10_000;
 /** A member that has failed is asked last for this time. */
 export const ASKED_LAST_MS = 10_000;
 
-/** For so many groups the Worker remembers failed members, and a log time that differs from its clock. */
+/** The maximum number of groups for which the Worker remembers failed members, or an offset between log time and its clock. */
 export const MAX_TROUBLED_GROUPS = 1000;
 
-/** How many calls one write may use. The second may be dated by an old entry, and clocks can step again. */
+/**
+ * How many call ids one write may use. Two are not enough: the second call's `until` may be based on an old entry's time,
+ * and clocks can step again.
+ */
 export const MAX_CALLS_PER_WRITE = 5;

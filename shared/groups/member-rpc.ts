@@ -4,7 +4,7 @@ import type { MethodAnswer } from "../protocol/object-calls.ts";
 import type { CallId } from "../storage/entry.ts";
 import type { MemberReply } from "./attempts.ts";
 
-/** What the Worker and the other members ask a member by RPC. None of it can be called from outside. */
+/** The RPCs that a member receives from the Worker and from other members. External clients cannot call them. */
 
 export interface CommandRequest {
   readonly command: Command;
@@ -15,7 +15,7 @@ export type HandleRequest =
   | CommandRequest
   /** A read of the program's state machine, by its name. */
   | { readonly read: string; readonly argument: unknown; readonly isRemote?: true }
-  /** A read of whether the group's object has an alarm. */
+  /** Reads whether the group's object has an alarm. */
   | { readonly hasAlarm: true };
 
 /** An error travels as plain data, because RPC does not keep its class. */
@@ -25,14 +25,14 @@ export type MemberAnswer = (
 ) & {
   /** The log's time, if the answer is the result of an entry. */
   readonly time?: number | undefined;
-  /** Replaces `value` for a read with `isRemote`. Members of earlier releases answer as to any read. */
+  /** Replaces `value` for a read with `isRemote`. Members of earlier releases ignore `isRemote` and set `value`. */
   readonly remote?: MethodAnswer;
 };
 
 export interface MemberRpc {
   /** Rejects only when the platform fails. */
   raftAsk(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer>;
-  /** Whether the member has no tables. null: it is stopped or cut off. `depth`: how deep this call is nested. */
+  /** Returns whether the member has no tables, or null if it is stopped or cut off. `depth` is this RPC's nesting depth. */
   raftIsBlank(depth: number): Promise<boolean | null>;
 }
 
@@ -40,7 +40,7 @@ export function errorAnswer({ code, message, status, details }: RaftLiteError): 
   return { error: { code, message, status, details } };
 }
 
-/** The answer as `Failover` reads it. */
+/** Converts a member's answer to the reply type that `Failover` uses. */
 export function replyOf(answer: MemberAnswer): MemberReply<MemberAnswer> {
   const { error, time } = answer;
   if (error === undefined) return { answer, time };

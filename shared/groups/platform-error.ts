@@ -3,19 +3,19 @@ import { printable } from "../text/printable.ts";
 import { fieldsOf } from "../util/json.ts";
 
 /**
- * What an error of a call to a Durable Object means, for the single cluster and for groups. The properties and messages are
+ * Classifies the errors of calls to a Durable Object, for the single cluster and for groups. The properties and messages are
  * from developers.cloudflare.com, "Durable Objects": "Error handling", "Troubleshooting" and "Spending limits".
  *
- * No such error proves that the call did not run. An object can be overloaded, or reach a limit, in the middle of it.
+ * No such error proves that the call did not run. A Durable Object can become overloaded, or reach a limit, during the call.
  */
 export type PlatformErrorKind =
-  /** The object or the account has too much load. A retry adds to it. */
+  /** The Durable Object or the account is overloaded. A retry would add load. */
   | "overloaded"
-  /** The account's spending limit or a daily limit of the free plan is reached, or the request's number of calls. */
+  /** A limit is reached: the account's spending limit, a daily limit of the free plan, or the number of subrequests. */
   | "limit"
-  /** The object was reset, as by a deployment, or the connection was lost. A new stub may reach it. */
+  /** The Durable Object was reset, for example by a deployment, or the connection was lost. A new stub may reach it. */
   | "transient"
-  /** The object's own code has thrown, or has exceeded its memory or processor time. */
+  /** The Durable Object's own code threw, or exceeded its memory or CPU time limit. */
   | "thrown"
   | "other";
 
@@ -41,12 +41,15 @@ export function classifyError(error: unknown): PlatformError {
   return { kind: remote === true ? "thrown" : "other", reason };
 }
 
-/** Whether the object must not be called again for this request. */
+/** Whether the Durable Object must not be called again for this request. */
 export function forbidsRetry({ kind }: PlatformError): boolean {
   return kind === "overloaded" || kind === "limit";
 }
 
-/** The error for a client whose request has ended with `cause`. What the object's own code has thrown is only for the log. */
+/**
+ * Returns the error for a client whose request failed with `cause`. An exception from the Durable Object's own code is only
+ * logged, not shown to the client.
+ */
 export function unreachableError(
   message: string,
   outcome: "none" | "unknown",
@@ -59,7 +62,7 @@ export function unreachableError(
   return new RaftLiteError("node-unreachable", text, { status: 503, details, cause });
 }
 
-/** The refusal of a node whose storage has thrown `error`, or its cause, for a limit of the account. null: for another reason. */
+/** Returns a `platform-limit` error if the storage error (or its cause) is due to a limit of the account, otherwise null. */
 export function limitError(error: unknown): RaftLiteError | null {
   const found = classifyError(error instanceof RaftLiteError ? error.cause : error);
   if (found.kind !== "limit") return null;

@@ -1,9 +1,12 @@
 import { fieldsOf } from "../util/json.ts";
 
-/** The reason of an object's abort after a hot reload (worker/durable-object/claim-storage.ts). Its callers get it as the error's message. */
+/**
+ * The reason with which a Durable Object aborts after a hot reload (worker/durable-object/claim-storage.ts). Its callers
+ * receive this text as the error message.
+ */
 export const RELOAD_REASON = "Durable Object reset because its class was reloaded";
 
-/** Whether a hot reload has ended the call. The object has not failed, but the call may have run. */
+/** Whether a hot reload ended the RPC. The Durable Object has not failed, but the RPC may have run. */
 export function isReload(error: unknown): boolean {
   const { message } = fieldsOf(error);
   return typeof message === "string" && message.includes(RELOAD_REASON);

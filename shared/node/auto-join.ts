@@ -11,7 +11,7 @@ export interface SurveyingNode {
   readonly timeoutMs: number;
   readonly host: Pick<Host, "transport" | "clock">;
   introduction(): Introduction;
-  /** Asks for a turn. */
+  /** Schedules a turn of the node's loop. */
   schedule(): void;
   /** Logs a line. */
   notify(message: string): void;
@@ -28,7 +28,7 @@ export interface AutoJoinPlan {
   readonly action: "found" | "join" | "wait";
   /** The request to send, with the action `join`. */
   readonly joins?: JoinOptions;
-  /** Why the node is no member yet, in one line. */
+  /** Why the node is not a member yet, in one line. */
   readonly reason: string;
   readonly isListed: boolean;
   /** The nodes that have answered the survey, by address. */

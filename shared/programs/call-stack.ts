@@ -4,17 +4,17 @@ const V8Error = Error as { captureStackTrace?: (holder: object, below: Callable)
 
 const FORMATTER = "prepareStackTrace";
 
-/** Bun has the function, but another engine. Nothing terminates a script there and goes on. */
+/** Bun has `captureStackTrace` but is not V8. It needs no check, because it never terminates a script and then continues. */
 const hasV8Traces = V8Error.captureStackTrace !== undefined && !("Bun" in globalThis);
 
 /**
- * Whether `callee` is certainly not among the callers of this function. V8's `Error.captureStackTrace` omits all frames
- * above its second argument, and so all frames if that function is not running. false where traces do not tell, as with
- * a `stackTraceLimit` of 0. Takes some microseconds.
+ * Whether `callee` is certainly not on the call stack. V8's `Error.captureStackTrace` omits all frames above its second
+ * argument, and so omits every frame if that function is not running. Returns false if stack traces are inconclusive, as
+ * with a `stackTraceLimit` of 0. Takes some microseconds.
  */
 export function isOffStack(callee: Callable): boolean {
   if (!hasV8Traces) return false;
-  // The program's own formatter may hide frames, or draw from a handler's random numbers.
+  // Disable the program's stack trace formatter, which may hide frames or consume a handler's random numbers.
   const formatter = Object.getOwnPropertyDescriptor(Error, FORMATTER);
   if (!Reflect.deleteProperty(Error, FORMATTER)) return false;
   try {

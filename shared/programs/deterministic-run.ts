@@ -3,17 +3,17 @@ import type { LogIndex } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import { isOffStack } from "./call-stack.ts";
 
-/** Where a command stands in the log. */
+/** A command's time and position in the log. */
 export interface Moment {
   /** Milliseconds since the epoch, at the leader that appended the command. Never decreases along the log. */
   readonly time: number;
-  /** The Raft index of its entry: no other command has it. */
+  /** The Raft index of the command's entry, which is unique to the command. */
   readonly index: LogIndex;
 }
 
 /**
- * All that a handler may know beside state and argument. Its random values are the same on every node and at every
- * replay. They are no secret.
+ * A handler's only permitted input besides its state and argument. The random values are the same on every node and at every
+ * replay. They are not secret.
  */
 export interface CommandMoment extends Moment {
   /** As `Math.random`. */
@@ -27,7 +27,7 @@ const READINGS_PER_MS = 100_000;
 
 /** The time and the random numbers of one call of a handler or of `initial`. */
 class Run {
-  /** null: `initial` runs. */
+  /** The entry being applied; null while `initial` runs. */
   readonly #entry: LogEntry | null;
   #readings = 0;
   #ofMoment: SeededRandom | undefined;
@@ -46,7 +46,10 @@ class Run {
     return this.#ofMoment;
   }
 
-  /** A sequence of its own, because a logger or another library may draw from it on one node alone. */
+  /**
+   * The generator behind the global random functions. It is separate, because a logger or another library may draw from it
+   * on only one node.
+   */
   get ofGlobals(): SeededRandom {
     this.#ofGlobals ??= this.#random("globals");
     return this.#ofGlobals;
@@ -82,7 +85,10 @@ function restoreGlobals(): void {
   running = null;
 }
 
-/** Its functions are not enumerable, because programs keep the moment in their state and compare it. */
+/**
+ * Builds a handler's `CommandMoment`. Its functions are not enumerable, because programs store the moment in their state and
+ * compare it.
+ */
 export function momentOf(entry: LogEntry): CommandMoment {
   const moment = { time: entry.data.time, index: entry.index };
   Object.defineProperty(moment, "random", RANDOM);
@@ -130,7 +136,7 @@ class ReplacedGlobal {
       holder[name] = this.#replacement!;
     } catch {
       this.#holder = null;
-      // The object is frozen, as under Node's --frozen-intrinsics. Handlers that keep the rules still work.
+      // The object is frozen, as under Node's --frozen-intrinsics. Deterministic handlers still work.
     }
   }
 
@@ -153,7 +159,7 @@ function method(name: string, inRun: (run: Run, argument: never) => unknown): Re
 
 const dateProxies = new WeakMap<Method, Method>();
 
-/** A proxy makes ordinary dates, and keeps `instanceof` and the static methods. */
+/** Wraps `Date` in a Proxy, which creates ordinary dates and preserves `instanceof` and the static methods. */
 function proxyOfDate(original: Method): Method {
   const proxy: Method =
     dateProxies.get(original) ??

@@ -2,13 +2,13 @@ import { warn } from "../text/warn.ts";
 import { NativeDate, prototypeOf } from "../util/prototype-of.ts";
 
 /**
- * Returns a function that makes a state from `initial`. The objects that two calls of `initial` have in common are the
- * program's constants, and those of plain data are copied. All other objects stay as they are, because a closure or a private
- * field may refer to them.
+ * Returns a function that creates a fresh state from `initial`. JavaScript objects that two calls of `initial` share are the
+ * program's constants. Constants of plain data are copied. Non-constant objects are left alone, because a closure or a
+ * private field may refer to them.
  *
- * A constant of a class, and a frozen constant that is no plain data, keep their identity and cause one warning. No snapshot
- * can hold them, so a handler may compare with them. Only the program can copy them, and what private fields and closures
- * hold: `recode` does so with its `encode` and `decode`.
+ * A constant that is a class instance, or is frozen and not plain data, keeps its identity and causes one warning. No
+ * snapshot can contain such a constant, so a handler may compare against it. Only the program can copy these constants and
+ * the contents of private fields and closures: `recode` does so with the program's `encode` and `decode`.
  */
 export function initialStateMaker<State>(
   initial: () => State,
@@ -24,7 +24,7 @@ export function initialStateMaker<State>(
       try {
         return recode(state);
       } catch {
-        // `encode` may rely on a field that the first command sets.
+        // Ignore the error: `encode` may rely on a field that only the first command sets.
       }
     }
     if (copier.shared !== null && !hasWarned) {
@@ -73,7 +73,7 @@ class ConstantCopier {
   mayHideConstants = false;
   readonly #constants: ReadonlySet<unknown>;
   readonly #root: unknown;
-  /** An object that stands at two places does so afterwards too. */
+  /** Maps each visited object to its replacement, so that shared references stay shared. */
   readonly #done = new Map<object, object>();
 
   constructor(constants: ReadonlySet<unknown>, root: unknown) {
@@ -107,7 +107,7 @@ class ConstantCopier {
       if (own === original && Object.is(value, field.value)) continue;
       const configurable = !(Array.isArray(own) && name === "length");
       const copy = "value" in field ? { ...field, value, writable: true, configurable } : field;
-      // A sealed object takes only the value. A frozen object of a class keeps its field.
+      // A sealed object accepts a new value but no new attributes. The field of a frozen class instance cannot be replaced.
       if (!Reflect.defineProperty(own, name, copy) && !Reflect.defineProperty(own, name, { value }))
         this.shared ??= [...objectsIn(field.value)].find((part) => this.#constants.has(part)) ?? null;
     }
@@ -125,7 +125,7 @@ class ConstantCopier {
   }
 }
 
-/** An object of the same kind, without the parts that `#fill` adds. null: it is of the program's own class. */
+/** Returns an empty object of the same kind for `#fill`, or null for an instance of the program's own class. */
 function blankCopy(value: object): object | null {
   // Not `value.slice()`, which for a Buffer shares the memory.
   if (ArrayBuffer.isView(value) && !(value instanceof DataView))
@@ -152,7 +152,7 @@ function blankCopy(value: object): object | null {
   }
 }
 
-/** Calls no getter. */
+/** Returns the object's own property descriptors, without calling getters. */
 function fieldsOf(object: object): [string | symbol, PropertyDescriptor][] {
   if (ArrayBuffer.isView(object) || object instanceof RegExp) return [];
   return Reflect.ownKeys(object).map((name) => [name, Object.getOwnPropertyDescriptor(object, name)!]);

@@ -7,8 +7,9 @@ export interface StateForm<State> {
 }
 
 /**
- * The form of a definition without `encode` and `decode`. Fields that the program has added to `initial` since the state
- * was stored get their first values. Fields that a command has deleted are stored as deleted, to tell the two apart.
+ * The built-in format, for a definition without `encode` and `decode`. Fields that were added to `initial` since the state
+ * was stored get their initial values. Fields that a command deleted are recorded as deleted, so that they are not mistaken
+ * for new fields.
  */
 export function ownForm<State>(initial: () => State): StateForm<State> {
   let initialNames: readonly string[] | undefined;

@@ -7,16 +7,16 @@ import type { Config } from "./config.ts";
 import { badConfiguration, readConfig } from "./config.ts";
 import type { Settings } from "./settings.ts";
 
-/** The checked `env` of a Worker and its objects. */
+/** The validated `env` of a Worker and its Durable Objects. */
 export interface Environment {
   readonly config: Config;
-  /** The cluster's objects. An object's name is its node's id. */
+  /** The cluster's Durable Objects. Each is named by its node id. */
   readonly durableObjects: PlatformNamespace;
   /** Logs a warning about the settings, unless it was logged for this `env`. */
   warn(message: string): void;
 }
 
-/** By `env`, and then by the binding's name. */
+/** The cache of loaded environments, keyed by `env` and then by binding name. */
 const loaded = new WeakMap<object, Map<string, Environment | RaftLiteError>>();
 const logged = new Set<string>();
 
@@ -27,7 +27,7 @@ export function checkBinding(binding: unknown): void {
 }
 
 /**
- * Reads the settings and the objects' binding, once for each `env`. Returns `bad-configuration` for a mistake in them,
+ * Reads the settings and the Durable Object binding, once for each `env`. If they are invalid, returns `bad-configuration`
  * and logs it once.
  */
 export function loadEnvironment(env: object, binding: string): Environment | RaftLiteError {
@@ -74,10 +74,10 @@ function isNamespace(value: unknown): value is PlatformNamespace {
   return typeof value === "object" && value !== null && "getByName" in value;
 }
 
-/** With this flag the platform keeps an object in memory that has only timers and calls of its own, as a leader has. */
+/** With this flag the platform does not evict a Durable Object that has only timers and outgoing requests, such as a leader. */
 const STAYS_AWAKE = "durable_object_io_tasks_prevent_eviction";
 
-/** The compatibility date can be seen only by the flags it sets, and only in workerd. */
+/** Throws if the compatibility date is too old. The date is visible only through the flags that it sets, and only in workerd. */
 function checkRuntime(): void {
   const { Cloudflare } = globalThis as {
     readonly Cloudflare?: { readonly compatibilityFlags?: Readonly<Record<string, boolean>> };
@@ -90,7 +90,10 @@ function checkRuntime(): void {
   );
 }
 
-/** The error for a class without SQL. Its objects have a storage too, but its methods throw. */
+/**
+ * Returns an error if the Durable Object class is not SQLite-backed, otherwise null. Such a class has `storage.sql` too, but
+ * its methods throw.
+ */
 export function missingSql({ storage }: PlatformState): RaftLiteError | null {
   try {
     storage.sql.exec("SELECT 1").toArray();

@@ -5,11 +5,11 @@ import type { PlatformState } from "../platform/platform-types.ts";
 const ON_RELOAD = Symbol.for("raft-lite.on-reload");
 
 /**
- * Ensures that one storage has one node. After a hot reload, Cloudflare's Vite plugin constructs the class again on the
- * same state while the old node runs. Two nodes would damage the log.
+ * Ensures that only one node uses a storage. After a hot reload, Cloudflare's Vite plugin constructs the class again on the
+ * same state while the old node runs. Two nodes would corrupt the log.
  *
- * So a second claim calls the first one's `onReload`, aborts the object, and does not return. The next event gets a new
- * state, and runs the new code.
+ * So a second claim calls the first claim's `onReload`, aborts the Durable Object, and does not return. The next event gets
+ * a new state, and runs the new code.
  */
 export function claimStorage(
   state: PlatformState & { [ON_RELOAD]?: () => void },

@@ -15,8 +15,8 @@ export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore>
   /** Name of the binding of this class in wrangler.toml. Default: `RAFT`. */
   readonly binding?: string | undefined;
   /**
-   * Makes the state machine that the log is applied to. Called once for each object, because several share an isolate.
-   * Without it each object has the key-value store and serves its routes. All nodes of a cluster must run the same one.
+   * Creates the state machine that the log is applied to. Called once for each Durable Object, because several share an
+   * isolate. Default: the key-value store, with its routes. All nodes of a cluster must run the same state machine.
    */
   readonly stateMachine?: (() => Machine) | undefined;
   /**
@@ -32,24 +32,27 @@ export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore>
   readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
 }
 
-/** The members that a node's object adds to those of its base. */
+/** The members that `createRaftObject` adds to its base class. */
 export interface RaftObject<Machine extends StateMachine = KeyValueStore> extends PeerStub {
   /**
    * The node, for methods of your own. Throws RaftLiteErrors where it does not run: `bad-configuration` (500),
    * `unknown-node` (404), `failed` and `stopped` (503).
    */
   readonly node: EmbeddedNode<Machine>;
-  /** Answers the Worker in front. Never rejects. */
+  /** Handles a request from the front Worker. Never rejects. */
   fetch(request: Request): Promise<Response>;
-  /** The node's alarm. An object has only one, so a method that overrides this must call it first, and set no alarm. */
+  /**
+   * The node's alarm handler. A Durable Object has only one alarm, so an override must call this method first, and must not
+   * set an alarm.
+   */
   alarm(): Promise<void>;
-  /** For the other nodes, by RPC. It cannot be called from outside. */
+  /** The RPC entry point for other nodes. External clients cannot call it. */
   exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null>;
 }
 
-/** What the Worker in front asks an object by RPC. Programs do not call it, so it is no member of `RaftObject`. */
+/** The RPC that the front Worker sends to a Durable Object. Programs do not call it, so it is not part of `RaftObject`. */
 export interface LeaderSource {
-  /** The leader that the node knows; null also where the node does not run. Wakes no quiet cluster. */
+  /** Returns the leader's id, or null if it is unknown or the node is not running. Does not wake a quiet cluster. */
   raftLeader(): Promise<string | null>;
 }
 
@@ -59,12 +62,12 @@ export type RaftObjectClass<Base extends DurableObjectBase, Machine extends Stat
 ) => RaftObject<Machine> & InstanceType<Base>;
 
 /**
- * Makes a class of Durable Objects, each of which is one node of a cluster. An object's name is the node's id, and
- * `env` (`Settings`) names the other nodes. `base` is `DurableObject` of "cloudflare:workers", which only the platform
- * has, or your own class that extends it. With `DurableObject<Env>` the object's `env` has your type.
+ * Makes a class of Durable Objects, each of which is one node of a cluster. A Durable Object's name is the node's id, and
+ * `env` (`Settings`) names the other nodes. `base` is `DurableObject` of "cloudflare:workers", which only the platform has,
+ * or your own class that extends it. With `DurableObject<Env>` the Durable Object's `env` has your type.
  *
- * Throws `wrong-usage` for wrong options. For a mistake in `env` or wrangler.toml every route of the object answers 500
- * `bad-configuration`, and the log says what is wrong.
+ * Throws `wrong-usage` for wrong options. For a mistake in `env` or wrangler.toml every route of the Durable Object answers
+ * 500 `bad-configuration`, and the log says what is wrong.
  *
  * @example
  * export class Tally extends createRaftObject(DurableObject, { binding: "TALLY", stateMachine: () => tally.create() }) {}

@@ -1,9 +1,7 @@
 import type { RaftLiteError } from "../../shared/errors.ts";
 import { FIRST_BACKOFF_MS, FORGET_FAILURES_MS, MAX_BACKOFF_MS, STABLE_AFTER_MS } from "../config/defaults.ts";
 
-/**
- * The history of one object's node, over several incarnations of the object. Times are milliseconds since the epoch.
- */
+/** A node's failure history, across restarts of its Durable Object. Times are milliseconds since the epoch. */
 interface NodeHistory {
   /** Failures in a row. */
   count: number;
@@ -19,20 +17,20 @@ interface NodeHistory {
 }
 
 /**
- * Records which nodes have failed lately, and how long each backs off before it is opened again. An object ends when
- * its node fails, and the next call starts it again; its peers call several times a second. Without a backoff an object
- * with a full storage would read its whole log, fail at the first write, end, and read its log again without end.
+ * Records which nodes have failed recently, and how long each backs off before it is reopened. A Durable Object is reset
+ * when its node fails, and the next request restarts it; peers send several requests a second. Without a backoff, a Durable
+ * Object with full storage would endlessly read its whole log, fail at the first write and restart.
  *
- * Often the object cannot report its failure, because the platform ends it when a write does not reach the disk (seen:
- * SQLITE_FULL, an opening four times a second). So the beginning of each opening and run is recorded too.
+ * Often the Durable Object cannot report its failure, because the platform resets it when a write does not reach the disk
+ * (observed with SQLITE_FULL: four restarts a second). So the start of each opening and run is recorded too.
  */
 export class Failures {
   readonly #histories = new Map<string, NodeHistory>();
 
   /**
-   * Records that the object has restarted. If it ended during or soon after the opening of its node, that counts as a
-   * failure. The first failure causes no backoff, because any update of the platform can cause one. Returns the backoff
-   * in milliseconds, or null if the node may be opened now.
+   * Records that the Durable Object has restarted. A reset during or soon after the opening of its node counts as a failure.
+   * The first failure causes no backoff, because any platform update can cause one. Returns the backoff in milliseconds, or
+   * null if the node may be opened now.
    */
   recordRestart(name: string, refusal: RaftLiteError, now: number, maxMs = MAX_BACKOFF_MS): number | null {
     const history = this.#histories.get(name);
@@ -47,8 +45,8 @@ export class Failures {
   }
 
   /**
-   * Forgets the history of an object that has lost its tables, because it is a new object. `reset()` in a user's tests
-   * ends all objects and deletes their storage, but keeps the isolate.
+   * Forgets the history of a Durable Object whose tables are gone, because it is effectively new. `reset()` in a user's
+   * tests ends all Durable Objects and deletes their storage, but keeps the isolate.
    */
   foundEmpty(name: string): void {
     if (this.#histories.get(name)?.hasRun) this.forget(name);
@@ -62,7 +60,7 @@ export class Failures {
     this.#change(name, { state: "running", since: now, hasRun: true });
   }
 
-  /** The node is quiet, so the platform may evict the object without a failure. */
+  /** Records that the node is quiet, so that an eviction does not count as a failure. */
   idle(name: string): void {
     if (this.#histories.get(name)?.count) this.#change(name, { state: "ended" });
     else this.forget(name);
@@ -110,7 +108,7 @@ export class Failures {
   }
 }
 
-/** Also false after the clock was set back, so that a backoff cannot last an hour. */
+/** Whether less than `limitMs` has passed. False if the clock was set back, so that a clock change cannot prolong a backoff. */
 function isWithin(limitMs: number, since: number, now: number): boolean {
   return now >= since && now - since < limitMs;
 }

@@ -4,15 +4,15 @@ import type { Environment } from "../config/load-environment.ts";
 import { PeerBackoff } from "../peers/peer-backoff.ts";
 import type { PlatformStub } from "../platform/platform-types.ts";
 
-/** Which node of which cluster an object is. */
+/** Identifies the node and the cluster that a Durable Object belongs to. */
 export interface EdgeIdentity {
   readonly id: string;
-  /** The object's name, which is what log lines call the node. */
+  /** The Durable Object's name, which identifies the node in log lines. */
   readonly label: string;
   readonly config: Config;
-  /** Returns a new stub of a peer. The platform does not repeat its calls. */
+  /** Returns a new stub for a peer, with the platform's automatic retries disabled. */
   stubOf(id: string): PlatformStub;
-  /** For all calls to peers. */
+  /** The backoff state for all RPCs to peers. */
   readonly backoff: PeerBackoff;
   /** The options in which a group's member differs from a node of the single cluster. */
   readonly group?: Partial<NodeOptions> & Required<Pick<NodeOptions, "founding">>;
@@ -20,7 +20,7 @@ export interface EdgeIdentity {
 
 export const NO_RETRY = { maxRetries: 0 } as const;
 
-/** In the single cluster an object's name is its node's id. */
+/** Returns the identity of a node of the single cluster, where a Durable Object's name is its node id. */
 export function identifyNode({ config, durableObjects }: Environment, name: string): EdgeIdentity {
   return {
     id: name,

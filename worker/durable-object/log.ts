@@ -5,9 +5,9 @@ import type { Config } from "../config/config.ts";
 export type DurableObjectLog = Pick<LogLines, "report" | "count" | "poll">;
 
 /**
- * The log of an object's node, which its lines call `name`. The platform stores logs, and shows them to people who have
- * no token. So commands and keys are logged only with RAFT_LOG=verbose, or with RAFT_CHAOS, which marks a cluster for
- * development.
+ * Creates the logger of a Durable Object's node, which appears as `name`. The platform stores logs, and shows them to people
+ * who have no token. So commands and keys are logged only with RAFT_LOG=verbose, or with RAFT_CHAOS, which marks a
+ * development cluster.
  */
 export function durableObjectLog(
   name: string,
@@ -32,14 +32,14 @@ export function durableObjectLog(
 /** These events occur at every wake. With thousands of groups they would flood the log. */
 const ROUTINE: ReadonlySet<string> = new Set(["started", "quiet", "awake"]);
 
-/** The same for a member of a group, which logs only elections and problems unless RAFT_LOG=verbose. */
+/** Creates the logger of a group's member, which logs only elections and problems unless RAFT_LOG=verbose. */
 export function memberLog(name: string, { log }: Pick<Config, "log">): DurableObjectLog {
   const lines = durableObjectLog(name, { log, chaos: false });
   if (log === "verbose") return lines;
   return { ...lines, report: (event) => (ROUTINE.has(event.trace.type) ? undefined : lines.report(event)) };
 }
 
-/** Removes the key from the event of a refused token, whose message names it. The event's `address` names the token. */
+/** Removes the store key from the message of a permission error. The event's `address` is the token's name. */
 function withoutKey(event: NodeEvent): NodeEvent {
   const { now, trace } = event;
   if (trace.type !== "refused" || trace.code !== "forbidden" || trace.peer !== null) return event;

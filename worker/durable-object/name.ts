@@ -6,14 +6,14 @@ import type { Environment } from "../config/load-environment.ts";
 import type { GroupNamespace, PlatformState } from "../platform/platform-types.ts";
 
 /**
- * An object that was opened by its id, as the dashboard does, has no `id.name` while it stays in memory. A node of the single
- * cluster finds its name by itself. A member of a group learns it from its next caller.
+ * A Durable Object that was opened by its id, as the dashboard does, has no `id.name` while it stays in memory. A node of
+ * the single cluster can work out its name. A group's member learns its name from its next caller.
  */
 
-/** A key in the object's key-value storage. */
+/** A key in the Durable Object's key-value storage. */
 const LEARNED_NAME = "name";
 
-/** The name of a node of the single cluster. undefined: the object is not such a node. */
+/** Returns the name of a node of the single cluster, or undefined if this Durable Object is not such a node. */
 export function nameOfNode(
   { id, storage }: PlatformState,
   { config, durableObjects }: Environment,
@@ -24,14 +24,14 @@ export function nameOfNode(
   return config.nodes.find((node) => idOf(node.id) === id.toString())?.id;
 }
 
-/** The name of a group's member. undefined: it has yet to learn it. */
+/** Returns the name of a group's member, or undefined if the member has not learned it yet. */
 export function nameOfMember({ id, storage }: PlatformState): string | undefined {
   return id.name ?? (storage.kv.get(LEARNED_NAME) as string | undefined);
 }
 
 /**
- * Stores the learned name. An alarm that a nameless instance sets may start the next instance without a name, and no
- * caller tells it then.
+ * Stores the learned name. An alarm that a nameless instance sets may start the next instance without a name, and without a
+ * caller to supply it.
  */
 export function keepLearnedName(state: PlatformState, name: string): void {
   if (nameOfMember(state) === undefined) state.storage.kv.put(LEARNED_NAME, name);

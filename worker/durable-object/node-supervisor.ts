@@ -32,11 +32,14 @@ import { errorLine, openNode } from "./running-node.ts";
 
 const ALARM_FAILURES_KEY = "alarm-failures";
 
-/** Shared by all objects in this isolate, which outlives them. Starting a new isolate takes longer than a backoff. */
+/**
+ * Shared by all Durable Objects in this isolate, which outlives them. Losing it with the isolate is harmless, because
+ * starting a new isolate takes longer than a backoff.
+ */
 const failures = new Failures();
 
 /**
- * A key in the object's key-value storage: when the alarm first fired while the node could not report the program's
+ * A key in the Durable Object's key-value storage: when the alarm first fired while the node could not report the program's
  * alarm time.
  */
 const UNANSWERED_SINCE = "alarm-unanswered-since";
@@ -49,7 +52,7 @@ export interface SupervisorOptions<Machine extends StateMachine> {
   readonly fetch: ProgramRoutes<Machine> | undefined;
   /** Runs at the leader while the alarm of an object is due. */
   readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
-  /** The chaos routes have stopped the node, or it has failed. */
+  /** Called when a chaos route has stopped the node, or the node has failed. */
   readonly onEnded?: (how: "is stopped" | "has failed") => void;
 }
 
@@ -62,7 +65,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
   readonly #alarm: DurableObjectAlarm;
   readonly #options: SupervisorOptions<Machine>;
   #running: RunningEdgeNode<Machine> | null = null;
-  /** Why the node does not run. */
+  /** Why the node is not running. */
   #refusal: RaftLiteError | null = null;
   /** The refusal of a node that was removed from its cluster. It is not opened again. */
   #removal: RaftLiteError | null = null;
@@ -98,42 +101,42 @@ export class NodeSupervisor<Machine extends StateMachine> {
     return this.#hasStarted;
   }
 
-  /** Whether the node has failed lately, also in an earlier instance of the object. */
+  /** Whether the node has failed lately, also in an earlier instance of the Durable Object. */
   get hasFailed(): boolean {
     return failures.hasFailed(this.#key, Date.now());
   }
 
-  /** A member of a group that has no tables. Its node is not opened before `found`. */
+  /** Whether this is a group's member without tables. Its node is not opened until `found` is called. */
   get isBlank(): boolean {
     return this.#isBlank;
   }
 
-  /** null: the node does not run. */
+  /** The running node, or null. */
   get running(): RunningEdgeNode<Machine> | null {
     return this.#running;
   }
 
-  /** Why the node does not run. */
+  /** The error that says why the node is not running. */
   get refusal(): RaftLiteError {
     return this.stopped ?? this.#refusal ?? this.#failed();
   }
 
-  /** Settles when the node knows whether it has a slot in the cluster. null: it knows. */
+  /** Settles when the node knows whether it has a slot in the cluster. null once that is known. */
   get discovery(): Promise<void> | null {
     return this.#discovery;
   }
 
-  /** The refusal of a node that the chaos routes have stopped. null: they have not. */
+  /** The error for requests while a chaos route has stopped the node; otherwise null. */
   get stopped(): RaftLiteError | null {
     if (!this.chaos?.isStopped) return null;
     const { id, config, group } = this.identity;
-    // A page that finds all nodes stopped learns from this which ones it can start.
+    // List the nodes, so that the web page can offer to start them even if all are stopped.
     const nodes = config.nodes.map((node) => node.id);
     const base = group === undefined ? "" : "…";
     return this.#unavailable("stopped", `is stopped, until POST ${base}/${id}/chaos/start`, { nodes });
   }
 
-  /** The first opening in this instance of the object. Must be called while events are held back. */
+  /** Opens the node for the first time in this Durable Object instance. Call it inside `blockConcurrencyWhile`. */
   async start(): Promise<void> {
     if (this.#hasStarted) return;
     this.#hasStarted = true;
@@ -150,21 +153,21 @@ export class NodeSupervisor<Machine extends StateMachine> {
     await this.#openSoon({ quiet: !this.#alarm.isPending, resumesTerm: true });
   }
 
-  /** Has a blank member write its tables and the group's first entry. */
+  /** Initializes a blank member: creates its tables and writes the group's first entry. */
   async found(): Promise<void> {
     if (!this.#isBlank) return;
     this.#isBlank = false;
     await this.#state.blockConcurrencyWhile(() => this.#openSoon({ quiet: true, resumesTerm: true }));
   }
 
-  /** Opens a node again that has failed, once its backoff is over. */
+  /** Reopens a failed node, if its backoff is over. */
   async reopen(): Promise<void> {
     if (this.#opening !== null || this.#obstacle() !== null) return;
     await this.#state.blockConcurrencyWhile(() => this.#openSoon());
   }
 
   /**
-   * Handles the object's alarm. The node has been started, so this only wakes it. The program's alarm runs only from
+   * Handles the Durable Object's alarm. The node has been started, so this only wakes it. The program's alarm runs only from
    * here.
    */
   async ring(): Promise<void> {
@@ -181,14 +184,17 @@ export class NodeSupervisor<Machine extends StateMachine> {
     await this.#alarm.awaitRun(this.#run);
   }
 
-  /** The storage failed, or a rule of Raft did not hold. The object ends, and after a backoff starts from its storage. */
+  /**
+   * Handles a storage failure or a violated Raft invariant. Aborts the Durable Object, which restarts from its storage after
+   * a backoff.
+   */
   fail(error: unknown): void {
     this.#running = null;
     this.#refusal = this.#recordFailure(error);
     if (this.#removal === null) this.#state.abort("the node has failed");
   }
 
-  /** Clears the backoff. If the object ends now, that does not count as a failure either. */
+  /** Clears the backoff. If the Durable Object ends now, that does not count as a failure either. */
   forgetFailures(): void {
     failures.forget(this.#key);
   }
@@ -210,15 +216,16 @@ export class NodeSupervisor<Machine extends StateMachine> {
   #obstacle(): RaftLiteError | null {
     const { id, config } = this.identity;
     const listed = config.nodes.find((node) => node.id === id);
-    // A member remains one when RAFT_NODES no longer names it. An object that has never been a node has no tables.
+    // A node stays a member even if RAFT_NODES no longer lists it. A Durable Object that has never been a node has no
+    // tables.
     const isNode = listed === undefined ? this.#hasTables : listed.url === null;
     if (!isNode) return httpError(404, "unknown-node", `RAFT_NODES has no object of the name "${id}"`);
     return this.stopped ?? this.#removal ?? failures.refusal(this.#key, Date.now());
   }
 
   /**
-   * Opens the node unless there is an obstacle. Must be called while events are held back. Resolves when the node runs
-   * or cannot run, or after `HOLD_BACK_MS`, so that callers get an answer.
+   * Opens the node unless `#obstacle` forbids it. Call it inside `blockConcurrencyWhile`. Resolves when the node runs or
+   * cannot run, or after `HOLD_BACK_MS` at the latest, so that callers get a response.
    */
   async #openSoon(start: NodeStart = { quiet: false, resumesTerm: false }): Promise<void> {
     if (this.#running !== null || this.#opening !== null || this.#isBlank) return;
@@ -279,7 +286,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     }
   }
 
-  /** A new object asks the others whether they have a slot for it, before it answers clients. */
+  /** Makes clients wait while a new node asks its peers whether they have a slot for it. */
   #discover({ node }: RunningEdgeNode<Machine>): void {
     this.#discovery = withTimeout(DISCOVERY_WAIT_MS, node.discoveryDone).then(() => {
       this.#discovery = null;
@@ -298,7 +305,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
 
   #recordFailure(thrown: unknown): RaftLiteError {
     this.#options.onEnded?.("has failed");
-    // A read that the platform refuses looks like damage to the node.
+    // Check for a platform limit first: to the node, a read that the platform refuses looks like corrupt storage.
     const error =
       limitError(thrown) ?? (this.identity.group === undefined ? thrown : withGroupAdvice(thrown));
     if (error instanceof RaftLiteError && error.code === REMOVED) return this.#recordRemoval();
@@ -308,7 +315,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     return refusal;
   }
 
-  /** Records whether the node is quiet or running. A quiet node may be evicted at any time, which is no failure. */
+  /** Records whether the node is quiet or running. A quiet node may be evicted at any time, which is not a failure. */
   #recordQuietOrRunning(): void {
     if (this.#running === null) return;
     if (this.#running.node.isQuiet) failures.idle(this.#key);
@@ -324,7 +331,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
     const { node } = this.#running;
     const { kv } = this.#state.storage;
     if (!this.#alarm.knowsProgramTime && kv.get(UNANSWERED_SINCE) !== undefined) kv.delete(UNANSWERED_SINCE);
-    // The node has started quiet, although its peers expect it to run. A hibernating node waits for its alarm instead.
+    // If the stored alarm was the node's own, wake the node: it started quiet although its peers expect it to run. A
+    // hibernating node waits for its alarm instead.
     if (this.#alarm.setProgramTime(time) && !node.hibernates) node.wake();
   }
 
@@ -353,8 +361,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
 }
 
 /**
- * The time since which a program's alarm has fired at a node that cannot run. The alarm is repeated, because only a
- * start after the repair can read the program's alarm time.
+ * Returns when the program's alarm first fired while the node could not run. The alarm keeps repeating, because the
+ * program's alarm time can be read only once the node starts again.
  */
 export function unansweredSince({ storage: { kv } }: PlatformState): number {
   if (kv.get(UNANSWERED_SINCE) === undefined) kv.put(UNANSWERED_SINCE, Date.now());
@@ -365,7 +373,7 @@ function nextAttempt(backoffMs: number): string {
   return `(next attempt in ${backoffMs / 1000} s)`;
 }
 
-/** Keeps `NodeOptions.alarmFailures` in the object's key-value storage. */
+/** Keeps `NodeOptions.alarmFailures` in the Durable Object's key-value storage. */
 function alarmFailuresIn({ kv }: PlatformStorage): NodeOptions["alarmFailures"] {
   return {
     read(index) {

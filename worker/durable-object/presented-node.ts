@@ -3,8 +3,8 @@ import type { NodeApi, NodeStatus } from "../../shared/node/api.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 
 /**
- * A node as one client sees it: every text with addresses goes through `show`. `problemsOf` adds the host's own
- * problems to the node's status, each in one line.
+ * Wraps a node for one client: `show` rewrites every text that contains addresses. `problemsOf` adds the host's own problems
+ * to the node's status, one line each.
  */
 export function presented(
   node: RaftNode,

@@ -6,27 +6,30 @@ const DEPTH_OF_ALARM = 1;
 const DEPTH_OF_REQUEST = 2;
 
 /**
- * Follows the platform's count of nested calls. A call counts as made by the object's newest incoming event, so objects
- * that call each other in turn get ever deeper, and the platform refuses a call beyond a depth of 16. An alarm restarts
- * the count.
+ * Tracks the platform's count of nested requests. The platform attributes an outgoing request to the Durable Object's latest
+ * incoming event. So Durable Objects that call each other in turn get ever deeper, until the platform refuses a request
+ * beyond depth 16. An alarm resets the count.
  */
 export class DepthTracker implements RequestDepth {
   readonly #requestAlarm: () => void;
   #depth = DEPTH_OF_REQUEST;
-  /** Resumes the calls that wait because of the depth. */
+  /** The functions that resume the requests that wait for a depth reset. */
   readonly #heldRequests: (() => void)[] = [];
 
-  /** `requestAlarm`: makes the object's alarm ring at once. */
+  /** `requestAlarm` makes the Durable Object's alarm fire at once. */
   constructor(requestAlarm: () => void) {
     this.#requestAlarm = requestAlarm;
   }
 
-  /** For a call that `withinDepthLimit` holds back, this is the greatest depth at which it may leave. */
+  /**
+   * The depth of the next outgoing request. If `withinDepthLimit` holds the request back, this is the greatest depth that it
+   * can have when it is sent.
+   */
   get next(): number {
     return this.#depth < MAX_REQUEST_DEPTH ? this.#depth + 1 : DEPTH_RESET_THRESHOLD;
   }
 
-  /** Makes a call to another object. If it would be too deep, it waits until the count has restarted. */
+  /** Sends a request to another Durable Object. A request that would be nested too deeply waits until the count is reset. */
   withinDepthLimit<Result>(send: () => Promise<Result>): Promise<Result> {
     if (this.#depth < MAX_REQUEST_DEPTH) return send();
     return new Promise<void>((resume) => this.#heldRequests.push(resume)).then(send);

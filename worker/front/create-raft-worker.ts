@@ -16,7 +16,7 @@ import type { PlatformStub, StubOptions } from "../platform/platform-types.ts";
 import { Front } from "./front.ts";
 
 export interface RaftWorkerOptions<Binding extends string = string> {
-  /** Name of the binding of the cluster's objects in wrangler.toml. Default: `RAFT`. */
+  /** Name of the binding of the cluster's Durable Objects in wrangler.toml. Default: `RAFT`. */
   readonly binding?: Binding | undefined;
   /**
    * The path under which your Worker serves the cluster. With `/raft`, `/raft/A/status` is `/status` of node A. It must
@@ -38,7 +38,7 @@ export interface MethodOptions {
   readonly retryUnknown?: boolean | undefined;
 }
 
-/** The Worker in front of a cluster's objects. `Binding` is the name of their binding. */
+/** The Worker in front of a cluster's Durable Objects. `Binding` is the name of their binding. */
 export interface RaftWorker<Binding extends string = typeof DEFAULT_BINDING> {
   /**
    * Answers a client. Never rejects: every error is answered with problem details, a mistake in `env` with 500
@@ -46,10 +46,10 @@ export interface RaftWorker<Binding extends string = typeof DEFAULT_BINDING> {
    */
   fetch(request: Request, env: object): Promise<Response>;
   /**
-   * Calls a method of your own class: `cluster.call(env, (node) => node.add(5))`. The node is chosen as by `fetch`: the
-   * leader where it is known, and last a node at which a call has failed. Where that node does not answer or finds no
-   * leader, and the call has certainly changed nothing, the next node is called. So a method should execute one
-   * command. Rejects with the method's error, with `code`, `status` and `details` of a RaftLiteError.
+   * Calls a method of your own class: `cluster.call(env, (node) => node.add(5))`. The node is chosen as in `fetch`: the
+   * leader first if it is known, and failed nodes last. If that node does not respond or finds no leader, and the call has
+   * certainly changed nothing, the next node is tried. So a method should execute only one command. Rejects with the
+   * method's error; a RaftLiteError keeps its `code`, `status` and `details`.
    */
   call<Stub, Result>(
     env: { readonly [Name in Binding]: { getByName(name: string): Stub } },
@@ -123,7 +123,7 @@ function askElsewhere(url: string, request: Request): Promise<Response> {
   return fetch(target, new Request(request, { redirect: "manual", headers }));
 }
 
-/** Passes the Worker's path to the object in a header. A header of that name from the client is replaced. */
+/** Passes the Worker's path to the Durable Object in a header. A header of that name from the client is replaced. */
 function withPath(request: Request, path: string): Request {
   if (path === "" && !request.headers.has(PATH_HEADER)) return request;
   const forwarded = new Request(request);

@@ -1,8 +1,8 @@
 import { LEADER_RECHECK_MS } from "../config/defaults.ts";
 
 /**
- * Decides which node of one cluster is called first: the leader, and last the nodes at which a call has failed. It does
- * no I/O. Times are in milliseconds.
+ * Decides the order in which a cluster's nodes are tried: the leader first, and failed nodes last. It does no I/O. Times are
+ * in milliseconds.
  */
 export class NodeChoice {
   #leader: string | null = null;
@@ -36,8 +36,8 @@ export class NodeChoice {
   }
 
   /**
-   * Node `from` names `leader`, or knows none. A leader that has failed stays last, because a quiet follower does not
-   * notice that its leader is down.
+   * Records the leader that node `from` reports; null if it knows none. A leader that has failed is still tried last,
+   * because a quiet follower does not notice that its leader is down.
    */
   recordLeader(from: string, leader: string | null, now: number): void {
     if (leader === null && from !== this.#leader) return;
@@ -51,8 +51,8 @@ export class NodeChoice {
   }
 
   /**
-   * The node to probe now: one that has failed, and is named as leader. Probes are limited by time and not by their
-   * end, because the platform drops a probe without a result when the client's request ends first.
+   * Returns the node to probe now: a failed node that is reported as leader. Probes are rate-limited by time, not by
+   * completion, because the platform drops a pending probe when the client's request ends.
    */
   takeProbe(now: number): string | null {
     if (this.#leader === null || !this.#failed.has(this.#leader)) return null;

@@ -12,7 +12,7 @@ export class ChangeSockets {
     this.#state = state;
   }
 
-  /** Throws for a request that asks for no WebSocket. */
+  /** Accepts a WebSocket and sends `index`. Throws if the request is not a WebSocket upgrade. */
   open(request: Request, index: number): Response {
     checkUpgrade(request);
     const { socket, reply } = acceptSocket(this.#state, TAG);

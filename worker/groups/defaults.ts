@@ -18,7 +18,7 @@ export const GROUP_TIMEOUT_MS = 10_000;
  */
 export const CATCH_UP_MS = 1500;
 
-/** Characters of a watched read's name and argument. With the rest they fit into the 2,048 bytes of a socket's attachment. */
+/** The maximum length of a watched read's name and argument, so that a socket's attachment fits into its 2,048 bytes. */
 export const MAX_WATCH_LENGTH = 1900;
 
 /** Thousands of members share the 128 MB of an isolate, so each has smaller limits than a node of the single cluster. */

@@ -23,13 +23,14 @@ import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { GroupTarget } from "./handle.ts";
 import { isRead, WATCH_PATH, waitOf } from "./requests.ts";
 
-/** Passes a client's request to the members of a group. Its path begins at their routes; `base` is the path before that. */
+/** Forwards a client's request to a group's members. The request's path is relative to a member; `base` is the removed prefix. */
 
 /** Forwards the request to any member that can serve it. */
 export async function forwardToGroup(target: GroupTarget, request: Request, base: string): Promise<Response> {
   const parameters = parametersOf(request.url);
   const timeoutMs = timeoutOf({ parameters }, GROUP_TIMEOUT_MS);
-  // A member knows our own client by a timeout without a unit (`wantsStoreIndex` in kv-parameters.ts).
+  // Keep a timeout without a unit as it is: members recognise our own client by that (`wantsStoreIndex` in
+  // kv-parameters.ts).
   const unit = /^\d+$/.test(splitTimeout(parameters.get("timeout") ?? "").timeout) ? "" : "ms";
   const waitMs = waitOf(request);
   const init = await repeatable(request, base);
@@ -68,7 +69,7 @@ export function openWatch({ name, stubs, failover }: GroupTarget, watched: strin
   return failover.ask({ name, isWrite: false, timeoutMs: GROUP_TIMEOUT_MS, send, discard });
 }
 
-/** Problem details repeat the status in their body. */
+/** Returns the response with another status. Also updates the status in a problem details body. */
 async function withStatus(reply: Response, status: number): Promise<Response> {
   if (status === reply.status) return reply;
   const { headers } = reply;
@@ -101,13 +102,13 @@ export async function forwardToMember(
   }
 }
 
-/** A call travels in a header, because members of earlier releases refuse it in the parameter `timeout`. */
+/** Puts the call id into a header, because members of earlier releases refuse it in the parameter `timeout`. */
 function withCall(request: Request, call: CallId | undefined): Request {
   if (call !== undefined) request.headers.set(CALL_HEADER, `${call.id} ${call.until}`);
   return request;
 }
 
-/** The request with its whole body. Clients' own headers of the Worker's names are replaced. */
+/** Buffers the request, so that it can be sent more than once. Overrides internal headers that the client has sent. */
 async function repeatable(
   request: Request,
   base: string,
@@ -136,7 +137,10 @@ function withParameters(address: string, times: Readonly<Record<string, string>>
   return url.href;
 }
 
-/** An error is read at once, because the Worker decides by it, and may keep it while it asks other members. */
+/**
+ * Converts a member's response. An error's body is read at once, because failover depends on it, and the Worker may keep it
+ * while trying other members.
+ */
 async function readReply(given: Response): Promise<MemberReply<Response>> {
   const { status, headers } = given;
   const time = headers.has(TIME_HEADER) ? Number(headers.get(TIME_HEADER)) : undefined;

@@ -16,7 +16,7 @@ export function checkGroupName(name: unknown): string {
   return name;
 }
 
-/** The name in one segment of a path. Throws `bad-group-name` 400. */
+/** Decodes and validates a group's name from a path segment. Throws `bad-group-name` 400. */
 export function decodeGroupName(segment: string): string {
   const name = percentDecoded(segment);
   if (name === null) throw badName("is not percent-encoded UTF-8");

@@ -22,7 +22,7 @@ import { fillLocations, LOCATIONS, locationWarning } from "../platform/locations
 import { logFailedRequest } from "../platform/platform-log.ts";
 import type { GroupNamespace, PlatformStub } from "../platform/platform-types.ts";
 
-/** The methods of a member, each with the object's name as a further argument. */
+/** The methods of a member, each with the Durable Object's name as a further argument. */
 interface NamedRpcs {
   exchange(body: ExchangeBody, name: string, from?: string): Promise<TransportReply | null>;
   raftAsk(request: HandleRequest, timeoutMs: number, name: string, depth?: number): Promise<MemberAnswer>;
@@ -33,14 +33,17 @@ interface NamedRpcs {
 export interface GroupPlace {
   /** The location hints of A, B and C. A leads whenever it can. The platform follows hints as a best effort. */
   readonly locations: readonly [Location, Location, Location];
-  /** Keeps all three within a jurisdiction of the platform, such as `eu`. Another jurisdiction is another group. */
+  /** Keeps all three members within a jurisdiction, such as `eu`. The same name in another jurisdiction is a different group. */
   readonly jurisdiction?: string | undefined;
 }
 
-/** It must depend on the name alone, because the platform takes a hint only at an object's first call. */
+/**
+ * Chooses a group's location. The result must depend only on the name, because the platform uses a hint only at a Durable
+ * Object's first request.
+ */
 export type PlaceGroup = (name: string) => GroupPlace;
 
-/** The three objects of one group. Member A of NAME is the object `A/NAME`. */
+/** The three Durable Objects of one group. Member A of NAME is the Durable Object `A/NAME`. */
 export class MemberStubs {
   /** The members that must not be asked again for the Worker's request, each with the platform's reason. */
   readonly refusals = new Map<string, string>();
@@ -48,7 +51,7 @@ export class MemberStubs {
   readonly #namespace: GroupNamespace;
   readonly #locations: readonly Location[];
 
-  /** Throws `bad-configuration` for a wrong place. A RaftLiteError that `place` throws passes. */
+  /** Throws `bad-configuration` if `place` is invalid. A RaftLiteError from `place` is rethrown unchanged. */
   constructor({ config, durableObjects, warn }: Environment, name: string, place: PlaceGroup | undefined) {
     const namespace = durableObjects as GroupNamespace;
     this.#name = name;
@@ -68,7 +71,7 @@ export class MemberStubs {
     }
   }
 
-  /** A new stub. The platform does not repeat its calls. Each call tells the object its name (name.ts). */
+  /** Returns a new stub without automatic retries. Every request through it carries the Durable Object's name (name.ts). */
   stubOf(id: string): PlatformStub & MemberRpc {
     const locationHint = this.#locations[(MEMBER_IDS as readonly string[]).indexOf(id)]!;
     const name = `${id}/${this.#name}`;
@@ -78,7 +81,7 @@ export class MemberStubs {
       try {
         return await sendWithDepth(send);
       } catch (error) {
-        // An attempt that is no longer needed ends with an error too.
+        // An attempt that we aborted also throws, but is not a failure of the member.
         if (signal?.aborted !== true && !isReload(error)) this.#recordFailure(id, error);
         throw error;
       }
@@ -110,7 +113,7 @@ export class MemberStubs {
 
   /**
    * The group's first entry. Its bytes must never depend on a variable or a release, because a member may write it years
-   * after the others. The ids come from those of the objects, which differ between namespaces and jurisdictions.
+   * after the others. The ids come from those of the Durable Objects, which differ between namespaces and jurisdictions.
    */
   founding(): Configuration {
     const platformIds = MEMBER_IDS.map((id) => this.platformIdOf(id));
@@ -128,7 +131,7 @@ export class MemberStubs {
 
 function defaultPlace({ nodes }: Config): GroupPlace {
   const listed = (id: string) => nodes.find((node) => node.id === id)?.location ?? null;
-  // Two hints leave at least one of the default regions unused.
+  // No location is null: two given hints leave at least one default region unused.
   const [a, b, c] = fillLocations(MEMBER_IDS.map(listed));
   return { locations: [a!, b!, c!] };
 }

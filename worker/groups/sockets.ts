@@ -16,7 +16,7 @@ const platform = globalThis as unknown as {
   ) => { request: string; response: string };
 };
 
-/** Returns the object's end of a new socket, and the reply that has the client's end. The platform answers `ping`. */
+/** Returns the Durable Object's end of a new socket, and the reply that has the client's end. The platform answers `ping`. */
 export function acceptSocket(state: SocketState, tag: string): { socket: PlatformSocket; reply: Response } {
   const pair = new platform.WebSocketPair();
   state.acceptWebSocket(pair[1], [tag]);

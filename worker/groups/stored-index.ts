@@ -7,8 +7,8 @@ const READ = `
 type IndexRow = { key: string; value: number; checksum: number; last: number | null };
 
 /**
- * The index that a member will have applied when its node is open, read from a few rows. null: only the node can tell, because
- * the log goes beyond that index, or the rows are missing or damaged.
+ * Returns a member's applied index from a few rows, without opening its node. Returns null if the node must be opened: the
+ * log goes beyond that index, or the rows are missing or corrupt.
  */
 export function storedIndex(sql: SqlStorage): number | null {
   let rows: IndexRow[];

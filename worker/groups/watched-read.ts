@@ -8,7 +8,10 @@ import type { GroupMachine } from "./handle.ts";
 /** A read that is bound to its argument. */
 export type BoundRead = (stateMachine: StateMachine) => unknown;
 
-/** Throws `unknown-command`, because during a deployment the Worker may be newer than a member, and `bad-argument`. */
+/**
+ * Binds a read to its argument. Throws `bad-argument`, or `unknown-command`, because during a deployment the Worker may be
+ * newer than a member.
+ */
 export function bindRead(machine: GroupMachine | undefined, read: string, argument: unknown): BoundRead {
   if (machine === undefined || !Object.hasOwn(machine.reads, read))
     throw httpError(400, "unknown-command", `no read is called "${read}"`, { outcome: "none" });

@@ -1,12 +1,12 @@
 /**
- * Headers between the Worker in front and its objects. They are removed from replies, and clients' headers of these
+ * Headers between the Worker in front and its Durable Objects. They are removed from replies, and clients' headers of these
  * names are ignored.
  */
 
-/** On a reply: id of the leader that the object knows. */
+/** On a reply: id of the leader that the Durable Object knows. */
 export const LEADER_HEADER = "raft-lite-leader";
 
-/** On a reply: the node does not run, or is no member, so it has certainly not executed the request. */
+/** On a reply: the node is not running or not a member, so it has certainly not executed the request. */
 export const NOT_RUNNING_HEADER = "raft-lite-not-running";
 
 /** On a request: the path under which the Worker serves the cluster. */
@@ -15,7 +15,7 @@ export const PATH_HEADER = "raft-lite-path";
 /** On a write to a group's member: the id of its call, a space, and the call's `until`. */
 export const CALL_HEADER = "raft-lite-call";
 
-/** On a request to a group's member: the name of its object, percent-encoded. */
+/** On a request to a group's member: the name of its Durable Object, percent-encoded. */
 export const NAME_HEADER = "raft-lite-name";
 
 /** On the request that opens a watch: the read and its argument (groups/watched-read.ts). */

@@ -28,17 +28,18 @@ export function pageRulesOf({ allowOrigins, hostNames, url, nodes }: Config): Pa
 }
 
 /**
- * workerd drops an empty `Accept-Language` and replaces `Accept-Encoding`, so here a page can hide the headers that
- * browser-request.ts checks. The `User-Agent` of every browser contains "Gecko", and most do not let a page change it
- * (Firefox does).
+ * Detects a browser by its `User-Agent`. workerd drops an empty `Accept-Language` and replaces `Accept-Encoding`, so here a
+ * page can hide the headers that browser-request.ts checks. Every browser's `User-Agent` contains "Gecko", and most browsers
+ * do not let a page change it (Firefox does).
  */
 function hasBrowsersName(headers: HttpRequest["headers"]): boolean {
   return headers.get("sec-fetch-mode") === null && /\bGecko\b/.test(headers.get("user-agent") ?? "");
 }
 
 /**
- * The headers of a browser's request for a node elsewhere, without those about the page. The page has been checked
- * here, and the node may have other rules. The node then treats the request as a program's.
+ * Returns the headers for forwarding a browser's request to an external node, without those that identify the page. The
+ * Worker has already checked the origin, and the node may have other rules. The node then treats it as a non-browser
+ * request.
  */
 export function withoutPage(request: Request): Headers {
   const headers = new Headers(request.headers);

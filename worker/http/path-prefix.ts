@@ -14,7 +14,7 @@ export function checkPath(path: unknown): void {
   );
 }
 
-/** The request without `path` at the beginning of its own. Throws `unknown-route` for a request of another path. */
+/** Removes the prefix `path` from the request's URL. Throws `unknown-route` if the URL lacks that prefix. */
 export function stripPathPrefix(path: string, request: Request): Request {
   const { origin, pathname } = new URL(request.url);
   if (pathname !== path && !pathname.startsWith(`${path}/`)) {

@@ -4,9 +4,9 @@ import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 import type { Config } from "../config/config.ts";
 
 /**
- * The nodes' addresses in the log and in each other's lists. An object's address is the Worker's URL and the object's
- * name. The Worker's URL is RAFT_URL, by which nodes elsewhere reach it. Without RAFT_URL the addresses are stored with
- * a placeholder, and a client sees them with the URL that it used itself.
+ * The nodes' addresses in the log and in peer lists. A Durable Object's address is the Worker's URL plus the node's name.
+ * The Worker's URL is RAFT_URL, at which external nodes reach it. Without RAFT_URL the addresses are stored with a
+ * placeholder, which is replaced for each client by the URL that the client used.
  */
 export class Addresses {
   readonly #config: Config;
@@ -23,8 +23,8 @@ export class Addresses {
   }
 
   /**
-   * The name of the object with that address; null for a node elsewhere. An address with the placeholder counts too,
-   * and so does an object that RAFT_NODES does not name, because it may be a member.
+   * Returns the name of the Durable Object at this address, or null for an external node. Also accepts an address with the
+   * placeholder, and a name that RAFT_NODES does not list, because that node may still be a member.
    */
   nodeIdAt(address: string): string | null {
     if (this.#config.nodes.some(({ url }) => url === address)) return null;
@@ -39,7 +39,7 @@ export class Addresses {
     return this.#config.nodes.filter(({ id }) => id !== self).map(({ id }) => ({ id, address: this.of(id) }));
   }
 
-  /** A text with addresses, as a client sees it that reached the Worker at `workerUrl` (without a slash at the end). */
+  /** Replaces the placeholder in a text's addresses with `workerUrl`, the URL that the client used (without a trailing slash). */
   shown(text: string, workerUrl: string): string {
     return text.replaceAll(`${DURABLE_OBJECT_BASE}/`, `${workerUrl}/`);
   }

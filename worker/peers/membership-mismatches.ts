@@ -11,9 +11,8 @@ export interface Disagreement {
 }
 
 /**
- * The differences between RAFT_NODES and the log. The members are those in the log, so RAFT_NODES has no effect there.
- * Empty before the cluster is founded, and while there is an open slot that a listed node may claim. `raft` is the
- * status of the member `self`.
+ * Returns the differences between RAFT_NODES and the members in the log, which takes precedence. Empty before the cluster is
+ * founded, and while there is an open slot that a listed node may claim. `raft` is the status of the member `self`.
  */
 export function membershipMismatches(
   nodes: readonly ConfiguredNode[],

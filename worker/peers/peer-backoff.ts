@@ -2,7 +2,7 @@ import { classifyError, forbidsRetry } from "../../shared/groups/platform-error.
 import { TransportError } from "../../shared/node/ports.ts";
 import { logFailedRequest } from "../platform/platform-log.ts";
 
-/** The first pause after an object was overloaded. Each further refusal doubles it, up to the maximum. */
+/** The first pause after a Durable Object was overloaded. Each further refusal doubles it, up to the maximum. */
 const FIRST_PAUSE_MS = 500;
 const MAX_PAUSE_MS = 8000;
 
@@ -13,22 +13,22 @@ interface RefusedRpc {
   readonly pauseMs: number;
 }
 
-/** One object's calls to the others. It pauses those to an object that the platform refuses for its load or for a limit. */
+/** Backs off RPCs to a peer Durable Object that the platform refuses because of overload or a limit. */
 export class PeerBackoff {
   readonly #nameOf: (id: string) => string;
   readonly #refusals = new Map<string, RefusedRpc>();
 
-  /** `nameOf`: the name of a peer's object, for the log. */
+  /** `nameOf`: the name of a peer's Durable Object, for the log. */
   constructor(nameOf: (id: string) => string = (id) => id) {
     this.#nameOf = nameOf;
   }
 
-  /** Whether the platform has refused the last call to this peer, and that was lately. */
+  /** Whether the platform has recently refused the last RPC to this peer. */
   isRefused(id: string): boolean {
     return this.#refusalWithin(id, 2 * MAX_PAUSE_MS) !== undefined;
   }
 
-  /** During a pause it does not call `send`, and rejects with the TransportError `refused`. */
+  /** Calls `send`, unless the peer is in its backoff. In that case rejects with the TransportError `refused`. */
   async send<Result>(id: string, send: () => Promise<Result>): Promise<Result> {
     const paused = this.#refusalWithin(id);
     if (paused !== undefined) throw new TransportError("refused", `${id} is not called: ${paused.reason}`);
@@ -44,7 +44,7 @@ export class PeerBackoff {
 
   #recordFailure(id: string, error: unknown): void {
     const found = classifyError(error);
-    // Calls that were in flight together count once.
+    // RPCs that were in flight together count as one refusal.
     if (!forbidsRetry(found) || this.#refusalWithin(id) !== undefined) return;
     const before = this.#refusalWithin(id, 2 * MAX_PAUSE_MS);
     const pauseMs = before === undefined ? FIRST_PAUSE_MS : Math.min(2 * before.pauseMs, MAX_PAUSE_MS);
@@ -53,8 +53,8 @@ export class PeerBackoff {
   }
 
   /**
-   * The peer's last refusal, if it is more recent than `limitMs`. Default: its pause. A clock that was set back does
-   * not lengthen that time.
+   * Returns the peer's last refusal, if it is more recent than `limitMs` (default: its backoff). Setting the clock back does
+   * not extend that time.
    */
   #refusalWithin(id: string, limitMs?: number): RefusedRpc | undefined {
     const refusal = this.#refusals.get(id);

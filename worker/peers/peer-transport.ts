@@ -11,7 +11,7 @@ export interface PeerTransportOptions {
   readonly addresses: Addresses;
   /** Returns a new stub. After an error the old one may be permanently broken. */
   readonly stubOf: (id: string) => PeerStub;
-  /** The cluster's secret, sent to nodes elsewhere. */
+  /** The cluster's secret, sent to external nodes. */
   readonly secret: string | undefined;
   /** This node's id. */
   readonly from?: string;
@@ -21,10 +21,10 @@ export interface PeerTransportOptions {
 }
 
 /**
- * Calls objects by RPC and nodes elsewhere by fetch. RPC sends a packed exchange as it is, where fetch would make a
- * request, a response and two streams of it. And no request from outside can be taken for an RPC.
+ * Reaches Durable Objects by Workers RPC, and external nodes by fetch. RPC sends a packed exchange as it is, whereas fetch
+ * would create a request, a response and two streams. Also, no external request can be mistaken for an RPC.
  *
- * Neither this class nor the platform (`retry` of the stub) repeats a call. The node itself sends again what is still
+ * Neither this class nor the platform (`retry` of the stub) retries. The node itself resends the messages that are still
  * needed.
  */
 export class DurableObjectTransport implements Transport {
@@ -60,7 +60,7 @@ export class DurableObjectTransport implements Transport {
     let reply: TransportReply | null;
     let hasFailed = false;
     const { from, requestDepth } = this.#options;
-    // A call that has timed out while it was held back is dropped.
+    // An RPC that timed out while it waited for a depth reset is not sent.
     const send = () =>
       hasFailed
         ? Promise.resolve(null)

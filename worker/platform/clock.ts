@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../../shared/node/ports.ts";
 
-/** What the platform offers for time. */
+/** The platform's clock and timer. */
 export interface PlatformTime {
   /** `Date.now()`. It may step forward or back. In production it stands still while code runs. */
   now(): number;
@@ -13,14 +13,14 @@ const TICK_MS = 100;
 const MAX_LATENESS_MS = 50;
 
 /**
- * An object's monotonic clock. The platform has none: `performance.now()` steps with `Date.now()`.
+ * A Durable Object's monotonic clock. The platform has none: `performance.now()` steps with `Date.now()`.
  *
- * While the node has a deadline, the clock counts timeouts of a fixed length, called ticks. The wall clock only tells
- * how much of the current tick has passed. Without a deadline the clock follows the wall clock forward, because a
- * pending timeout would keep the object in memory. No session or lock-delay runs then.
+ * While the node has a deadline, the clock counts timeouts of a fixed length, called ticks. The wall clock only tells how
+ * much of the current tick has passed. Without a deadline the clock follows the wall clock forward, because a pending
+ * timeout would keep the Durable Object in memory. No session or lock-delay runs then.
  */
 export class DurableObjectClock implements Clock {
-  /** A step can distort the tick in which a span begins, and the tick in which it ends. */
+  /** A wall clock step can distort the first and the last tick of a measured duration. */
   readonly maxErrorMs: number = 2 * TICK_MS + MAX_LATENESS_MS;
   readonly #platform: PlatformTime;
   #lastWallTime: number;

@@ -14,13 +14,13 @@ export const LOCATIONS = [
 ] as const;
 export type Location = (typeof LOCATIONS)[number];
 
-/** For members without a hint. A write waits for the nearest other member, so the first two share a continent. */
+/** The regions for members without a hint. A write waits for the nearest other member, so the first two share a continent. */
 const DEFAULT_LOCATIONS: readonly Location[] = ["enam", "wnam", "weur", "eeur", "apac", "oc"];
 
-/** The platform makes no object here, but in a region nearby. It names that region only for `sam`. */
+/** For these hints the platform creates the Durable Object in a nearby region. It documents that region only for `sam`. */
 const UNSERVED: readonly Location[] = ["sam", "afr", "me"];
 
-/** The regions in which an object with such a hint is likely to be made, where that is not the hint itself. */
+/** The regions in which a Durable Object with such a hint is likely to be made, where that is not the hint itself. */
 const LIKELY_REGIONS: Partial<Record<Location, readonly Location[]>> = {
   sam: ["enam"],
   afr: ["weur", "eeur"],
@@ -50,7 +50,7 @@ export function fillLocations(given: readonly (Location | null)[]): (Location | 
   return hints;
 }
 
-/** What is wrong with the hints of these members, in one line; null: nothing. */
+/** Returns a one-line warning about these members' location hints, or null if they are fine. */
 export function locationWarning(
   members: readonly { readonly id: string; readonly location: Location | null }[],
   jurisdiction?: string,

@@ -8,7 +8,7 @@ const MAX_REASONS = 100;
 
 const loggedAt = new Map<string, number>();
 
-/** Logs that a call to the object of that name has failed. */
+/** Logs that a call to the Durable Object of that name has failed. */
 export function logFailedRequest(name: string, { kind, reason }: PlatformError): void {
   const now = Date.now();
   if (Math.abs(now - (loggedAt.get(reason) ?? Number.NEGATIVE_INFINITY)) < REPEATED_AFTER_MS) return;

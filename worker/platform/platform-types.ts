@@ -7,7 +7,7 @@ import type { Location } from "./locations.ts";
  * and may have those of any release (test/types/durable-object.ts compiles only while these fit).
  */
 
-/** An object's storage, SQLite-backed. */
+/** A Durable Object's storage, SQLite-backed. */
 export interface PlatformStorage extends DurableStorage {
   readonly kv: {
     get(key: string): unknown;
@@ -16,27 +16,27 @@ export interface PlatformStorage extends DurableStorage {
   };
 }
 
-/** The first argument of an object's constructor (`DurableObjectState`). */
+/** The first argument of a Durable Object's constructor (`DurableObjectState`). */
 export interface PlatformState {
-  /** `name`: its name in the namespace; undefined for an object that was called by its id. */
+  /** `name`: its name in the namespace; undefined for a Durable Object that was called by its id. */
   readonly id: { readonly name?: string | undefined };
   readonly storage: PlatformStorage;
-  /** Delivers nothing to the object until `work` is done. */
+  /** Delivers nothing to the Durable Object until `work` is done. */
   blockConcurrencyWhile<Result>(work: () => Promise<Result>): Promise<Result>;
-  /** Ends the object at once. The next event starts it again from its storage. */
+  /** Ends the Durable Object at once. The next event starts it again from its storage. */
   abort(reason?: string): void;
 }
 
 /** `DurableObject` of "cloudflare:workers", or a class that extends it. */
 export type DurableObjectBase = abstract new (state: never, env: never) => object;
 
-/** The RPC method of a node's object for the other objects. */
+/** The RPC method that a node's Durable Object offers to its peers. */
 export interface PeerStub {
   /** Resolves with null when the node has not received the exchange. `from`: the caller's id, which older releases omit. */
   exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null>;
 }
 
-/** The stub by which an object is called. */
+/** The stub by which a Durable Object is called. */
 export interface PlatformStub extends PeerStub {
   fetch(request: Request): Promise<Response>;
 }
@@ -47,7 +47,7 @@ export interface StubOptions {
   readonly retry?: { readonly maxRetries: number; readonly timeoutMs?: number };
 }
 
-/** Gives the objects of a class by their names (`DurableObjectNamespace`). */
+/** Looks up the Durable Objects of a class by name (`DurableObjectNamespace`). */
 export interface PlatformNamespace {
   getByName(name: string, options?: StubOptions): PlatformStub;
 }
@@ -59,19 +59,19 @@ export interface GroupNamespace extends PlatformNamespace {
   jurisdiction(name: string): GroupNamespace;
 }
 
-/** The object's end of a WebSocket. */
+/** The Durable Object's end of a WebSocket. */
 export interface PlatformSocket {
   send(message: string): void;
   close(code?: number, reason?: string): void;
-  /** Keeps a small value with the socket while the object is evicted. */
+  /** Keeps a small value with the socket while the Durable Object is evicted. */
   serializeAttachment(value: unknown): void;
   deserializeAttachment(): unknown;
 }
 
-/** The part of `DurableObjectState` for WebSockets that stay open while the object is evicted. */
+/** The part of `DurableObjectState` for WebSockets that stay open while the Durable Object is evicted. */
 export interface SocketState {
   acceptWebSocket(socket: PlatformSocket, tags?: string[]): void;
   getWebSockets(tag?: string): PlatformSocket[];
-  /** The platform answers one text with another, and does not wake the object. */
+  /** Sets an automatic response to one message, which the platform sends without waking the Durable Object. */
   setWebSocketAutoResponse(pair: { readonly request: string; readonly response: string }): void;
 }

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../ports.ts";
 
-/** The longest delay `setTimeout` keeps; above it fires after 1 ms. */
+/** The longest delay that `setTimeout` supports. With a longer delay it fires after 1 ms. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
 
 /**
@@ -12,7 +12,7 @@ export class TimeoutTimer implements Timer {
   readonly #soon: (task: () => void) => () => void;
   #wake: () => void = () => {};
   #at = Number.POSITIVE_INFINITY;
-  /** When the host calls back at the latest; Infinity when it will not. */
+  /** The deadline for which the host's timer is armed; Infinity if it is not armed. */
   #armedFor = Number.POSITIVE_INFINITY;
   #cancel: () => void = () => {};
 
@@ -22,7 +22,7 @@ export class TimeoutTimer implements Timer {
   }
 
   set(at: number, wake: () => void): void {
-    // Even an idle timer could keep its host awake.
+    // Without a deadline, cancel the timer: even an idle timer could keep the host awake.
     if (at === Number.POSITIVE_INFINITY) this.clear();
     this.#wake = wake;
     this.#at = at;

@@ -44,7 +44,7 @@ export class LogRetention {
     const before = this.#progress;
     this.#progress = new Map();
     for (const { id, matchIndex } of raft.view().peers) {
-      // It may be starting from its snapshot, and needs the entries after that next.
+      // The follower may be restarting from the snapshot that it received. It then needs the entries after that snapshot.
       const last = Math.max(matchIndex, this.#snapshotSender.givenTo(id));
       const known = before.get(id);
       this.#progress.set(id, known?.last === last && last < log.lastIndex ? known : { last, at: now });

@@ -2,7 +2,7 @@ import { asResult, isLookalike } from "../../protocol/refusal.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
 import { stateFromText, stateToText } from "../../util/state-text.ts";
 
-/** What the first entry of a call gave its client. */
+/** The outcome of the first log entry of a call, as it was returned to the client. */
 export interface FirstOutcome {
   readonly index: LogIndex;
   readonly ordinal: number;
@@ -13,11 +13,11 @@ export interface FirstOutcome {
 }
 
 interface StoredOutcome extends FirstOutcome {
-  /** The result has the fields of a refusal, and is none. */
+  /** Marks an ordinary result that happens to have the fields of a refusal. */
   readonly isResult?: true;
 }
 
-/** The results share one row, which every flush with a new one rewrites. */
+/** The size limit of the one row that holds all large results. Every flush with a new large result rewrites that row. */
 const MAX_STORED_BYTES = 256 << 10;
 
 /** A small result has at most this many objects, each with at most this many fields or items. */
@@ -25,7 +25,7 @@ const MAX_SMALL_PARTS = 16;
 
 const encoder = new TextEncoder();
 
-/** null: the outcome is longer than `maxLength`, or is not plain data. */
+/** Serializes an outcome. Returns null if the text is longer than `maxLength`, or the outcome is not plain data. */
 export function outcomeToText(outcome: FirstOutcome, maxLength: number): string | null {
   const stored: StoredOutcome = isLookalike(outcome.result) ? { ...outcome, isResult: true } : outcome;
   let text = "";
@@ -53,7 +53,7 @@ function isSmallJson(value: unknown, seen: object[]): boolean {
   if (prototype !== Object.prototype || Object.getOwnPropertySymbols(value).length > 0) return false;
   const names = Object.keys(value);
   if (names.length > MAX_SMALL_PARTS || "toJSON" in value) return false;
-  // A getter's descriptor has no value.
+  // Reading the descriptor rejects getters, because a getter's descriptor has no `value`.
   return names.every(
     (name) =>
       name[0] !== "$" &&
@@ -75,22 +75,25 @@ export function outcomeFromText(text: string): FirstOutcome {
   return outcome;
 }
 
-/** The outcomes of calls that are too long to be kept with their ids. The newest are in memory, and fewer in the storage. */
+/**
+ * Keeps the outcomes that are too long to be stored with their call ids. Memory holds the newest ones; storage holds a
+ * subset of those.
+ */
 export class LargeResults {
-  /** By the calls' ids, the oldest first. `text` null: it is in the stored row alone. */
+  /** Keyed by call id, oldest first. `text` is null if the outcome is only in the stored row. */
   readonly #results = new Map<string, { text: string | null; readonly bytes: number; isStored: boolean }>();
   readonly #readStored: () => string;
   readonly #maxBytes: number;
   #bytes = 0;
   #isWritten = true;
 
-  /** `readStored`: what `takeChanged` has returned last. */
+  /** `readStored` reads back the text that `takeChanged` last returned. */
   constructor(maxBytes: number, readStored: () => string) {
     this.#readStored = readStored;
     this.#maxBytes = maxBytes;
   }
 
-  /** Takes what `takeChanged` has returned. */
+  /** Loads the results from a text that `takeChanged` returned. */
   load(stored: string): void {
     for (const [id, text] of JSON.parse(stored) as [string, string][]) this.add(id, text, true);
     this.#isWritten = true;

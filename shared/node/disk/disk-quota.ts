@@ -2,7 +2,7 @@ import { FOR_VALUES } from "../../text/disk-notice.ts";
 import { sizeText } from "../../text/size-text.ts";
 import type { DiskSpace } from "../ports.ts";
 
-/** Enough for the write-ahead log of the Node host, for the largest group of writes and for a recording. */
+/** The largest disk reserve: enough for the Node host's write-ahead log, the largest group commit and a recording. */
 const MAX_RESERVE_BYTES = 128 << 20;
 /** Deletions may use this share of the reserve. The last part is for terms and votes. */
 const FOR_DELETIONS = 0.75;
@@ -31,25 +31,25 @@ export class DiskQuota {
   #polledAt = Number.NEGATIVE_INFINITY;
   #space: DiskSpace | null = null;
   #reserve = 0;
-  /** Bytes of commands that still fit: with values, and of deletions. */
+  /** How many bytes still fit: for commands that write values, and for deletions. */
   #forValues = Number.POSITIVE_INFINITY;
   #forDeletions = Number.POSITIVE_INFINITY;
   #isFull = false;
-  /** A full disk counts as full until more than this fits. */
+  /** Hysteresis: a full disk counts as full until more than this many bytes fit. */
   #enough = 0;
 
   constructor(readSpace: (() => DiskSpace) | undefined) {
     this.#readSpace = readSpace;
   }
 
-  /** As of the last poll. null: the host does not report disk space. */
+  /** The disk space at the last poll. null: the host does not report disk space. */
   get space(): DiskSpace | null {
     return this.#space;
   }
 
   /**
-   * The current disk space; does not change what is refused. As of the last poll if the storage is closed or has
-   * failed.
+   * Reads the current disk space, without affecting which commands are refused. Returns the last polled value if the storage
+   * is closed or has failed.
    */
   presentSpace(): DiskSpace | null {
     try {
@@ -69,7 +69,7 @@ export class DiskQuota {
     return this.#isFull ? 0 : Math.max(0, this.#forValues);
   }
 
-  /** The bytes that the file system lacks for `bytes` of a snapshot. The quota does not limit snapshots. */
+  /** Returns how much more free space the file system needs to store `bytes` of a snapshot. The quota does not limit snapshots. */
   lacking(bytes: number): number {
     return this.#space === null ? 0 : Math.max(0, Math.ceil(bytes + this.#reserve - this.#space.free));
   }

@@ -17,11 +17,11 @@ const KEPT_SYNCS = 8;
 const STALL_FACTOR = 3;
 /** A leader waits at most this many election timeouts, however slow its disk is known to be. */
 const MAX_STALL_TIMEOUTS = 10;
-/** A slow sync that no other has followed is shown for this long. */
+/** How long a slow sync is reported as a problem if no further sync follows. */
 const SHOWN_MS = 30_000;
 const LOG_INTERVAL_MS = 60_000;
 
-/** Tells a disk that is slow from one that has stalled, and describes a disk whose syncs outlast an election timeout. */
+/** Distinguishes a slow disk from a stalled disk, and reports syncs that take longer than an election timeout. */
 export class SlowDisk {
   readonly #context: SlowDiskContext;
   readonly #syncStartedAt: () => number | null;
@@ -30,7 +30,7 @@ export class SlowDisk {
   #syncedAt = Number.NEGATIVE_INFINITY;
   #loggedAt = Number.NEGATIVE_INFINITY;
 
-  /** `syncStartedAt`: of the write in flight; null when there is none. */
+  /** `syncStartedAt` returns the start time of the write in flight, or null if there is none. */
   constructor(context: SlowDiskContext, syncStartedAt: () => number | null) {
     this.#context = context;
     this.#syncStartedAt = syncStartedAt;
@@ -49,8 +49,9 @@ export class SlowDisk {
   }
 
   /**
-   * After how long a write counts as stalled. A leader hands over at its first slow write. If it leads although its disk
-   * is known to be slow, the other disks are probably slow too, and another election would only stop the writes.
+   * The time after which a write counts as stalled. A leader transfers leadership at its first slow write. A leader whose
+   * disk is already known to be slow waits longer: the other disks are probably slow too, and another election would only
+   * interrupt writes.
    */
   get stallMs(): number {
     const timeoutMs = this.#timeoutMs;
@@ -59,7 +60,7 @@ export class SlowDisk {
     return usualMs > timeoutMs ? Math.min(STALL_FACTOR * usualMs, MAX_STALL_TIMEOUTS * timeoutMs) : timeoutMs;
   }
 
-  /** In one line; null unless the last sync, or the one in flight, has outlasted the shortest election timeout. */
+  /** A one-line warning if the last sync, or the sync in flight, has exceeded the minimum election timeout; otherwise null. */
   get problem(): string | null {
     const now = this.#context.clock.now();
     const lastMs = now - this.#syncedAt <= SHOWN_MS ? (this.#syncsMs.at(-1) ?? 0) : 0;
@@ -77,7 +78,7 @@ export class SlowDisk {
   #text(duration: string): string {
     const { options } = this.#context;
     const fact = `the disk of node ${options.id} is slow: a sync ${duration}, and the shortest election timeout is ${seconds(this.#timeoutMs)}`;
-    // An object has no flags, and its disk is the platform's.
+    // A Durable Object gets no advice: it has no command-line flags, and the platform provides its disk.
     return options.isDurableObject
       ? fact
       : `${fact}; use a faster disk, or raise --election-timeout at all nodes`;

@@ -3,13 +3,13 @@ import type { LogIndex } from "../../raft/types.ts";
 /** An increase of the index is backdated by at most this share of the span. That bounds the number of samples. */
 const RESOLUTION = 1 / 16;
 
-/** How far the log was known to be committed a short span of time ago. */
+/** Remembers what the commit index was a short time span ago. */
 export class CommitHistory {
   /** The increases of the index within the span, oldest first. */
   readonly #recent: { readonly at: number; index: LogIndex }[] = [];
   #past: LogIndex;
 
-  /** `index` counts as committed since before any span. */
+  /** `index` is the initial commit index, which counts as older than any span. */
   constructor(index: LogIndex) {
     this.#past = index;
   }

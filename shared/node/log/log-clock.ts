@@ -1,21 +1,24 @@
-/** A log that is further ahead than this has met a wrong clock. Clocks that NTP keeps differ by far less. */
+/** If the log's time is ahead by more than this, some clock is or was wrong. NTP keeps clocks much closer. */
 const TOLERATED_MS = 10_000;
 /** The speed of the log's time while it is ahead. The wall clock catches up after twice the difference. */
 const RATE_WHILE_AHEAD = 0.5;
-/** A start advances the log's time by this much, because a node cannot tell how long it was down, or evicted. */
+/**
+ * While the log's time is far ahead, each restart advances it by this much, because a node cannot know how long it was down
+ * or evicted.
+ */
 const START_MS = 1000;
 
 /**
- * The time that a leader gives its entries: the wall clock's, unless the log is ahead of it. The log's time never
- * falls, and it must not stand still either, because calls expire and handlers tell the time by it. So while it is
- * ahead, it is slewed: it runs more slowly than the monotonic clock.
+ * Computes the timestamps of a leader's entries: the wall clock time, unless the log's time is ahead of it. The log's time
+ * never decreases. It must not stop either, because call expiry and handlers depend on it. So while the log's time is ahead,
+ * it is slewed: it runs more slowly than the monotonic clock.
  */
 export class LogClock {
-  /** It depends only on the log, so that a wrong wall clock of this node has no lasting effect. */
+  /** The slewed log time. It derives only from the log, so a wrong wall clock on this node has no lasting effect. */
   #slewed: number;
   #readAt: number;
 
-  /** `logTime`: of the newest entry. `now`: by the monotonic clock. */
+  /** `logTime` is the newest entry's timestamp. `now` is monotonic time. */
   constructor(logTime: number, wallTime: number, now: number) {
     this.#slewed = logTime - wallTime > TOLERATED_MS ? logTime + START_MS : logTime;
     this.#readAt = now;
@@ -31,7 +34,7 @@ export class LogClock {
   }
 }
 
-/** What to tell an operator about a log whose time is far ahead of this node's clock; null: it is not. */
+/** Returns a warning for the operator if the log's time is far ahead of this node's clock, otherwise null. */
 export function clockWarning(logTime: number, wallTime: number): string | null {
   const aheadMs = logTime - wallTime;
   if (aheadMs <= TOLERATED_MS) return null;

@@ -36,12 +36,12 @@ export class LogTail {
   #entries: LogEntry[] = [];
   /** How many of `#entries` are evicted. They are removed in bulk, because removal moves all others. */
   #gone = 0;
-  /** Index of the first that is held. */
+  /** The index of the first entry in memory. */
   #first: LogIndex;
   #bytes = 0;
-  /** Clients' commands in the whole log. */
+  /** The number of client commands in the whole log. */
   #commands: number;
-  /** Of the newest entry; milliseconds since the epoch. */
+  /** The newest entry's timestamp, in milliseconds since the epoch. */
   #time: number;
   /** Open listings of the log, each with the first entry that it still needs. */
   readonly #lists = new Set<{ next: LogIndex }>();
@@ -71,7 +71,10 @@ export class LogTail {
     return Math.max(this.#time, entryTime);
   }
 
-  /** Adds an entry from the core, and drops the entries from its index on. `entryTime`: for an entry that was made here. */
+  /**
+   * Appends an entry from the core, replacing any entries from its index on. `entryTime` is the timestamp for an entry that
+   * this node created.
+   */
   stage(entry: Entry, entryTime: number): LogEntry {
     if (entry.index <= this.lastIndex) this.#truncate(entry.index);
     invariant(
@@ -136,7 +139,7 @@ export class LogTail {
     return first;
   }
 
-  /** The node has ended, and may start again with another log. */
+  /** Invalidates open listings, because the node has stopped and may restart with a different log. */
   close(): void {
     this.#isClosed = true;
   }
@@ -149,7 +152,7 @@ export class LogTail {
         // Log matching: the same term at the same index implies that all earlier entries are the same.
         const isSame = last <= this.lastIndex && this.#termAt(last) === term;
         if (this.#isClosed || !isSame || list.next <= this.#store.start.index) throw logChangedError();
-        // Thousands of session entries may lie before the next command.
+        // Jump to the next listed command, because thousands of session entries may precede it.
         const ordinal = this.ordinalAfter(list.next - 1);
         if (ordinal === this.ordinalAfter(last)) return;
         if (ordinal === this.ordinalAfter(list.next)) list.next = this.#indexOf(ordinal, last);
@@ -163,7 +166,7 @@ export class LogTail {
     }
   }
 
-  /** All entries of a range, which may be empty; from storage in parts. */
+  /** Yields all entries of a range, which may be empty. Reads from storage in batches. */
   *range(first: LogIndex, last: LogIndex): Iterable<LogEntry> {
     for (let next = first; next <= last; ) {
       for (const entry of this.read(next, last, this.#keptBytes)) {
@@ -207,7 +210,7 @@ export class LogTail {
     let low = isStored ? this.#store.start.index + 1 : this.#first;
     let high = isStored ? Math.min(last, this.#first - 1) : last;
     while (low < high) {
-      // Without a shift: after a restore, indexes have more than 32 bits.
+      // Divide instead of shifting: after a restore, indexes have more than 32 bits.
       const middle = Math.ceil((low + high) / 2);
       const before = isStored ? this.#store.ordinalAfter(middle - 1) : this.#at(middle).ordinal;
       if (before <= ordinal) low = middle;
@@ -240,7 +243,7 @@ export class LogTail {
   }
 }
 
-/** Field by field: hundreds of thousands of these are made a second, and they should all have one shape. */
+/** Builds a LogEntry field by field, so that entries share one object shape. Hundreds of thousands are built per second. */
 function stagedEntry(entry: Entry, data: Payload, ordinal: number): LogEntry {
   const { index, term, kind, size, configuration } = entry;
   if (configuration === undefined) return { index, term, kind, size, data, ordinal };

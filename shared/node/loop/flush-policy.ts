@@ -32,8 +32,8 @@ export class FlushPolicy {
   }
 
   /**
-   * See `Lifecycle.defersFlush`. Only a flush frees the space of deleted data, so a node does not defer on a full disk, or
-   * after a deletion from much data.
+   * Whether the flush is deferred (see `Lifecycle.defersFlush`). Only a flush frees the space of deleted data, so a node
+   * does not defer on a full disk, or after a deletion if it holds a lot of data.
    */
   get defers(): boolean {
     const { lifecycle, raft, diskQuota, applier, log } = this.#context;
@@ -62,12 +62,15 @@ export class FlushPolicy {
     return this.defers && (applier.applied > log.committed || this.#settles);
   }
 
-  /** A hibernating node always starts quiet. So it records that its eviction will interrupt no round of compaction. */
+  /**
+   * Whether to record now that no compaction round is in progress. A hibernating node always starts quiet, so it needs this
+   * record to know that its eviction interrupted no round.
+   */
   get #settles(): boolean {
     return !this.#context.log.isSettled && this.#compaction.isIdle && this.#compaction.hasMuchData;
   }
 
-  /** Inside the transaction of a write, before the flush. */
+  /** Stores the commit index if the flush is deferred. Call it inside a write's transaction, before the flush. */
   saveCommit(): void {
     const { applier, log } = this.#context;
     if (!this.defers) return;
@@ -75,7 +78,10 @@ export class FlushPolicy {
     if (this.#settles) log.saveSettled();
   }
 
-  /** A node may become quiet while a write is in flight. The state that this write lacks is then flushed at once. */
+  /**
+   * Whether a flush is due. If the node became quiet while a write was in flight, the state missing from that write is due
+   * at once.
+   */
   isDue(now: number): boolean {
     const { raft, applier } = this.#context;
     return raft.quiet ? applier.isDirty && !this.defers : now >= applier.flushAt;

@@ -7,7 +7,7 @@ type ShutdownContext = Uses<"clock" | "enqueue" | "isRunning" | "options" | "raf
 /** How long a stopping leader waits for a successor, and then for pending client requests. */
 const HAND_OVER_MS = 1000;
 const DRAIN_MS = 500;
-/** How long the last write may take. What it does not store is applied again at the next start. */
+/** The timeout of the final write. Entries whose effects are not stored are applied again at the next start. */
 const LAST_WRITE_MS = 1000;
 
 /** The steps of a graceful shutdown. Each waits until its condition holds after a turn, or until it times out. */
@@ -54,7 +54,7 @@ export class GracefulShutdown {
     return this.#until(LAST_WRITE_MS, () => this.#groupCommit.startedAt === null);
   }
 
-  /** A leader that has just been woken does not know yet which peers are up. */
+  /** Wakes a quiet leader and waits for a peer to respond, because the leader does not know yet which peers are up. */
   async #awaitPeerContact(): Promise<void> {
     const { raft, options } = this.#context;
     this.#context.wake();

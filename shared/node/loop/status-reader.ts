@@ -100,7 +100,7 @@ export class StatusReader {
     };
   }
 
-  /** A quiet node does not poll its disk, which other programs may fill. */
+  /** Returns the disk space. A quiet node reads it afresh, because it does not poll and other programs may fill the disk. */
   #space(): DiskSpace | null {
     const { view, diskQuota } = this.#context;
     return view.quiet ? diskQuota.presentSpace() : diskQuota.space;
@@ -265,7 +265,7 @@ export class StatusReader {
     ];
   }
 
-  /** URLs, of the leader and of all. */
+  /** Returns the leader's URL and the URLs of all members. */
   addresses(): { readonly leader: string | null; readonly peers: readonly string[] } {
     const { id, view } = this.#context;
     const { directory } = this.#peers;

@@ -2,7 +2,7 @@ import type { EntryStep } from "./events.ts";
 
 /** Entries seen since the last summary, by what happened to them. */
 export interface EntryCounts extends Readonly<Record<EntryStep, number>> {
-  /** How long they were counted. */
+  /** The length of the counting period. */
   readonly elapsedMs: number;
 }
 
@@ -12,13 +12,13 @@ const READABLE_ENTRIES_PER_SECOND = 20;
 const SECOND_MS = 1000;
 
 /**
- * Decides which entries are shown one by one. Once more than the readable number came within a second all are
- * counted, until a second has gone by with fewer again. Time comes with the calls.
+ * Rate-limits the log lines about entries. After a second with more than `READABLE_ENTRIES_PER_SECOND` entries, entries are
+ * only counted, until a second passes within the limit. The caller supplies the time.
  */
 export class EntryRate {
-  /** Times of the newest entries shown, per step; never longer than the readable number. */
+  /** The times of the last entries that were shown, per step; at most `READABLE_ENTRIES_PER_SECOND` each. */
   #shown = emptyTimes();
-  /** Null while entries are shown. */
+  /** The current counting period; null while entries are shown individually. */
   #counting: { since: number; counts: Record<EntryStep, number> } | null = null;
 
   /** Whether this entry is to be shown; if not it is counted. Call `summary` first. */
@@ -36,14 +36,17 @@ export class EntryRate {
     return false;
   }
 
-  /** Counts many at once, while they are counted; false while they are shown. Call `summary` first. */
+  /**
+   * Counts several entries at once. Returns false, without counting, while entries are shown individually. Call `summary`
+   * first.
+   */
   count(step: EntryStep, count: number): boolean {
     if (this.#counting === null) return false;
     this.#counting.counts[step] += count;
     return true;
   }
 
-  /** What was counted, once a second; null when nothing is due. `force`: all that was counted, now. */
+  /** Returns the counts once a second, or at once with `force`. Returns null if no summary is due. */
   summary(now: number, force = false): EntryCounts | null {
     if (this.#counting === null) return null;
     const { since, counts } = this.#counting;

@@ -6,7 +6,10 @@ import type { CampaignCause, LogIndex, NodeId, RaftTrace, Term } from "../../raf
  * reports indexes and ranges. The events here add what only the node knows: commands and peers.
  */
 export type NodeTrace =
-  /** The node answers; `port` is null where it has none of its own, `clientPort` given where clients have another. */
+  /**
+   * The node accepts requests. `port` is null if the node has no port of its own. `clientPort` is set if clients use a
+   * separate port.
+   */
   | { readonly type: "started"; readonly port: number | null; readonly clientPort?: number }
   /**
    * Comes after `started` if the data directory has an earlier state. `entries` counts clients' commands, as /status does.
@@ -49,15 +52,15 @@ export type NodeTrace =
   | { readonly type: "joined"; readonly role: "voter" | "learner" }
   /** The leader no longer has the entries after `after` that this node needs, and gives it a snapshot. */
   | { readonly type: "snapshot-begun"; readonly from: NodeId; readonly after: LogIndex }
-  /** This node has ended the copy that a follower was reading, or could not begin it. */
+  /** This node aborted a snapshot that a follower was reading, or could not start it. */
   | { readonly type: "snapshot-not-sent"; readonly to: NodeId; readonly problem: string }
   /** The node fetches the snapshot again. `problem` follows "the snapshot cannot be used:". */
   | { readonly type: "snapshot-failed"; readonly problem: string }
   /** The node has replaced its data by the snapshot, which ends with the entry `index`. */
   | { readonly type: "snapshot-taken"; readonly index: LogIndex }
-  /** Something about the node's own recording, for people: it stopped, or goes on. */
+  /** A human-readable message about the flight recorder: the recording has stopped or resumed. */
   | { readonly type: "recording"; readonly message: string }
-  /** Something about the host, for people: a file of tokens or a certificate was read again. */
+  /** A human-readable message about the host, for example that a token file or a certificate was reloaded. */
   | { readonly type: "notice"; readonly message: string; readonly isAboutProgram?: true }
   /** A function of an object's program has thrown. `what` names it, and `error` has the stack. */
   | { readonly type: "program-failed"; readonly what: string; readonly error: string }
@@ -75,36 +78,36 @@ export type NodeTrace =
     }
   /** The program cannot apply what is committed, because it is older than that of other members: it serves no client. */
   | { readonly type: "program-too-old"; readonly problem: string }
-  /** For some seconds every call to a peer has failed. `peer` is null where its id is not known. */
+  /** Every RPC to a peer has failed for some seconds. `peer` is null if its id is unknown. */
   | {
       readonly type: "peer-unreached";
       readonly peer: NodeId | null;
       readonly address: string;
-      /** What the address does, to follow it in a sentence: "refuses connections". */
+      /** The failure, phrased to follow the address in a sentence: "refuses connections". */
       readonly problem: string;
     }
-  /** The first answer after that. */
+  /** The peer has responded for the first time since `peer-unreached`. */
   | { readonly type: "peer-reached"; readonly peer: NodeId | null; readonly address: string }
-  /** Comes right before the `candidate` of a candidacy that no time-out caused. */
+  /** Immediately precedes the `candidate` event of an election that was not caused by a timeout. */
   | {
       readonly type: "candidacy-cause";
       readonly cause: Exclude<CampaignCause, "timeout">;
-      /** Who led until then; null where it is not known. */
+      /** The previous leader; null if unknown. */
       readonly leader: NodeId | null;
     }
   /** This node has found no leader for some seconds. `peers`: the nodes that it waits for. */
   | { readonly type: "no-majority"; readonly peers: readonly AwaitedPeer[] }
   /**
-   * This node refuses a peer, or is refused by it: another cluster, a list of another length, a wiped directory. Or it
-   * refuses a web page (code `cross-site`), whose origin is `address`. `peer` or `address` is null where it is not
-   * known. Reported as often as it happens: the log leaves repetitions out.
+   * This node refuses a peer, or is refused by it, because of a different cluster, a peer list of a different length or a
+   * wiped data directory. With code `cross-site` it refuses a web page, whose origin is `address`. `peer` and `address` are
+   * null if unknown. Every refusal is reported; the logger omits repetitions.
    */
   | {
       readonly type: "refused";
       readonly peer: NodeId | null;
       readonly address: string | null;
       readonly code: ErrorCode;
-      /** One line, complete without the rest. */
+      /** A one-line message that is understandable without the other fields. */
       readonly message: string;
     };
 
@@ -112,7 +115,7 @@ export type NodeTrace =
 export interface AwaitedPeer {
   readonly id: NodeId | null;
   readonly address: string;
-  /** What came of the calls, to follow the address in a sentence: "refuses connections". */
+  /** Why RPCs to the peer fail, phrased to follow the address in a sentence: "refuses connections". */
   readonly problem: string;
 }
 

@@ -23,7 +23,7 @@ export class LateWakes {
     return false;
   }
 
-  /** Takes the counted wake-ups, a minute after the last line or with `force`. */
+  /** Returns and resets the count of late wake-ups, a minute after the last log line or with `force`. Otherwise returns null. */
   summary(now: number, force: boolean): LateWakeSummary | null {
     const elapsedMs = now - this.#loggedAt;
     if (this.#count === 0 || (elapsedMs < SUMMARY_EVERY_MS && !force)) return null;

@@ -10,11 +10,11 @@ export interface LogLinesOptions {
   readonly id: string;
   /** `json`: one object a line, with the same events, their causes and their time. */
   readonly format: "text" | "json";
-  /** Every event and every entry, however fast they come. */
+  /** Logs every event and every entry, without a rate limit. */
   readonly verbose: boolean;
   /** Milliseconds since the epoch, for the time that a JSON line carries. */
   readonly wallTime: () => number;
-  /** Takes one line without its end. Must not throw. */
+  /** Writes one line, which has no trailing newline. Must not throw. */
   readonly write: (line: string) => void;
 }
 
@@ -30,7 +30,7 @@ export class LogLines {
   readonly #rate = new EntryRate();
   readonly #refusals = new RefusalFilter();
   readonly #lateWakes = new LateWakes();
-  /** What the next summary says beside its counts. */
+  /** The role and the ordinal that the next summary line shows besides its counts. */
   #leading = false;
   #ordinal = -1;
 
@@ -109,7 +109,7 @@ export class LogLines {
   }
 }
 
-/** The event's own fields under their own names, its type as `event`. */
+/** Returns the event's fields for a JSON log line, with `type` renamed to `event`. */
 function fieldsOf(trace: NodeEvent["trace"]): Record<string, unknown> {
   const { type, ...rest } = trace;
   // A command's text may be a getter, which a spread does not copy.

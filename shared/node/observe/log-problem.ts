@@ -1,6 +1,6 @@
 import type { NodeId } from "../../raft/types.ts";
 
-/** Acknowledged entries that are gone, where the core finds that: at a follower, or at the leader. */
+/** Messages about the loss of acknowledged entries, which the core detects at a follower or at the leader. */
 
 export function contradictionText(leader: NodeId): string {
   return (

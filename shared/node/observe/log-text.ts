@@ -19,12 +19,12 @@ const DETAILS: ReadonlySet<LoggedTrace["type"]> = new Set([
 
 /** Whether an event is shown with `--verbose` only. */
 export function isDetail(trace: LoggedTrace): boolean {
-  // The lab's followers say nothing here: their line is the one that follows at once, "Apply".
+  // In the lab's log format a follower prints no commit line, only the "Apply" line that follows.
   if (trace.type === "entry-committed") return !trace.leader;
   return trace.type === "vote-received" ? trace.preVote : DETAILS.has(trace.type);
 }
 
-/** A command may be a megabyte long; a line of log may not. */
+/** Log lines truncate commands to this length, because a command may be a megabyte long. */
 const MAX_COMMAND_LENGTH = 1000;
 
 const STEP_DOWN_CAUSES: Readonly<Record<StepDownCause, string>> = {
@@ -151,7 +151,7 @@ function rawText(id: string, trace: LoggedTrace): string {
   }
 }
 
-/** `cmd` short enough for a line. */
+/** Truncates a command's text for a log line. */
 export function shorten(cmd: string): string {
   return cmd.length <= MAX_COMMAND_LENGTH
     ? cmd

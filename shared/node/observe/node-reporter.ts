@@ -84,7 +84,7 @@ export class NodeReporter {
     }
   }
 
-  /** `count` commands, up to `ordinal`, which are among the entries. */
+  /** Reports the commit of `count` commands, ending at `ordinal`. `entries` returns the entries that contain them. */
   committed(
     { count, ordinal }: { readonly count: number; readonly ordinal: number },
     leader: boolean,

@@ -13,20 +13,20 @@ export interface Observation {
   readonly run: string;
   /** Milliseconds since the epoch, by the node's clock. */
   readonly time: number;
-  /** Since a follower last heard its leader, or a leader a majority; null: there is no leader. */
+  /** The time since a follower last heard from its leader, or a leader from a majority; null if there is no leader. */
   readonly heardMs: number | null;
-  /** The longest silence after which this node asks for votes. */
+  /** This node's maximum election timeout. */
   readonly electionTimeoutMs: number;
-  /** The other nodes whose votes this one has got in its newest candidacy. */
+  /** The other nodes that voted for this node in its latest election. */
   readonly votes: readonly NodeId[];
   readonly learners: readonly NodeId[];
-  /** A user has cut its links to the other nodes. */
+  /** Whether a user has cut this node's links to the other nodes. */
   readonly isCutOff: boolean;
-  /** From the beginning of a write until it is durable, of the newest writes; null before the first. */
+  /** How long recent writes took to become durable; null before the first write. */
   readonly syncMs: { readonly median: number; readonly longest: number } | null;
   readonly elections: number;
   readonly starts: number;
-  /** Commands and reads of clients that wait here. */
+  /** The number of client commands and reads that are pending at this node. */
   readonly waiting: number;
   readonly events: readonly NumberedEvent[];
 }

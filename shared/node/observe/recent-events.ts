@@ -11,13 +11,16 @@ export type NumberedEvent = RecentTrace & {
   readonly number: number;
   /** Milliseconds since the epoch, by the node's clock. */
   readonly time: number;
-  /** Its line in the log. */
+  /** The event's log line. */
   readonly text: string;
 };
 
 const MAX_EVENTS = 300;
 
-/** These come with every command, or again and again while a fault lasts. They would push all others out. */
+/**
+ * Event types that are not kept. They occur with every command, or repeatedly during a fault, and would displace all other
+ * events.
+ */
 const FREQUENT: ReadonlySet<RecentTrace["type"]> = new Set([
   "appended",
   "committed",
@@ -32,7 +35,7 @@ const FREQUENT: ReadonlySet<RecentTrace["type"]> = new Set([
 
 /** The newest events of a node, for a page that is opened after they happened. */
 export class RecentEvents {
-  /** The other nodes whose votes this one has got in its newest candidacy. */
+  /** The other nodes that voted for this node in its latest election. */
   voters: readonly NodeId[] = [];
   readonly #events: NodeEvent[] = [];
   #count = 0;
@@ -46,7 +49,7 @@ export class RecentEvents {
     if (this.#events.push(event) > MAX_EVENTS) this.#events.shift();
   }
 
-  /** Those with a number above `after`, the oldest first. */
+  /** Returns the events with a number above `after`, oldest first. */
   after(after: number, id: NodeId, clock: Clock): NumberedEvent[] {
     const wanted = this.#events.slice(Math.max(0, this.#events.length - (this.#count - after)));
     const offset = clock.wallTime() - clock.now();

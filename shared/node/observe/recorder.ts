@@ -2,7 +2,7 @@ import type { LogIndex, Work } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
 
-/** What a node finds in its storage when it starts. Valid during the call that hands it over. */
+/** The stored state with which a node starts. Valid only during the call of `NodeRecorder.opened`. */
 export type Opening = Pick<
   LogStore,
   | "id"
@@ -25,16 +25,16 @@ export type Opening = Pick<
  */
 export interface NodeRecorder {
   /**
-   * The first call of an incarnation, which is durably recorded by now. A node that installs a snapshot restarts in the
-   * same process. This is then called again, and no more calls come from the earlier incarnation.
+   * Called first in each incarnation, once the incarnation is durably recorded. A node that installs a snapshot restarts in
+   * the same process. `opened` is then called again, and the earlier incarnation makes no further calls.
    */
   opened(opening: Opening): void;
   /**
-   * What the core wants done after one turn, before any of it is done. `entries`: those of `work.persist` as they go to
-   * the disk.
+   * Reports the core's work of one turn, before it is carried out. `entries` are the entries of `work.persist` in their
+   * stored form.
    */
   worked(work: Work, entries: readonly LogEntry[]): void;
-  /** Every `persist` up to this number is durable. What waited for that has not left yet. */
+  /** Every `persist` up to this number is durable. The messages that waited for these writes have not been sent yet. */
   durable(number: number): void;
   /** The state machine has applied everything up to `index`. */
   applied(index: LogIndex): void;

@@ -1,6 +1,9 @@
 import type { MetricFamily } from "./metrics.ts";
 
-/** Shown from the start: Prometheus does not see the first rise of a counter that appears with it. */
+/**
+ * These codes are exported from the start, with 0: Prometheus misses the first increase of a counter that did not exist
+ * before.
+ */
 const ALWAYS_SHOWN = [
   "forbidden",
   "internal",
@@ -11,7 +14,7 @@ const ALWAYS_SHOWN = [
   "unauthorized",
   "other",
 ];
-/** A program's own routes may make up any number of codes. */
+/** Limits the number of labels, because a program's own routes may use any number of error codes. */
 const MAX_CODES = 100;
 const CODE = /^[a-z][a-z0-9-]{0,39}$/;
 

@@ -2,14 +2,14 @@ import type { NodeTrace } from "./events.ts";
 
 type RefusedTrace = Extract<NodeTrace, { type: "refused" }>;
 
-/** A peer that is refused goes on asking; once a minute is enough to say so. */
+/** A refused peer keeps retrying, so its refusal is logged only once a minute. */
 const SAY_AGAIN_AFTER_MS = 60_000;
 /** Unknown callers choose their own names, so the number that is remembered is bounded. */
 const MAX_REMEMBERED = 100;
 
-/** Lets each refusal through once, and again after a while. */
+/** Rate-limits the log lines for repeated refusals. */
 export class RefusalFilter {
-  /** When a refusal was last let through; oldest first. */
+  /** When each refusal was last logged, oldest first. */
   readonly #saidAt = new Map<string, number>();
 
   admit(refusal: RefusedTrace, now: number): boolean {

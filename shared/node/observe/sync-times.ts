@@ -4,7 +4,7 @@ import type { Observation } from "./observation.ts";
 
 const KEPT = 128;
 
-/** How long writes took until they were durable: the newest one by one, and all as a histogram. */
+/** Records how long writes take to become durable: recent writes individually, and all writes in a histogram. */
 export class SyncTimes {
   readonly #times = new Float64Array(KEPT);
   readonly #histogram = new DurationHistogram();

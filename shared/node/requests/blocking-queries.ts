@@ -23,7 +23,7 @@ export class BlockingQueries {
   readonly #blockingQueries = new DeadlineQueue<Wait>();
   readonly #counters = { started: 0, woken: 0 };
 
-  /** At most `limit` at a time. */
+  /** `limit` is the maximum number of concurrent blocking queries. */
   constructor(limit: number) {
     this.#limit = limit;
   }
@@ -63,7 +63,7 @@ export class BlockingQueries {
         throw error;
       }
       this.#counters.started++;
-      // It may have ended within `subscribe`.
+      // The wait may have ended during `subscribe`.
       if (wait.position < 0) wait.unsubscribe();
       else signal?.addEventListener("abort", wait.onAbort);
     });

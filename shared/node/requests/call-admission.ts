@@ -6,21 +6,24 @@ import type { AppliedCalls } from "../dedup/applied-calls.ts";
 import { MAX_CALL_MS } from "../defaults.ts";
 import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusals.ts";
 
-/** Ids that may be needed at a time. With their results they take about 300 bytes each. */
+/** The maximum number of unexpired call ids, in a process and in a Durable Object. Each takes about 300 bytes with its result. */
 export const MAX_CALLS = { process: 500_000, object: 100_000 } as const;
-/** Ids of calls that are dated far ahead. A caller learns the log's time from its first answer, so each adds few. */
+/**
+ * The maximum number of calls whose `until` is too far ahead. A client learns the log's time from its first response, so
+ * each client adds only a few.
+ */
 const MAX_EARLY_CALLS = 1000;
 
 export interface LogTimes {
-  /** Of the last applied entry. */
+  /** The timestamp of the last applied entry. */
   readonly applied: number;
-  /** What a new entry would get here. */
+  /** The timestamp that a new entry would get at this node. */
   readonly current: number;
 }
 
 /**
- * Why a node does not accept a call that it has not applied; null: it does. No id is forgotten to make room, so the
- * memory for ids is bounded here.
+ * Returns the error with which to refuse a call that is not applied yet, or null to accept it. This check bounds the memory
+ * for call ids, because ids are never evicted to make room.
  */
 export function callRefusal(
   { until }: CallId,
@@ -38,7 +41,10 @@ export function callRefusal(
     : null;
 }
 
-/** Whether an entry of the schema `logged` can be that of a command of the schema `sent`. An object logs a command as its change. */
+/**
+ * Whether a command with schema `sent` can result in an entry with schema `logged`. For an object, the log holds the
+ * command's change instead of the command.
+ */
 export function isSameKind(sent: number, logged: number): boolean {
   return sent === logged || (logged === CHANGE_SCHEMA && sent !== DELETION_SCHEMA);
 }

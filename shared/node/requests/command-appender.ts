@@ -16,7 +16,7 @@ type AppenderContext = Uses<
 >;
 type AppenderPeers = Pick<Peers, "majorityHasSpace">;
 
-/** `index`: of the command's last entry. A follower sends a refused command again. */
+/** The result of appending a command. `index` is the index of its last entry. A follower resends a refused command. */
 export type Appended =
   | { readonly outcome: "appended"; readonly index: LogIndex; readonly term: Term }
   | { readonly outcome: "refused"; readonly reason: string };
@@ -27,14 +27,18 @@ const MAX_ISOLATE_STATE_BYTES = 100_000_000;
 const NOT_READY: Appended = { outcome: "refused", reason: "not-ready" };
 
 /**
- * Puts a command into the leader's log: as it is, or for an object as the change that its handler makes. Raft commits an
- * entry only with all before it, so a change never meets another state than the one that it was made for.
+ * Appends a command to the leader's log: either the command itself or, for an object, the change that its handler makes.
+ * Raft commits an entry only together with all earlier entries, so a change is always applied to the state that it was
+ * computed from.
  */
 export class CommandAppender {
   readonly #context: AppenderContext;
   readonly #peers: AppenderPeers;
   readonly #runner: CommandRunner | undefined;
-  /** The last entry whose effect the runner does not know: an inherited one, a deletion, or a logged command. */
+  /**
+   * The last entry whose effect the runner does not know: an entry from before this leadership, a deletion, or a command
+   * that was logged as it is.
+   */
   #barrier: LogIndex = 0;
   #term: Term = 0;
 
@@ -51,31 +55,37 @@ export class CommandAppender {
     this.#term = raft.role === "Leader" ? raft.term : 0;
   }
 
-  /** No handler may run yet, because it would get a stale state, or miss that its call has taken effect. */
+  /**
+   * Whether handlers must wait until `#barrier` is applied. Until then a handler would see stale state, or miss that its
+   * call has already taken effect.
+   */
   get isWaiting(): boolean {
     return this.#runner !== undefined && this.#context.applier.applied < this.#barrier;
   }
 
-  /** This node leads, and knows its object's state at the end of its log. */
+  /** Whether this node is the leader and knows the object's state as of the end of its log. */
   get isCurrent(): boolean {
     const { raft } = this.#context;
     return raft.role === "Leader" && raft.term === this.#term && !this.isWaiting;
   }
 
-  /** Commands may wait for the barrier, and an applied change may concern the alarm or the program's fitness. */
+  /**
+   * Schedules a turn: commands may be waiting for `#barrier`, and an applied change may affect the alarm or whether this
+   * program can serve.
+   */
   noticeApplied(): void {
     if (this.#runner !== undefined) this.#context.schedule();
   }
 
-  /** `awaitedBy`: the follower whose client waits for it. */
+  /** Appends a command. `awaitedBy` is the follower whose client waits for the result. */
   append(command: Payload, awaitedBy: NodeId | undefined, now: number): Appended {
     const { raft, applier, options } = this.#context;
     const runner = this.#runner;
-    // The level in the log counts, because a change may follow it that is not applied yet.
+    // Use the level in the log, not the applied level, because an unapplied change may already follow it.
     const level = raft.configuration?.level ?? 0;
     if (level > knownLevelOf(options.stateMachine)) return NOT_READY;
     if (runner === undefined || command.schema === DELETION_SCHEMA) return this.#log(command, awaitedBy, now);
-    // A member that still runs the earlier program has forwarded it.
+    // Below this level, the command itself is logged. It may come from a member that still runs the earlier program.
     if (level < LEVEL_WITH_CHANGES)
       return runner.mayLog(command) ? this.#log(command, awaitedBy, now) : NOT_READY;
     if (!this.isCurrent || applier.level < LEVEL_WITH_CHANGES || runner.problem !== null) return NOT_READY;
@@ -91,7 +101,7 @@ export class CommandAppender {
     return result;
   }
 
-  /** Appends a change that is no client's. Returns false if it is to be tried again. Only while `isCurrent`. */
+  /** Appends a change that no client requested. Returns false if the caller must retry. Call it only while `isCurrent`. */
   appendOwn(prepare: (place: EntryPlace) => PreparedChange | null, now: number): boolean {
     const { tail, entryTime } = this.#context;
     const change = prepare(this.#place);

@@ -2,7 +2,7 @@
 export interface Due {
   /** In the host's clock. */
   readonly deadline: number;
-  /** Its position in the queue, which sets it; -1 outside of the queue. */
+  /** The item's position in the heap, set by the queue; -1 while the item is not queued. */
   position: number;
 }
 
@@ -28,7 +28,7 @@ export class DeadlineQueue<Item extends Due> {
     this.#siftUp(item, this.#items.length - 1);
   }
 
-  /** Does nothing when it is not there. */
+  /** Removes the item, if it is in the queue. */
   remove(item: Item): void {
     const { position } = item;
     if (position < 0) return;

@@ -1,35 +1,35 @@
 /**
- * Tracks whether an unconfirmed command may still take effect. A client retries after the outcome `none`, so that
- * outcome must stay true: the command is in no log, and no copy of it will reach one.
+ * Tracks whether an unconfirmed command may still take effect. A client retries after the outcome `none`, so that outcome
+ * must stay true: the command is in no log, and no copy of it will reach one.
  *
- * A command reaches a log in two ways. Its own node may append it as leader. Its outcome is then unknown, even after
- * the node steps down, because a follower may have the entry and lead next. Or another leader appends it from a call
- * (Forward). Such a call is open until one of two things is known:
+ * A command reaches a log in two ways. Its own node may append it as leader. Its outcome is then unknown, even after the
+ * node steps down, because a follower may have the entry and lead next. Or another leader appends it from a Forward RPC.
+ * Such an RPC is open until one of two things is known:
  *
- * - The call never left this node: there was no address, or no connection. Transports do not retry (ports.ts), so there
+ * - The RPC never left this node: there was no address, or no connection. Transports do not retry (ports.ts), so there
  *   is no earlier copy either.
- * - The leader refused the command in the incarnation that the call names (`toRun`). An intermediary may duplicate or
- *   delay a call. But an incarnation accepts each call once, and none that names another incarnation. So no copy was
+ * - The leader refused the command in the incarnation that the RPC names (`toRun`). An intermediary may duplicate or
+ *   delay an RPC. But an incarnation accepts each RPC once, and none that names another incarnation. So no copy was
  *   appended, and none will be.
  *
- * A refused call that names no incarnation stays open: an earlier incarnation of the leader may have appended the
- * command. So does a call to the first release, whose refusals name no incarnation.
+ * A refused RPC that names no incarnation stays open: an earlier incarnation of the leader may have appended the command. So
+ * does an RPC to release 0.1, whose refusals name no incarnation.
  */
 export interface OpenRpc {
   readonly rpcId: number;
-  /** The leader's incarnation that the call names. */
+  /** The leader's incarnation to which the RPC is addressed. */
   readonly toRun: string | undefined;
 }
 
-/** Shared by all commands that arrive at the leader, which is where most do. */
+/** One empty list for all commands that arrive directly at the leader, as most commands do. */
 export const noRpcs: readonly OpenRpc[] = [];
 
-/** The call never left this node. */
+/** Removes an RPC that never left this node. */
 export function withoutRpc(rpcs: readonly OpenRpc[], rpcId: number): readonly OpenRpc[] {
   return rpcs.filter((open) => open.rpcId !== rpcId);
 }
 
-/** A leader has refused the command. `run`: the incarnation that its response names. */
+/** Removes an RPC that the leader refused, if it was addressed to `run`, the incarnation that responded. */
 export function withoutRefused(
   rpcs: readonly OpenRpc[],
   rpcId: number,
@@ -38,7 +38,7 @@ export function withoutRefused(
   return run === undefined ? rpcs : rpcs.filter((open) => open.rpcId !== rpcId || open.toRun !== run);
 }
 
-/** `proposed`: this node has appended it as leader. */
+/** Returns the outcome to report for a failed command. `proposed`: this node has appended the command as leader. */
 export function outcomeOf(command: {
   readonly proposed: boolean;
   readonly openRpcs: readonly OpenRpc[];

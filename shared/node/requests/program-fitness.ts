@@ -7,14 +7,18 @@ import type { UndecidedCommands } from "./undecided-commands.ts";
 type FitnessContext = Uses<"applier" | "options" | "raft" | "reporter">;
 
 /**
- * Keeps a node whose program cannot read its object's state from leading. Such a node still applies changes and votes. It
- * may have to win an election, because its log may be the only complete one. So it gets low priority, and hands over.
+ * Keeps a node from leading if its program cannot read the object's state. Such a node still applies changes and votes. It
+ * may have to win an election, because its log may be the only complete one. So it gets a low election priority, and
+ * transfers leadership if it wins.
  */
 export class ProgramFitness {
   readonly #context: FitnessContext;
   readonly #undecided: UndecidedCommands;
   readonly #runner: CommandRunner | undefined;
-  /** A member that has asked this leader for a client. So its own program can read the state, as far as it knows. */
+  /**
+   * The target of a leadership transfer: a member that has forwarded a client's request to this leader. That member's
+   * program can read the state, as far as the member knows.
+   */
   #successor: NodeId | null = null;
   #reported: string | null = null;
 
@@ -24,7 +28,7 @@ export class ProgramFitness {
     this.#runner = runnerOf(context.options.stateMachine);
   }
 
-  /** Why this node serves no client. A problem halfway through a replay does not count, because a later entry may end it. */
+  /** Why this node cannot serve clients, or null. A problem during a replay is ignored, because a later entry may resolve it. */
   get problem(): ProgramProblem | null {
     const { applier } = this.#context;
     const problem = this.#runner?.problem ?? null;
@@ -36,8 +40,9 @@ export class ProgramFitness {
   }
 
   /**
-   * The response to an AppendEntries tells the leader this node's priority. A node that has yet to apply what it stored before
-   * its start, or what it has missed, may find a problem there. So it does not ask for leadership. `poll` ends that.
+   * Lowers this node's priority, which its AppendEntries response reports, so that the leader does not transfer leadership
+   * to it. This also applies while entries from before the restart, or missed entries, are unapplied, because they may
+   * reveal a problem. `poll` restores the priority.
    */
   beforeAppend(leaderCommit: LogIndex, now: number): void {
     const { raft, applier } = this.#context;
@@ -56,7 +61,7 @@ export class ProgramFitness {
     const isUnfit = problem !== null || applier.lacksLevel;
     if (isUnfit !== raft.isDemoted) raft.step({ type: "demote", isDemoted: isUnfit }, now);
     if (!isUnfit || raft.role !== "Leader" || raft.quiet) this.#successor = null;
-    // The core ignores it until that member has answered a heartbeat.
+    // The core ignores the transfer until the successor has answered a heartbeat.
     if (this.#successor !== null) raft.step({ type: "transfer", to: this.#successor }, now);
   }
 }

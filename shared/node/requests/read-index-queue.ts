@@ -24,21 +24,21 @@ interface ReadBatch {
 /** A leader that does not confirm within this time is asked again. */
 const confirmationTimeoutMs = 500;
 /**
- * From a refused attempt to the next. A leader that has stepped down refuses until its followers time out. Without a pause
- * each refusal would cause a billed call, and objects in one process would keep its timers from ever firing.
+ * The retry delay after a refused ReadIndex request. A leader that has stepped down refuses until its followers time out.
+ * Without a delay, each refusal would cause a billed RPC, and Durable Objects that share a process would starve its timers.
  */
 const refusalPauseMs = 20;
 
 export class ReadIndexQueue {
   #waiting: QueuedRead[] = [];
-  /** By the ids of their attempts, which rise. */
+  /** The batches, keyed by their increasing read ids. */
   readonly #batches = new Map<number, ReadBatch>();
   #nextId: number;
   #nextDeadline = Number.POSITIVE_INFINITY;
   #count = 0;
   /** When the newest attempt was made. */
   #askedAt = 0;
-  /** The present leader has refused an attempt since then. */
+  /** Whether the current leader has refused an attempt since `#askedAt`. */
   #isRefused = false;
 
   readonly #whyNoAnswer: () => string | null;
@@ -53,7 +53,7 @@ export class ReadIndexQueue {
     return this.#count;
   }
 
-  /** Whether an attempt is to be made. */
+  /** Whether a ReadIndex request should be sent now. */
   isDue(now: number): boolean {
     return (this.#waiting.length > 0 && !this.#isRefused) || (this.#count > 0 && now >= this.#askAgainAt);
   }
@@ -88,7 +88,10 @@ export class ReadIndexQueue {
     return readId;
   }
 
-  /** `readIndex` null: refused, to be tried again after a pause, or at the next leader. */
+  /**
+   * Records the leader's response. A null `readIndex` is a refusal: the reads are retried after a delay, or at the next
+   * leader.
+   */
   recordOutcome(readId: number, readIndex: LogIndex | null): void {
     if (readId >= this.#nextId) return;
     for (const [id, batch] of this.#batches) {
@@ -100,7 +103,7 @@ export class ReadIndexQueue {
     }
   }
 
-  /** Answers up to `limit` of the reads whose index has been applied. Returns whether it has left any of them. */
+  /** Answers up to `limit` reads whose read index has been applied. Returns whether more reads are ready. */
   release(
     applied: LogIndex,
     recorder?: Pick<NodeRecorder, "served">,

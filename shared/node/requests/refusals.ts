@@ -3,7 +3,7 @@ import type { NodeId } from "../../raft/types.ts";
 
 /** Errors for clients and peers that a node cannot serve. */
 
-/** `why`: called for the cause where no leader is known. */
+/** Returns `not-leader`, or `no-leader` if no leader is known. In that case `why` supplies the cause. */
 export function notLeaderError(
   leader: NodeId | null,
   leaderUrl: string | null,
@@ -13,7 +13,7 @@ export function notLeaderError(
   return new RaftLiteError("not-leader", "Not leader", { status: 403, details: { leader, leaderUrl } });
 }
 
-/** `message` says what became of the request; `cause`, where it is known, why there is no leader. */
+/** `message` says what happened to the request. `cause` says why there is no leader, if that is known. */
 export function noLeaderError(
   message: string,
   outcome: "none" | "unknown",
@@ -88,8 +88,8 @@ export function isLogChanged(error: unknown): boolean {
 }
 
 /**
- * The outcome is that of this attempt. An earlier one may have taken effect, and its id be forgotten. `time`: the log's,
- * by which the caller can date a new call.
+ * The error for an expired call. Its outcome covers only this attempt: an earlier attempt may have taken effect, and its id
+ * may be forgotten. `time` is the log's time, from which the client can compute a new call's `until`.
  */
 export function callExpiredError(until: number, time: number): RaftLiteError {
   const message = `the call came ${Math.ceil((time - until) / 1000)} s after its time limit, by the log's time; this attempt was not executed`;

@@ -15,7 +15,10 @@ type RenewalsPeers = Pick<Peers, "rpc">;
 /** After this time without an answer the leader is asked again. */
 const ASK_EVERY_MS = 250;
 const RPCS_PER_START = 2 ** 30;
-/** Further renewals wait and share a call. Otherwise thousands of calls would pile up while there is no leader. */
+/**
+ * With this many RPCs pending, further renewals wait and share one RPC. Otherwise thousands would pile up while there is no
+ * leader.
+ */
 const MAX_RPCS = 16;
 
 interface Renewal {
@@ -26,7 +29,7 @@ interface Renewal {
 }
 
 interface Pending extends Renewal, Due {
-  /** The renewals that go to the leader together with it. */
+  /** The renewals that are sent to the leader in the same RPC. */
   readonly group: Set<Pending>;
 }
 
@@ -36,7 +39,7 @@ interface RenewalRpc {
   asked: NodeId | null;
 }
 
-/** Brings clients' renewals of timers to the leader (leader-timers.ts). They put nothing into the log. */
+/** Forwards clients' timer renewals to the leader (leader-timers.ts). A renewal creates no log entry. */
 export class Renewals {
   readonly #context: RenewalsContext;
   readonly #peers: RenewalsPeers;
@@ -44,9 +47,9 @@ export class Renewals {
   readonly #timers: LeaderTimers;
   readonly #pending = new DeadlineQueue<Pending>();
   #unsent = new Set<Pending>();
-  /** Unanswered calls, by their numbers. */
+  /** Unanswered RPCs, keyed by RPC id. */
   readonly #rpcs = new Map<number, RenewalRpc>();
-  /** Each group is done when this entry is applied here. */
+  /** The batches that the leader has confirmed. Each completes when this node has applied the given index. */
   readonly #answered = new Map<Set<Pending>, LogIndex>();
   #last: number;
 
@@ -60,11 +63,11 @@ export class Renewals {
     this.#peers = peers;
     this.#conditions = conditions;
     this.#timers = timers;
-    // A late response to an earlier incarnation must not match a call of this one.
+    // A late response to an earlier incarnation must not match an RPC of this incarnation.
     this.#last = context.rpcBase * RPCS_PER_START;
   }
 
-  /** How many wait. */
+  /** The number of pending renewals. */
   get count(): number {
     return this.#pending.size;
   }
@@ -81,7 +84,7 @@ export class Renewals {
     return deadline;
   }
 
-  /** Sends the due calls to the leader, and rejects renewals that have timed out. */
+  /** Sends the due RPCs to the leader, and rejects renewals that have timed out. */
   poll(now: number): void {
     if (this.count === 0) return;
     this.#expire(now);

@@ -51,7 +51,7 @@ export class SequenceMap<Value> {
     this.#values[place] = value;
   }
 
-  /** Returns what was there. */
+  /** Removes the sequence and returns its value. */
   take(sequence: number): Value | undefined {
     let place = this.#placeOf(sequence);
     const value = this.#values[place];

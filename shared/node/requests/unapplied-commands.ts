@@ -14,9 +14,9 @@ interface FromOneBoot {
 
 /** Commands in the log that are not applied yet, by their origin. */
 export class UnappliedCommands {
-  /** About one for each node. A list, because a Map would need a string as key for each lookup. */
+  /** About one element per node. This is an array, because a Map would need a new string key for each lookup. */
   #origins: FromOneBoot[] = [];
-  /** Each call is an origin of its own. They are in the order of the log. */
+  /** The indexes of commands with a call id, in log order. Each call is a separate origin. */
   readonly #calls = new Map<string, LogIndex>();
 
   add(origin: Key, index: LogIndex): void {

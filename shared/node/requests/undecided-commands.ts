@@ -23,12 +23,12 @@ export class UndecidedCommands implements Iterable<LogEntry> {
     return this.#applied();
   }
 
-  /** A leader has replaced the log from `index` on: what stood there was not committed. */
+  /** Records that a leader has replaced the log from `index` on, so the replaced entries were never committed. */
   replacedFrom(index: LogIndex): void {
     this.#last = Math.min(this.#last, index - 1);
   }
 
-  /** Whether there is none left. Entries that are no commands change nothing that is read. */
+  /** Whether no undecided command is left. Other kinds of entries do not count, because they do not affect reads. */
   get isEmpty(): boolean {
     const applied = this.#applied();
     if (applied >= this.#last) return true;
@@ -39,7 +39,7 @@ export class UndecidedCommands implements Iterable<LogEntry> {
     return applied === this.#last;
   }
 
-  /** Those that are left, in the order of the log. */
+  /** Yields the undecided commands in log order. */
   *[Symbol.iterator](): Generator<LogEntry, void> {
     for (const entry of this.#tail.range(this.#applied() + 1, this.#last)) {
       if (entry.kind === "command") yield entry;

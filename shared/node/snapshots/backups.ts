@@ -16,7 +16,7 @@ interface PendingBackup {
   readonly reject: (error: unknown) => void;
 }
 
-/** Gives copies of this node's data to clients. Each client reads one of its own, at its own pace. */
+/** Serves backups of this node's data. Each client reads its own copy at its own pace. */
 export class Backups {
   readonly #context: BackupsContext;
   #waiting: PendingBackup[] = [];
@@ -26,7 +26,7 @@ export class Backups {
     this.#context = context;
   }
 
-  /** The log must not be compacted while a copy is read. */
+  /** Whether a backup is being read. The log must not be compacted meanwhile. */
   get areRead(): boolean {
     return this.#open.size > 0;
   }
@@ -60,13 +60,16 @@ export class Backups {
     }
   }
 
-  /** An entry can be applied before this node has written it. Until then the stored log may have another one in its place. */
+  /**
+   * Whether the backup's last entry is in the stored log. An entry can be applied before it is written, and until then
+   * storage may hold a different entry at that index.
+   */
   #isWritten({ index, term }: PendingBackup): boolean {
     const { log } = this.#context;
     return index <= log.applied || (index <= log.lastIndex && log.termAt(index) === term);
   }
 
-  /** `withTail`: also the entries that are not applied, and may not be committed. `atLeast`: see `SnapshotSource`. */
+  /** Opens a backup. `withTail` includes unapplied entries, which may not be committed. `atLeast`: see `SnapshotSource`. */
   open(withTail: boolean, atLeast: LogIndex = 0): Backup {
     const { options, log, applier, id, isOpen } = this.#context;
     if (!isOpen) throw unavailableError("stopping", id, "none");
@@ -74,7 +77,7 @@ export class Backups {
     const copy = applier.copyState();
     if (copy === null) throw noCopyError();
     const frames = readSnapshot({ storage: options.storage, log, copy, withTail, atLeast }, 0);
-    // The copy ends with the generator, and only one that has begun can end.
+    // Start the generator now. Its `finally` block ends the copy, and runs only if the generator has started.
     let first = frames.next().value as Uint8Array | null;
     const backup: Backup = {
       next: () => {
@@ -98,7 +101,7 @@ export class Backups {
       const { done, value } = frames.next();
       return done ? null : value;
     } catch (error) {
-      // Like any other read that fails, unless the copy alone is concerned.
+      // Fail the node, as after any failed read, unless the error affects only the copy.
       if (!endsOnlyCopy(error)) this.#context.fail(error);
       throw error;
     }

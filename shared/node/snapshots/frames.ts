@@ -13,30 +13,30 @@ import { readRows, writeRows } from "../wire/packed-rows.ts";
 
 export const SNAPSHOT_FORMAT = 1;
 
-/** What a reader has to know first. */
+/** The first frame of a snapshot. */
 export interface SnapshotHead {
   readonly format: number;
-  /** Where the log begins that the snapshot holds. */
+  /** The start of the log that the snapshot contains. */
   readonly start: SnapshotStart;
-  /** The last entry that was applied then. Entries that are missing may still be needed by an earlier state. */
+  /** The applied index when the snapshot began. A state older than this may need entries that the snapshot lacks. */
   readonly applied: LogIndex;
-  /** The reader has the entries up to there from an earlier snapshot, and does not get them. */
+  /** Entries up to this index are omitted, because the receiver has them from an earlier snapshot. */
   readonly after: LogIndex;
   /** The approximate disk space of the whole snapshot. Earlier releases do not send it. */
   readonly bytes?: number;
 }
 
-/** What the snapshot turned out to be. */
+/** The last frame of a snapshot, with the facts that are known only at its end. */
 export interface SnapshotEnd {
-  /** It has all entries up to this one applied, and no later one. */
+  /** The snapshot's applied index. */
   readonly index: LogIndex;
-  /** The state contains the entries up to there. A start applies those after it again. */
+  /** The last index that the stored state reflects. Later entries are applied again at startup. */
   readonly contained: LogIndex;
   readonly term: Term;
-  /** Of the entry at `index`. Backups and snapshots of earlier releases have none. */
+  /** The fingerprint of the entry at `index`. Absent in backups, and in snapshots of earlier releases. */
   readonly fingerprint?: Fingerprint | undefined;
   readonly clusterId: string;
-  /** All of its tables. Some may have no rows. */
+  /** The names of all tables in the snapshot, including empty ones. */
   readonly tables: readonly string[];
   /** The definitions of the state machine's own tables. Earlier releases neither write nor read them. */
   readonly schema?: readonly SchemaObject[];
@@ -57,7 +57,7 @@ export type Frame =
   | { readonly kind: "end"; readonly end: SnapshotEnd };
 
 const KINDS = ["head", "rows", "end"] as const;
-/** The kind of tagged rows. Earlier releases refuse it, and so do not take a tag for a part of a value. */
+/** The frame kind for rows with type tags. Earlier releases reject this kind, so they cannot mistake a tag for part of a value. */
 const TAGGED_ROWS = KINDS.length;
 const FRAME_HEADER_BYTES = 8;
 /** A valid frame is much shorter than this. A longer one is damaged, and must not be waited for. */
@@ -83,14 +83,14 @@ export class FrameWriter {
   }
 }
 
-/** Puts frames together again from any parts of the bytes. Throws `snapshot-damaged`. */
+/** Reassembles frames from arbitrary chunks of bytes. Throws `snapshot-damaged`. */
 export class SnapshotFrameReader {
   #checksum = 0;
   /** The bytes of a frame that is not complete yet. */
   #parts: Uint8Array[] = [];
   #length = 0;
 
-  /** The frames that `bytes`, which come next, complete. */
+  /** Consumes the next chunk, and yields the frames that it completes. */
   *read(bytes: Uint8Array): Generator<Frame, void> {
     this.#parts.push(bytes);
     this.#length += bytes.length;
@@ -113,7 +113,7 @@ export class SnapshotFrameReader {
     this.#length = rest.length;
   }
 
-  /** Whether the bytes so far end with a frame. */
+  /** Whether the bytes read so far end at a frame boundary. */
   get isBetweenFrames(): boolean {
     return this.#length === 0;
   }
@@ -126,7 +126,7 @@ export function damagedSnapshot(problem: string): RaftLiteError {
   });
 }
 
-/** A right checksum does not prove that a node wrote the content. */
+/** Parses and validates a frame. A correct checksum does not prove that a node wrote the content. */
 function readFrame(content: Uint8Array): Frame {
   const reader = new PackedReader(content);
   try {

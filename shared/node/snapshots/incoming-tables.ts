@@ -29,7 +29,7 @@ const PREFIX = `${SCRATCH_PREFIX}incoming_`;
 /** Holds the rows of all of the state machine's own tables (staged-tables.ts). */
 const STAGE = "stage";
 const DEFINITION = "SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ?";
-/** This many steps of an installation run at once. That is all of them for a small state. */
+/** This many installation steps run immediately, which is enough to install a small state. */
 const FIRST_STEPS = 24;
 
 /**
@@ -41,7 +41,7 @@ export class IncomingTables {
   readonly #stateTables: StateTables;
   readonly #begun = new Set<string>();
   readonly #old: OldTables;
-  /** The columns that have come, by the names of the state machine's own tables. */
+  /** The columns received so far, for each of the state machine's own tables. */
   readonly #staged = new Map<string, Set<string>>();
   /**
    * Tables that an earlier incarnation left. They are renamed in a transaction, because that drops the user's triggers
@@ -58,24 +58,24 @@ export class IncomingTables {
     this.#old = new OldTables(sql);
     const legacy = tableNames(sql)
       .filter((name) => isLegacyScratch(name) && !isNamedBy(stateTables, name))
-      // To empty the parent of a foreign key would change its children, or fail.
+      // Skip tables that a foreign key refers to: emptying one would change its child tables, or fail.
       .filter((name) => references(sql).every(({ parent }) => parent !== name));
-    // They have taken indexes and triggers along, whose names the state machine's `open` needs.
+    // Drop the leftover tables' indexes and triggers, because the state machine's `open` needs their names.
     for (const name of legacy) dropObjects(sql, attachedTo(sql, name));
     this.#leftovers = [...tablesNamed(sql, PREFIX), ...legacy];
   }
 
-  /** Whether there are any. */
+  /** Whether any incoming table has been created. */
   get areBegun(): boolean {
     return this.#begun.size > 0;
   }
 
-  /** Whether there are tables to be emptied, of earlier snapshots or of the node itself. */
+  /** Whether obsolete tables remain to be emptied: those of earlier snapshots, or the node's replaced tables. */
   get areOldLeft(): boolean {
     return this.#old.areLeft || this.#leftovers.length > 0;
   }
 
-  /** Removes a part of those, in the caller's transaction. */
+  /** Removes part of the obsolete tables, in the caller's transaction. */
   removeSomeOld(): void {
     this.#retireLeftovers();
     this.#old.removeSome();
@@ -97,8 +97,8 @@ export class IncomingTables {
   }
 
   /**
-   * The same for the end of a snapshot, after all rows were added. `mayLack`: the state machine is not here, and creates its
-   * tables later.
+   * Like `check`, for the snapshot's end frame, after all rows were added. `mayLack`: the state machine is not running here,
+   * and creates its tables later.
    */
   checkEnd({ tables, schema }: SnapshotEnd, mayLack = false): void {
     for (const table of this.#staged.keys())
@@ -131,7 +131,7 @@ export class IncomingTables {
     } else insertRows(this.#sql, this.#begin(table), rows);
   }
 
-  /** Makes the table as this release makes its own. Returns its name. */
+  /** Creates the incoming table with this node's definition, unless it exists. Returns its name. */
   #begin(table: string): string {
     const name = `${PREFIX}${table}`;
     if (this.#begun.has(table)) return name;
@@ -173,7 +173,7 @@ export class IncomingTables {
     for (const object of attached) this.#sql.exec(object.sql);
   }
 
-  /** Takes all tables out of use but the one named `kept`, in the caller's transaction. */
+  /** Marks all incoming tables except `kept` for removal, in the caller's transaction. */
   remove(kept?: string): void {
     this.#retireLeftovers();
     for (const name of tablesNamed(this.#sql, PREFIX)) {
@@ -185,7 +185,7 @@ export class IncomingTables {
   }
 }
 
-/** Whether these are rows of a state machine's own table. It may have the name of one of the key-value store. */
+/** Whether the rows belong to a state machine's own table, which may have the same name as a table of the key-value store. */
 function isOwn({ table, isTagged }: TableRows): boolean {
   return isTagged === true || !isBuiltIn(table);
 }

@@ -6,7 +6,7 @@ import { LogTail } from "../log/log-tail.ts";
 import { Applier } from "../state-machine/applier.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
-/** Opens the state machine of a node that does not run, as its start would. Throws `program-too-old`. */
+/** Opens the state machine of a stopped node, as a normal start would. Throws `program-too-old`. */
 export function openApplier(storage: DurableStorage, log: LogStore, stateMachine: StateMachine): Applier {
   const fail = (error: unknown) => {
     throw error;
@@ -21,7 +21,10 @@ export function openApplier(storage: DurableStorage, log: LogStore, stateMachine
   return applier;
 }
 
-/** Applies the whole log, also what may not have been committed. `each` is called now and then, to write what was applied. Throws `program-too-old`. */
+/**
+ * Applies the whole log, including entries that may be uncommitted. `each` is called after each batch, so that it can flush.
+ * Throws `program-too-old`.
+ */
 export function applyAll(log: LogStore, applier: Applier, each: () => void = () => undefined): void {
   applier.commitTo(log.lastIndex);
   while (applier.isBehind) {

@@ -22,10 +22,10 @@ const MAX_BYTES = 1 << 20;
 interface Served {
   readonly number: number;
   readonly frames: Generator<Uint8Array, LogIndex>;
-  /** The bytes from `offset` on that have been made. They may be asked for again. */
+  /** The bytes generated from `offset` on. They are kept because the follower may request them again. */
   made: Uint8Array;
   offset: number;
-  /** The last entry that the snapshot holds as applied. null: it is not complete yet. */
+  /** The snapshot's applied index; null until the snapshot is complete. */
   index: LogIndex | null;
   askedAt: number;
 }
@@ -41,13 +41,13 @@ export class SnapshotSender {
     this.#rpc = rpc;
   }
 
-  /** The log must not be compacted while a snapshot is read. */
+  /** Whether a snapshot is being read. The log must not be compacted meanwhile. */
   get areRead(): boolean {
     for (const { index } of this.#served.values()) if (index === null) return true;
     return false;
   }
 
-  /** The last entry in the snapshot that this follower has been given lately; 0: there is none. */
+  /** Returns the last index of the snapshot that was recently sent to this follower, or 0 if there is none. */
   givenTo(follower: NodeId): LogIndex {
     return this.#served.get(follower)?.index ?? 0;
   }
@@ -67,7 +67,7 @@ export class SnapshotSender {
     this.#rpc.post({ ...answer, snapshot: served.number, bytes, isLast }, false);
   }
 
-  /** Makes the bytes that are asked for. null: they cannot be given. */
+  /** Generates the requested bytes. Returns null if they are unavailable. */
   #read(request: SnapshotRequest, length: number): Served | null {
     try {
       const served = this.#find(request);
@@ -128,7 +128,7 @@ export class SnapshotSender {
   }
 }
 
-/** Makes `length` bytes from `offset` on, or all that are left. The reader has those before. */
+/** Generates `length` bytes from `offset` on, or all remaining bytes. Drops earlier bytes, which the follower already has. */
 function makeBytes(served: Served, offset: number, length: number): void {
   const parts = [served.made.subarray(offset - served.offset)];
   served.offset = offset;

@@ -17,9 +17,9 @@ export interface SnapshotSource {
   readonly log: LogStore;
   /** See `StateMachine.copy`. */
   readonly copy: DescribedCopy;
-  /** Whether it also gets the entries that are not applied yet: for a backup of a node that has lost its cluster. */
+  /** Whether to include unapplied entries, for a backup of a node that has lost its cluster. */
   readonly withTail?: boolean;
-  /** It gets the entries up to this committed one, also if its state is older. */
+  /** The snapshot includes the entries up to this committed index, even if its state is older. */
   readonly atLeast?: LogIndex;
   readonly fingerprintAt?: (index: LogIndex) => Fingerprint | undefined;
 }
@@ -47,7 +47,7 @@ export function* readSnapshot(
     for (const rows of entryRows(sql, after, applied)) yield frames.write({ kind: "rows", rows });
     for (const rows of copy.early) yield frames.write({ kind: "rows", rows });
 
-    // What follows is as of this moment, and all of it is fixed before the next `yield`.
+    // The following values must describe one moment, so they are all captured before the next `yield`.
     const index = log.applied;
     const late = copy.late();
     const sessions = SESSION_TABLES.flatMap((table) => [...readTable(sql, table)]);
@@ -60,7 +60,7 @@ export function* readSnapshot(
     const last = withTail ? log.lastIndex : Math.max(index, atLeast);
     const lastTerm = log.termAt(last);
     for (const rows of entryRows(sql, applied, last)) yield frames.write({ kind: "rows", rows });
-    // What is not applied may be replaced meanwhile.
+    // A leader may have replaced unapplied entries meanwhile.
     if (last > log.lastIndex || log.termAt(last) !== lastTerm) throw logChangedError();
     for (const rows of late) yield frames.write({ kind: "rows", rows });
     for (const rows of sessions) yield frames.write({ kind: "rows", rows });

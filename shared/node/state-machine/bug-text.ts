@@ -1,9 +1,9 @@
-/** Characters. It becomes part of an answer and of a line in a log. */
+/** The maximum length of an error reason, in characters. The reason appears in a response and in a log line. */
 const MAX_REASON_LENGTH = 500;
-/** A stack overflow has a long stack on some runtimes. */
+/** The maximum length of a logged error. On some runtimes a stack overflow has a very long stack trace. */
 const MAX_LENGTH = 4000;
 
-/** What a program has thrown, with its stack and that of its cause, for the node's log. */
+/** Formats a program's exception for the node's log, with its stack trace and that of its cause. */
 export function bugText(error: unknown): string {
   return orUnreadable(() => {
     if (!(error instanceof Error))
@@ -13,12 +13,15 @@ export function bugText(error: unknown): string {
   });
 }
 
-/** What a program has thrown, for the caller. */
+/** Formats a program's exception for the client. */
 export function bugReason(error: unknown): string {
   return orUnreadable(() => reasonOf(error));
 }
 
-/** The fields of an error may hold anything, and an exception here would stop the node. */
+/**
+ * Calls `read`, and returns a fallback text if it throws. An error's fields may hold anything, and an exception here would
+ * stop the node.
+ */
 function orUnreadable(read: () => string): string {
   try {
     return read();

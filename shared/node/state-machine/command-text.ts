@@ -7,12 +7,13 @@ import { copyValue, MAX_ARGUMENT_DEPTH } from "../../util/value-copy.ts";
 import type { TextCommand } from "./command.ts";
 
 /**
- * In the log a command of `defineStateMachine` is the text `NAME ARGUMENT`. With TEXT_SCHEMA the argument is JSON. With this
- * schema it is written as a state is (state-text.ts), which needs level 6. It is far from the numbers that programs choose.
+ * The schema of commands with a typed argument. In the log, a command of `defineStateMachine` is the text `NAME ARGUMENT`.
+ * With TEXT_SCHEMA the argument is JSON. With this schema it is encoded like a state (state-text.ts), which needs level 6.
+ * The number is far from those that programs choose.
  */
 export const TYPED_SCHEMA = 0x3e55_7e9d;
 
-/** A Set takes two levels of the text. */
+/** The nesting limit of an encoded argument. A Set uses two nesting levels in the encoding. */
 const MAX_TYPED_TEXT_DEPTH = 2 * MAX_ARGUMENT_DEPTH + 1;
 
 /** The name of a command, and the text of its argument. */
@@ -21,7 +22,7 @@ export function partsOf(text: string): [name: string, argument: string] {
   return [name, argument];
 }
 
-/** The argument of the command or read `name`. Throws `bad-argument`. */
+/** Copies the argument of the command or read `name`. Throws `bad-argument`. */
 export function copyArgument(name: string, argument: unknown): ValueCopy {
   try {
     return copyValue(argument, `the argument of ${name}`, MAX_ARGUMENT_DEPTH);
@@ -72,7 +73,7 @@ export function describeTyped(text: string): string {
   return json === undefined || isDeeper(json, MAX_TYPED_TEXT_DEPTH) ? text : `${name} ${show(json)}`;
 }
 
-/** Shows the written form and not the value, in which one object may stand at very many places. */
+/** Formats the encoded form rather than the decoded value, in which one object may be referenced very many times. */
 function show(written: unknown): string {
   if (typeof written !== "object" || written === null) return JSON.stringify(written);
   if (Array.isArray(written)) return `[${written.map(show)}]`;

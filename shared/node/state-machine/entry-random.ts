@@ -2,8 +2,8 @@ import type { LogEntry } from "../../storage/entry.ts";
 import { RESTORED_MARK } from "../../storage/entry.ts";
 
 /**
- * Random numbers that follow from an entry. Nodes compute them again at every replay, so all of this is a stored format
- * and must never change. They are no secret.
+ * Random numbers that are derived from a log entry. Nodes recompute them at every replay, so the algorithm is part of the
+ * stored format and must never change. The numbers are not secret.
  */
 
 /**
@@ -54,7 +54,7 @@ export class SeededRandom {
     return b >>> 0;
   }
 
-  /** From 0 up to, and without, 1, with 53 random bits. */
+  /** Returns a number in [0, 1) with 53 random bits. */
   fraction(): number {
     return ((this.#next() >>> 5) * 2 ** 26 + (this.#next() >>> 6)) / 2 ** 53;
   }
@@ -63,14 +63,14 @@ export class SeededRandom {
     for (let at = 0; at < bytes.length; at++) bytes[at] = this.#next();
   }
 
-  /** 32 digits. */
+  /** Returns 32 random hex digits. */
   hex(): string {
     let digits = "";
     while (digits.length < 32) digits += (this.#next() >>> 16).toString(16).padStart(4, "0");
     return digits;
   }
 
-  /** Of version 4 (RFC 9562). */
+  /** Returns a version 4 UUID (RFC 9562). */
   uuid(): string {
     const hex = this.hex();
     const variant = "89ab"[Number.parseInt(hex[16]!, 16) & 3];

@@ -24,7 +24,7 @@ const NONE_NEEDED: NeededEntries = Object.assign(() => false, { erases: true });
 /** Executes the deletion of a group (storage/deletion.ts) for the applier. */
 export class Eraser {
   readonly #parts: EraserParts;
-  /** The entry that was last asked about, if it is a deletion. */
+  /** The entry that was last passed to `admits`, if it is a deletion. */
   #deletion: LogEntry | null = null;
 
   constructor(parts: EraserParts) {
@@ -41,12 +41,15 @@ export class Eraser {
     return !this.awaitsWrite;
   }
 
-  /** For the entry that was admitted last. */
+  /** Whether the entry is a group's deletion. Valid only for the entry that was last passed to `admits`. */
   isDeletion(entry: LogEntry): boolean {
     return entry === this.#deletion;
   }
 
-  /** An entry can be committed before this node has written it. A deletion is stored as applied at once, so it waits. */
+  /**
+   * Whether a deletion must wait until its entry is written. An entry can be committed before this node has written it, and
+   * a deletion is stored as applied at once.
+   */
   get awaitsWrite(): boolean {
     const entry = this.#deletion;
     if (entry === null) return false;
@@ -55,8 +58,8 @@ export class Eraser {
   }
 
   /**
-   * Erases the state and all commands and results before this entry. It is one transaction, so a start finds all of them
-   * or none, and in the first case applies the entry again.
+   * Erases the state, and all commands and results before this entry, in one transaction. So a restart finds either nothing
+   * erased, and applies the entry again, or everything erased.
    */
   erase(entry: LogEntry, result: unknown): void {
     const { storage, stateMachine, log, persistence, dedup, erasing } = this.#parts;

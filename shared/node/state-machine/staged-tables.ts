@@ -29,13 +29,13 @@ import { decodeRows, encodeRows } from "../wire/packed-rows.ts";
 /** The rows of the snapshot that was accepted. */
 export const STAGED = `${SCRATCH_PREFIX}staged`;
 const PLAN = `${SCRATCH_PREFIX}plan`;
-/** A row of a Durable Object holds 2 MB. */
+/** Staged data is split into parts of this size, because a row in a Durable Object holds at most 2 MB. */
 const PART_BYTES = 1 << 20;
 
 interface StagingPlan {
   /** `define`: the snapshot has no schema, and the tables are made as this node has them. */
   readonly phase: "define" | "clear" | "fill";
-  /** The names of the tables that go, or that come in the phase `fill`. Finished tables are omitted. */
+  /** The tables that remain to be dropped or, in the phase `fill`, to be filled. */
   readonly left: readonly string[];
   readonly schema: readonly SchemaObject[];
 }
@@ -65,7 +65,7 @@ export function planInstall(
   else beginToClear(sql, replaced, schema);
 }
 
-/** The tables that wait to be installed and of which neither the snapshot nor this node has a definition. */
+/** Returns the tables awaiting installation that neither the snapshot nor this node defines. */
 export function undefinedTables(sql: SqlStorage): string[] {
   const plan = readPlan(sql);
   return plan?.phase === "define" ? plan.left.filter((name) => !hasTable(sql, name)) : [];
@@ -111,7 +111,7 @@ function ofType(schema: readonly SchemaObject[], ...types: string[]): SchemaObje
 function beginToClear(sql: SqlStorage, replaced: readonly string[], schema: readonly SchemaObject[]): void {
   const old = schemaOf(sql, [...replaced, ...schema.map(({ table }) => table)]);
   dropObjects(sql, ofType(old, "trigger", "view"));
-  // A virtual table takes its shadow tables with it.
+  // Dropping a virtual table also drops its shadow tables.
   dropObjects(sql, old.filter(isVirtual));
   const left = ofType(old, "table")
     .map(({ name }) => name)
@@ -154,7 +154,7 @@ function fillSome(sql: SqlStorage, plan: StagingPlan): void {
   savePlan(sql, { ...plan, left: left.filter((name) => !tables.includes(name)) });
 }
 
-/** A counter never falls below the rows that are there. */
+/** Sets a table's AUTOINCREMENT counter, but never below the rows that the table holds. */
 function setSequence(sql: SqlStorage, table: string, sequence: string): void {
   const raise = "UPDATE sqlite_sequence SET seq = max(seq, CAST(? AS INTEGER)) WHERE name = ? RETURNING name";
   if (sql.exec(raise, sequence, table).toArray().length > 0) return;
@@ -179,8 +179,9 @@ function movePage(sql: SqlStorage, table: string): boolean {
 }
 
 /**
- * The table that no other one of `left` must precede, if a `first` precedes the other side of its foreign key. Tables whose
- * foreign keys form a cycle come together: no order of their rows is known that keeps the keys valid after each step.
+ * Returns the next table of `left` in foreign key order. `first` says whether parents or children come first. Tables whose
+ * foreign keys form a cycle are returned together, because no known order of their rows keeps the keys valid after each
+ * step.
  */
 function nextTables(
   sql: SqlStorage,
@@ -192,7 +193,7 @@ function nextTables(
   const keys = references(sql).filter((key) => names.has(key.child) && names.has(key.parent));
   const free = left.find((name) => keys.every((key) => key[second] !== foldCase(name)));
   if (free !== undefined) return { tables: [free], isCycle: false };
-  // The smallest set of a table and all that precede it is a cycle.
+  // Collect each table with all its predecessors. The smallest such set is a cycle.
   const sets = [...names].map((name) => {
     const before = new Set([name]);
     for (const one of before) for (const key of keys) if (key[second] === one) before.add(key[first]);
@@ -203,8 +204,8 @@ function nextTables(
 }
 
 /**
- * Has foreign keys checked at the end of the transaction. Returns the indexes that it has made: without them SQLite reads all
- * children for each parent row.
+ * Defers foreign key checks to the end of the transaction. Creates and returns indexes on the keys, without which SQLite
+ * would scan all child rows for each parent row.
  */
 function deferForeignKeys(sql: SqlStorage, tables: readonly string[]): string[] {
   sql.exec("PRAGMA defer_foreign_keys = ON");
@@ -220,7 +221,7 @@ function deferForeignKeys(sql: SqlStorage, tables: readonly string[]): string[] 
   return indexes;
 }
 
-/** SQLite limits the depth of a cascade, and a chain of rows can be longer. */
+/** Sets cascading foreign keys to NULL, because a chain of rows can exceed SQLite's limit on the depth of a cascade. */
 function endCascades(sql: SqlStorage, table: string): void {
   for (const { column, onDelete } of foreignKeys(sql, table)) {
     // A rowid cannot be set to NULL.

@@ -14,11 +14,11 @@ import {
 } from "../../storage/table-schema.ts";
 import type { StateCopy, StateTables } from "./state-machine.ts";
 
-/** The commands that may wait for a flush because of a copy, beside as many bytes as the copy has read. */
+/** A copy may keep this many bytes of commands from being flushed, plus as many bytes as it has read. */
 const HELD_BYTES = 32 << 20;
-/** What a command that waits weighs in memory beside its bytes. */
+/** The memory overhead of an unflushed command, added to its size. */
 const COMMAND_WEIGHT_BYTES = 128;
-/** A frame of a snapshot holds 64 MB. */
+/** A page of rows must fit into a snapshot frame, which holds at most 64 MB. */
 const MAX_PAGE_BYTES = 60 << 20;
 
 /** A copy, with the definitions of the state machine's own tables as of the call of `late`. */
@@ -77,7 +77,7 @@ export class TableCopies {
     return `table ${key.child} has a foreign key to ${key.parent}, and stateTables names only one of them`;
   }
 
-  /** Throws `no-copy`. Reading throws that too, or `copy-too-slow`. */
+  /** Begins a copy. Throws `no-copy`. Reading the copy may throw `no-copy` or `copy-too-slow`. */
   begin(): DescribedCopy {
     this.#check();
     const copy = { bytes: 0 };
@@ -138,7 +138,7 @@ export function describeCopy(sql: SqlStorage, copy: StateCopy): DescribedCopy {
         throw cannotCopyError(
           `table ${outside.child} has a foreign key to ${outside.parent}, and is not copied`,
         );
-      // Only the state machine can create a parent that is not copied, or a table that is not here.
+      // Omit the schema if a parent table is not copied or a table is missing: only the state machine can create those.
       return keys.length === 0 && own.every((table) => hasTable(sql, table)) ? schemaOf(sql, own) : undefined;
     },
   };
@@ -169,7 +169,7 @@ function bytesOf({ rows }: TableRows): number {
   return bytes;
 }
 
-/** Whether an error ends one copy, and leaves the node as it is. */
+/** Whether an error aborts only one copy, without failing the node. */
 export function endsOnlyCopy(error: unknown): error is RaftLiteError {
   return error instanceof RaftLiteError && ["no-copy", "copy-too-slow", "log-changed"].includes(error.code);
 }

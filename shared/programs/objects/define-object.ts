@@ -32,18 +32,18 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
    * Map, Set, Date and Uint8Array.
    */
   readonly initial: () => State;
-  /** By name. A name holds no space. */
+  /** The command handlers by name. A name must not contain spaces. */
   readonly commands: Handlers;
-  // Without the second type the compiler would take the parameters' types from the default, which has no functions.
-  /** By name, functions that answer from the state. What they change is taken back. */
+  // Without `& Record<…>` the compiler would infer the parameter types from the default, `NoReads`, which has no functions.
+  /** The reads by name: functions that compute a result from the state. Any changes that they make are discarded. */
   readonly reads?: Reads & Record<string, ReadHandler<State>>;
   /** When the host's option `alarm` is to run, in milliseconds since the epoch; null: never. */
   readonly alarmAt?: (state: State) => number | Date | null | undefined;
-  /** Bring the states of existing objects to the shape of `initial`, in this order. Only ever append to the list. */
+  /** Migrations that upgrade existing states to the shape of `initial`, in this order. Only ever append to the list. */
   readonly migrations?: readonly Migration[];
   /**
-   * The unchanged definition or result of `defineStateMachine` that has written this data. An object's next command
-   * converts it, with all migrations. After that it no longer needs this option.
+   * The unchanged `defineStateMachine` program (its definition or its result) that wrote the existing data. An object's next
+   * command converts the data and runs all migrations. After that, the object no longer needs this option.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the state of that program has a type of its own.
   readonly legacy?: LegacyProgram | StateMachineDefinition<any, any, any>;
@@ -58,10 +58,13 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
   readonly schemas?: Schemas;
 }
 
-/** Goes wherever the result of `defineStateMachine` goes. */
+/** Can be used wherever the result of `defineStateMachine` is accepted. */
 export type DefinedObject<State, Handlers, Reads = NoReads> = DefinedStateMachine<State, Handlers, Reads>;
 
-/** Refuses a schema without a method. The second case is the compiler's first pass, which skips reads without annotations. */
+/**
+ * Rejects a schema that has no command or read of the same name. The second case covers the compiler's first inference pass,
+ * which skips reads without type annotations.
+ */
 type SchemasOfMethods<Handlers, Reads, Schemas> =
   | { readonly schemas?: NoInfer<Record<Exclude<keyof Schemas, keyof Handlers | keyof Reads>, never>> }
   | { readonly reads: [keyof Reads] extends [never] ? unknown : never };
@@ -138,7 +141,7 @@ function checkDefinition(definition: ObjectDefinition<unknown, object, object>):
     throw badDefinition("maxStateBytes must be a number above 0");
   return {
     initial,
-    // Looked up by what a client has sent: "constructor" and its like must find nothing.
+    // A Map, because clients choose the name: "constructor" and other inherited names must not match.
     handlers: new Map(Object.entries(withSchemas(commands, definition.schemas))),
     alarmAt,
     migrations: checkMigrations(migrations),

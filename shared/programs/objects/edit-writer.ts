@@ -5,19 +5,19 @@ import { BYTES, itemsOf, kindOf, stepName } from "./kinds.ts";
 import { liveOf, Part, pathOf } from "./part.ts";
 import { runsOf } from "./runs.ts";
 
-/** As for a stored state (state-writer.ts). It also bounds the length of paths. */
+/** The maximum nesting depth, as for a stored state (state-writer.ts). It also bounds the length of paths. */
 export const MAX_DEPTH = 500;
-/** A text from this length on is written by its difference from the one that it replaces. */
+/** A string of at least this length is written as a diff against the string that it replaces. */
 const LONG_TEXT = 256;
 
 /** A live object whose items are to be written. */
 interface Job {
   readonly live: object;
-  /** The part that it is, or that it replaces. */
+  /** The part that the live object mirrors or replaces. */
   readonly base: Part | null;
   readonly isInPlace: boolean;
   readonly depth: number;
-  /** Its place in the state, for a message. */
+  /** Returns the live object's path in the state, for error messages. */
   readonly place: () => string;
 }
 
@@ -35,7 +35,10 @@ export class EditWriter {
     this.#partOf = partOf;
   }
 
-  /** Throws a TypeError that names the place of the first value that is no plain data. `all`: the parts of the state. */
+  /**
+   * Returns the edits for the changed parts. `all` lists every part of the state. Throws a TypeError with the path of the
+   * first value that is not plain data.
+   */
   write(changed: readonly Part[], all: readonly Part[]): Edit[] {
     for (const part of changed) {
       const depth = pathOf(part).length;
@@ -48,7 +51,10 @@ export class EditWriter {
     return edits;
   }
 
-  /** Each Uint8Array is stored with its own bytes, so a write through one would no longer reach the other. */
+  /**
+   * Throws if two Uint8Arrays overlap. Each is stored separately, so a write through one would no longer be visible through
+   * the other.
+   */
   #refuseSharedBytes(all: readonly Part[]): void {
     const places = new Map<Uint8Array, () => string>();
     for (const { live, isInPlace, place } of this.#jobs)
@@ -89,7 +95,10 @@ export class EditWriter {
     return edit;
   }
 
-  /** A value as the lists of parts have it, unless it is a new object. `likely`: the item that was at its position. */
+  /**
+   * Converts a live value to an item: a known object becomes its Part, and other values stay. `likely` is the item that was
+   * at this position.
+   */
   #itemOf(value: unknown, likely: unknown): unknown {
     if (typeof value !== "object" || value === null) return value;
     return liveOf(likely) === value ? likely : (this.#partOf(value) ?? value);
@@ -104,7 +113,7 @@ export class EditWriter {
     if (typeof item !== "object" || item === null) return writePrimitive(item);
     let edit = this.#numbers.get(item);
     if (edit === undefined) {
-      // `state.list = state.list.filter(…)` is written by the list that it replaces.
+      // Encode a new object relative to the one that it replaces, as in `state.list = state.list.filter(…)`.
       const base = replaced instanceof Part ? replaced : null;
       edit = this.#jobs.push({ live: item, base, isInPlace: false, depth: job.depth + 1, place }) - 1;
       this.#numbers.set(item, edit);
@@ -113,7 +122,7 @@ export class EditWriter {
   }
 }
 
-/** The root's only item is the state. */
+/** Returns a part's path for error messages. The root is skipped, because its only item is the state. */
 export function placeOf(part: Part): string {
   let place = "";
   for (let one = part; one.parent?.parent; one = one.parent)
@@ -121,7 +130,7 @@ export function placeOf(part: Part): string {
   return `state${place}`;
 }
 
-/** undefined: the item is no long text that replaces one. */
+/** Encodes a long string as a diff. Returns undefined unless the item is a long string that replaces a string. */
 function writeText(text: unknown, before: readonly unknown[], at: number): WrittenItem | undefined {
   const old = before[at];
   if (typeof text !== "string" || typeof old !== "string" || text.length < LONG_TEXT) return undefined;
@@ -137,7 +146,7 @@ function writeText(text: unknown, before: readonly unknown[], at: number): Writt
   return { text: [at, head, text.slice(head, text.length - tail), tail] };
 }
 
-/** Two of the views that have a byte in common; null: there are none. */
+/** Returns two views that overlap, or null if there are none. */
 function findOverlap(views: Iterable<Uint8Array>): [Uint8Array, Uint8Array] | null {
   const lastOf = new Map<ArrayBufferLike, Uint8Array>();
   for (const view of [...views].sort((one, other) => one.byteOffset - other.byteOffset)) {

@@ -33,7 +33,7 @@ interface WrittenObject {
 
 export const IN_PLACE = -1;
 
-/** A part with the list that it does not have now. Exchanging the two makes a change, and undoes it. */
+/** A part and its alternative item list. Swapping the two lists applies a change, and swapping again undoes it. */
 export interface Swap {
   readonly part: Part;
   items: readonly unknown[];
@@ -46,7 +46,7 @@ export interface AppliedEdits {
   /** The state's size and its memory have grown by this much at most. */
   readonly addedBytes: number;
   readonly addedMemory: number;
-  /** What it takes to apply them (work.ts). */
+  /** The work needed to apply the edits (work.ts). */
   readonly work: number;
 }
 
@@ -117,7 +117,10 @@ function readList(
 ): Omit<Swap, "part"> & { work: number } {
   const old = base?.items ?? [];
   const items: unknown[] = [];
-  /** While runs go forward, the size follows from what they skip, and a long list need not be measured again. */
+  /**
+   * The end of the last range copied from the base. While the ranges ascend, the new size follows from the skipped items, so
+   * a long list need not be measured again.
+   */
   let copiedTo = 0;
   let bytes = base?.bytes ?? 0;
   let work = 0;
@@ -153,7 +156,7 @@ function readList(
     work += (item as string).length / BYTES_PER_WORK;
   }
   bytes -= measure(old, copiedTo);
-  // A copy has no spare capacity.
+  // `slice` drops the array's spare capacity.
   return { items: items.slice(), bytes, work: Math.ceil(work) + items.length };
 }
 

@@ -23,17 +23,17 @@ export const PROTOTYPES: readonly (object | null)[] = [
   Uint8Array.prototype,
 ];
 
-/** Bytes are listed in chunks, so that a change of a few logs one chunk. */
+/** A Uint8Array is split into chunks of this size, so that changing a few bytes logs only one chunk. */
 const CHUNK_BYTES = 384;
 
-/** Listing the names of more bytes would take too much memory, because each position becomes a string. */
+/** The longest Uint8Array whose property names are listed. Each index becomes a string, so more would take too much memory. */
 const MAX_LISTED_BYTES = 4096;
 
 type Fields = Record<string, unknown>;
 
 /**
- * The kind of an object, or in words why it is no plain data. An object of a derived class would not come back as one.
- * `isLenient` ignores the fields that release 0.4 dropped.
+ * Returns the value's kind, or a text that says why it is not plain data. An instance of a subclass is refused, because it
+ * would be restored without its class. `isLenient` ignores the fields that release 0.4 dropped.
  */
 export function kindOf(value: object, isLenient = false): Kind | string {
   const kind = PROTOTYPES.indexOf(prototypeOf(value)) as Kind | -1;
@@ -42,7 +42,7 @@ export function kindOf(value: object, isLenient = false): Kind | string {
   if (kind === BYTES) return !isLenient && hasField(value as Uint8Array) ? "a Uint8Array with a field" : kind;
   const names = isLenient ? Object.keys(value) : Object.getOwnPropertyNames(value);
   if (kind === ARRAY) {
-    // The positions come first, then `length`, then names of its own.
+    // An array's property names are ordered: indexes, then `length`, then any extra names.
     if (names.at(-1) === "length") names.pop();
     const { length } = value as unknown[];
     const isDense = names.length === length && (length === 0 || names.at(-1) === String(length - 1));
@@ -66,7 +66,7 @@ function hasField(bytes: Uint8Array): boolean {
   return Object.isExtensible(bytes) && Object.values(bytes).length > bytes.length;
 }
 
-/** Fields and maps list a name or key before each value. */
+/** Flattens a live object into items. For plain objects and Maps, each key precedes its value. */
 export function itemsOf(kind: Kind, live: object): unknown[] {
   const items: unknown[] = [];
   if (kind === FIELDS || kind === BARE_FIELDS) {
@@ -89,11 +89,11 @@ function bytesOf(items: readonly unknown[]): Uint8Array {
   return joinBytes(items.map((chunk) => fromBase64(chunk as string)!));
 }
 
-/** An object that `fill` can give these items. */
+/** Creates an object that `fill` can populate with these items. */
 export function createEmpty(kind: Kind, items: readonly unknown[]): object {
   if (kind === FIELDS) return {};
   if (kind === BARE_FIELDS) return Object.create(null);
-  // An array that grows from nothing reserves 17 positions.
+  // Copy the items to get the exact size: an array that grows from empty reserves 17 slots.
   if (kind === ARRAY) return items.slice();
   if (kind === MAP) return new Map();
   if (kind === SET) return new Set();
@@ -111,7 +111,7 @@ export function fill(kind: Kind, live: object, items: readonly unknown[]): void 
   else (live as Uint8Array).set(bytesOf(items));
 }
 
-/** Calls `remove` for the keys that are not the next one of `items`. Those that stay are a beginning of `items`. */
+/** Calls `remove` for each key that is not the next key in `items`. The remaining keys are a prefix of `items`. */
 function removeMisplaced(
   keys: Iterable<unknown>,
   items: readonly unknown[],
@@ -130,7 +130,7 @@ function fillFields(live: Fields, items: readonly unknown[]): void {
   for (let at = 0; at < items.length; at += 2) {
     const [name, value] = [items[at] as string, items[at + 1]];
     if (name !== "__proto__") live[name] = value;
-    // An assignment would change the prototype.
+    // Assigning to `__proto__` would change the prototype.
     else Object.defineProperty(live, name, { value, writable: true, enumerable: true, configurable: true });
   }
 }
@@ -150,7 +150,7 @@ function fillSet(live: Set<unknown>, items: readonly unknown[]): void {
   for (let at = live.size; at < items.length; at++) live.add(items[at]);
 }
 
-/** The step from an object to its item at `at`, for a message. */
+/** Returns the path segment for the item at position `at`, for error messages. */
 export function stepName(kind: Kind, items: readonly unknown[], at: number): string {
   if (kind === ARRAY) return `[${at}]`;
   if (kind === SET) return ` (member ${at + 1} of the set)`;

@@ -4,14 +4,14 @@ import { refusal } from "../../protocol/refusal.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { MemoryStateMachine } from "../define-state-machine.ts";
 
-/** What `legacy` takes of the result of `defineStateMachine`. */
+/** The part of a `defineStateMachine` result that the option `legacy` needs. */
 export interface LegacyProgram {
   create(): MemoryStateMachine<unknown>;
 }
 
 /**
- * The state that logged commands have made, before an object's first change. Only the program that has logged them can
- * replay them. Without it they are passed over, because a later change may replace the whole state.
+ * The state that `defineStateMachine` commands built before the object's first change. Only the program that logged those
+ * commands can replay them. Without that program they are skipped, because a later change may replace the whole state.
  */
 export class LegacyState {
   readonly #program: LegacyProgram | undefined;
@@ -21,7 +21,7 @@ export class LegacyState {
   #commands: { readonly entry: LogEntry; readonly level: number }[] = [];
   /** No command was logged, so the object is new. */
   isEmpty = true;
-  /** Why the state is not known; null: it is. */
+  /** Why the legacy state is unavailable; null if it is available. */
   problem: string | null = null;
 
   constructor(program: LegacyProgram | undefined) {
@@ -38,7 +38,7 @@ export class LegacyState {
     return this.#replica?.since?.(schema, bytes) ?? null;
   }
 
-  /** `level`: the cluster's, as of this entry. */
+  /** Applies a logged command. `level` is the cluster's level as of this entry. */
   apply(entry: LogEntry, level: number): unknown {
     const result = this.#use(`the command at Raft index ${entry.index}`, (machine) => {
       machine.followLevel?.(level);
@@ -73,7 +73,7 @@ export class LegacyState {
     return undefined;
   }
 
-  /** In the program's own form, which it can read after a rollback. */
+  /** Serializes the state in the legacy program's own format, so that the legacy program can read it after a rollback. */
   *snapshot(): Iterable<Uint8Array> {
     const parts: Uint8Array[] = [];
     for (const part of this.#replica!.snapshot!()) {
@@ -95,7 +95,10 @@ export class LegacyState {
     }
   }
 
-  /** A state with class instances has no snapshot, and a clone would lack their private fields. */
+  /**
+   * Copies the state by replaying the commands. A state with class instances has no snapshot, and a clone would lack their
+   * private fields.
+   */
   #replay(): unknown {
     const other = this.#program!.create();
     if (this.#base !== null) other.restore!(this.#base);

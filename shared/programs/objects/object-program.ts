@@ -3,9 +3,9 @@ import type { Moment } from "../deterministic-run.ts";
 import type { LegacyProgram } from "./legacy-state.ts";
 import { Mirror } from "./mirror.ts";
 
-/** Brings a state one step forward, by changing it. */
+/** Upgrades a state by one step, mutating it in place. */
 export interface Migration {
-  /** Names the migration in every state that has had it. It must never change. */
+  /** The migration's id, which is stored with every migrated state. It must never change. */
   readonly tag: string;
   // biome-ignore lint/suspicious/noExplicitAny: the state has the shape of an earlier version of the program.
   readonly up: (state: any) => unknown;
@@ -28,7 +28,7 @@ export function refusePromise<Value>(what: string, value: Value): Value {
   throw new TypeError(`${what} is asynchronous, and must not wait for anything`);
 }
 
-/** The migrations that a state with these tags has not had. */
+/** Returns the migrations that have not been applied to a state with these tags. */
 export function missingMigrations({ migrations }: ObjectProgram, tags: readonly string[]): Migration[] {
   return migrations.filter(({ tag }) => !tags.includes(tag));
 }
@@ -46,15 +46,18 @@ export function migrate(state: unknown, { tag, up }: Migration): void {
   }
 }
 
-/** An arrow function returns its last assignment. So only a new object beside an unchanged state shows the mistake. */
+/**
+ * Whether a migration mistakenly returned a new state instead of mutating its argument. An arrow function may return the
+ * value of an assignment, so only a new object together with an unchanged state proves the mistake.
+ */
 function isReplacement(result: unknown, state: unknown, textBefore: string): boolean {
   if (Object(result) !== result || Object.getPrototypeOf(result) !== Object.getPrototypeOf(state))
     return false;
-  // An object of the state is written as a reference the second time.
+  // If the result is part of the state, serializing both writes the result as a `$same` reference.
   return textOf(state) === textBefore && !/\{"\$same":\d+\}\]$/.test(textOf([state, result]) ?? "");
 }
 
-/** null: it is no plain data. */
+/** Serializes a value. Returns null if it is not plain data. */
 function textOf(value: unknown): string | null {
   try {
     return [...stateToText(value)].join("");
@@ -63,7 +66,10 @@ function textOf(value: unknown): string | null {
   }
 }
 
-/** Changes `state`, and returns a mirror of the result. Each migration gets a copy of the constants that the last one has used. */
+/**
+ * Runs the migrations, mutating `state`, and returns a mirror of the result. The state is copied between migrations, so that
+ * a migration cannot change constants that the previous one inserted.
+ */
 export function migrateAll(state: unknown, migrations: readonly Migration[]): Mirror {
   let current = state;
   for (const [at, migration] of migrations.entries()) {
@@ -77,7 +83,7 @@ export function haveSameState(one: Mirror, other: Mirror): boolean {
   return JSON.stringify([...one.dump()]) === JSON.stringify([...other.dump()]);
 }
 
-/** The state of a legacy program may need several migrations to become plain data. */
+/** Copies the state if it is plain data. A legacy state may need several migrations to become plain data. */
 function copyIfPlain(state: unknown): unknown {
   try {
     return Mirror.of(state).openForMigration();
@@ -91,7 +97,7 @@ export function alarmTimeOf({ alarmAt }: ObjectProgram, state: Pick<Mirror, "ope
   if (alarmAt === undefined) return null;
   const time = refusePromise("alarmAt", alarmAt(state.open() as never)) ?? null;
   const ms = time instanceof Date ? time.getTime() : time;
-  // `Math.min()` of nothing is Infinity.
+  // Infinity means no alarm, because `Math.min()` of an empty list returns it.
   if (ms === null || ms === Number.POSITIVE_INFINITY) return null;
   if (typeof ms === "number" && !Number.isNaN(ms)) return Math.max(0, Math.ceil(ms));
   throw new TypeError(

@@ -6,15 +6,15 @@ export class Part {
   readonly kind: Kind;
   /** Primitives and parts. A change replaces the list, so a snapshot or an undo can keep the old one. */
   items: readonly unknown[] = [];
-  /** About what the list takes as text, without the parts in it. */
+  /** The approximate size of `items` as text, excluding nested parts. */
   bytes = 0;
-  /** null: it has not been needed yet. */
+  /** The JavaScript object that the program sees; null until it is needed. */
   live: object | null = null;
-  /** Of the mirror's live objects, when this one was built. */
+  /** The mirror's generation when `live` was built. */
   generation = 0;
   /** For a live Uint8Array: its items, decoded. */
   decoded: Uint8Array | null = null;
-  /** The number of the last walk that has reached it, and the way by which it did. */
+  /** The number of the last walk that reached this part. `parent` and `position` record that walk's path. */
   walk = 0;
   parent: Part | null = null;
   position = 0;
@@ -24,7 +24,7 @@ export class Part {
   }
 }
 
-/** Only parts are objects among the items. */
+/** Whether an item is a Part. All other items are primitives. */
 export function isPart(item: unknown): item is Part {
   return typeof item === "object" && item !== null;
 }
@@ -40,11 +40,11 @@ export function pathOf(part: Part): number[] {
   return path.reverse();
 }
 
-/** By kind, the memory of a part with its live object, and of each item. workerd has pointers of four bytes. */
+/** The memory in bytes of a part with its live object, and of each item, indexed by kind. Pointers in workerd have four bytes. */
 const PART_MEMORY = [150, 260, 150, 230, 210, 180, 420] as const;
 const ITEM_MEMORY = [8, 16, 8, 16, 20, 8, 16] as const;
 
-/** Estimates the bytes of memory that a part takes with this list. A character may take two, and bytes are held three times. */
+/** Estimates a part's memory in bytes. A character may take two bytes, and a Uint8Array's content is held three times. */
 export function memoryOf(kind: Kind, { items, bytes }: Pick<Part, "items" | "bytes">): number {
   return PART_MEMORY[kind] + ITEM_MEMORY[kind] * items.length + (kind === BYTES ? 3 : 2) * bytes;
 }
@@ -104,7 +104,7 @@ function hasElements(live: readonly unknown[], items: readonly unknown[]): boole
   if (live.length !== items.length) return false;
   for (let at = 0; at < items.length; at++) if (!Object.is(live[at], liveOf(items[at]))) return false;
   if (items.length <= MAX_LISTED_ELEMENTS) return Reflect.ownKeys(live).length === items.length + 1;
-  // Unlike `Object.keys`, it makes no string for each position.
+  // Unlike `Object.keys`, `Object.values` creates no string for each index.
   return Object.values(live).length === items.length && Object.getOwnPropertySymbols(live).length === 0;
 }
 

@@ -2,7 +2,7 @@ import type { Command } from "../../node/state-machine/command.ts";
 import { runnerOf } from "../../node/state-machine/hooks.ts";
 import type { StateMachine } from "../../node/state-machine/state-machine.ts";
 
-/** Marks a definition with `remote: true`, and its state machines. It is registered, as `RUNNER` is. */
+/** Marks a definition with `remote: true`, and its state machines. Uses `Symbol.for` for the same reason as `RUNNER`. */
 export const REMOTE: unique symbol = Symbol.for("raft-lite.remote");
 
 /** The methods that other processes may call. */
@@ -16,7 +16,7 @@ export interface RemoteObject extends RemoteMethods {
   readonly listeners: Set<() => void>;
 }
 
-/** undefined: the state machine is neither a remote object's nor a wrapper around one. */
+/** Returns the remote interface of an object with `remote: true`, or of a wrapper around one; otherwise undefined. */
 export function remoteOf(machine: StateMachine): RemoteObject | undefined {
   return (runnerOf(machine) as { readonly [REMOTE]?: RemoteObject } | undefined)?.[REMOTE];
 }

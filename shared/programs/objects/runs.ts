@@ -5,14 +5,17 @@ export interface ListRun {
 }
 
 const NEW_ITEM: ListRun = { start: -1, length: 1 };
-/** Where the earlier list is tried first: in step, and after an entry or two of a map were removed or added. */
+/**
+ * The offsets in the old list at which a match is tried first: the expected position, and shifts by one or two removed or
+ * added Map entries.
+ */
 const OFFSETS = [0, 1, 2, 4, -1, -2];
 /** A match of this length ends the search. */
 const LONG_MATCH = 6;
 /** Up to this many items are searched one by one. For more, an index is faster. */
 const PLAIN_SEARCHES = 8;
 
-/** Describes `after` by what it shares with `before`. It is greedy, and takes linear time. */
+/** Encodes `after` as ranges copied from `before`, plus new items. Greedy, in linear time. */
 export function runsOf(before: readonly unknown[], after: readonly unknown[]): ListRun[] {
   const runs: ListRun[] = [];
   const find = finder(before);
@@ -25,7 +28,7 @@ export function runsOf(before: readonly unknown[], after: readonly unknown[]): L
     };
     const isDone = () => best.length >= LONG_MATCH || at + best.length === after.length;
     for (const offset of OFFSETS) if (!isDone()) attempt(expected + offset);
-    // Both lists may end alike.
+    // Try a common suffix of the two lists.
     if (!isDone()) attempt(before.length - (after.length - at));
     if (!isDone()) attempt(find(after[at]));
     const run = best.length >= (isCheap(after[at]) ? 3 : 1) ? best : NEW_ITEM;

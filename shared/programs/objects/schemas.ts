@@ -50,9 +50,9 @@ type Taking<Handler, Input> = Handler extends (...rest: never[]) => infer Result
     : (state: never, argument: Input) => Result
   : never;
 
-/** A command's refusal is stored in the log, and a long array can have an issue for each item. */
+/** Limits the reported issues: a command's refusal is stored in the log, and a long array can have an issue for each item. */
 const MAX_ISSUES = 100;
-/** In characters. Every issue can repeat a long key or value of the argument. */
+/** Length limits in characters, because every issue can repeat a long key or value of the argument. */
 const MAX_MESSAGE_LENGTH = 1_000;
 const MAX_KEY_LENGTH = 200;
 
@@ -73,7 +73,7 @@ export function withSchemas<Handlers extends object>(
 function validate(name: string, schema: ArgumentSchema, argument: unknown): unknown {
   const found = refusePromise(`the schema of ${name}`, schema["~standard"].validate(argument)) as Validation;
   if (!found.issues) return found.value;
-  // The libraries' other fields may hold functions, or the whole argument.
+  // Keep only `message` and `path`: a library's other fields may hold functions, or the whole argument.
   const issues = [...found.issues].slice(0, MAX_ISSUES).map(({ message, path = [] }) => ({
     message: String(message).slice(0, MAX_MESSAGE_LENGTH),
     path: Array.from(path, (step) => {
