@@ -6,7 +6,7 @@
  */
 export type ErrorCode = "onlyListedErrorCodes" extends keyof typeof globalThis ? ListedCode : string;
 
-/** The codes of docs/reference/errors.md, by its sections. A test holds the two equal. */
+/** The codes of docs/reference/errors.md, grouped by its sections. A test checks that both lists match. */
 type ListedCode =
   // The request is wrong
   | "bad-http"

@@ -18,7 +18,7 @@ export class Entry {
   readonly modifyIndex: number;
   /** The session that holds the key's lock; null when none does. */
   readonly session: string | null;
-  /** How often the lock was acquired since the last plain put. It is no fencing token. */
+  /** How many times the lock was acquired since the last plain put. This count is not a fencing token. */
   readonly lockIndex: number;
   /** Private, because `JSON.stringify` refuses a bigint. */
   readonly #exactFlags: bigint;
@@ -58,7 +58,7 @@ export class Entry {
   }
 }
 
-/** Reads the rows of GET /v1/kv; null for anything else. */
+/** Parses the rows of a GET /v1/kv response. Returns null if they are malformed. */
 export function readEntries(rows: unknown): Entry[] | null {
   const entries = Array.isArray(rows) ? rows.map(readEntry) : [null];
   return entries.every((entry) => entry !== null) ? entries : null;

@@ -18,7 +18,7 @@ export function readFlags(flags: unknown): bigint | null {
   return isCount(flags) || (typeof flags === "string" && /^\d{16,20}$/.test(flags)) ? BigInt(flags) : null;
 }
 
-/** Throws ClientError `bad-flags`. */
+/** Returns `flags` as a decimal string. Throws ClientError `bad-flags` for an invalid value. */
 export function flagDigits(flags: unknown): string | undefined {
   if (flags === undefined) return undefined;
   if (isCount(flags) || (typeof flags === "bigint" && BigInt.asUintN(64, flags) === flags))

@@ -2,7 +2,7 @@ import type { ClientRequest, Connection, Exchanged } from "./exchange.ts";
 import { exchange } from "./exchange.ts";
 import { Limit, MAX_TIMER_MS, sleep } from "./limit.ts";
 
-/** A smaller body crosses any usable link in a moment. */
+/** A request counts as large from this body size on. Smaller bodies upload quickly over any usable link. */
 const MIN_BODY_LENGTH = 64 << 10;
 const PROBE: ClientRequest = { method: "GET", target: "/v1/status/leader" };
 
@@ -26,7 +26,7 @@ export async function exchangeWrite(
       await sleep(replyTimeoutMs / 2, open.signal);
       const probed = await exchange(connection, url, PROBE, replyTimeoutMs / 2, open);
       answers = probed.type === "reply" && probed.reply.status < 500;
-      // A node that stops refuses new connections, and may still answer the request that it has.
+      // A node that is shutting down refuses new connections, but may still answer the pending request.
       if (!answers && probed.type !== "late") await sleep(replyTimeoutMs / 2, open.signal);
     }
     open.abort();

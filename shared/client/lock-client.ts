@@ -7,7 +7,7 @@ import { destroySession } from "./session.ts";
 /** How long a released lock's session is kept for the client's next call. A program may exit this much later. */
 const KEEP_MS = 250;
 
-/** A turn is one holding of a lock, from acquisition to release. This one has ended while another client was waiting. */
+/** A turn that ended while another client was waiting. A turn is one holding of a lock, from acquisition to release. */
 interface LastTurn {
   readonly name: string;
   readonly terms: SessionRequest;
@@ -16,13 +16,16 @@ interface LastTurn {
   lease: Lease | null;
 }
 
-/** What the locks of one client share. It holds no promises and clears no timers, because in Workers these belong to a request. */
+/**
+ * State shared by all locks of one client. It stores no promises and clears no timers, because in Workers promises and
+ * timers belong to a single request.
+ */
 export class LockClient {
   readonly caller: Caller;
   readonly arrivals: CallOrder = new CallOrder();
   /**
-   * Becomes false once a waiter had another token. A node refuses to lock with such a waiter's session, and logs the
-   * refusal.
+   * Whether a release may acquire the lock on behalf of the next waiter. Becomes false after meeting a waiter with a
+   * different access token, because a node rejects and logs an attempt to lock with that waiter's session.
    */
   mayHandOver = true;
   /** Oldest first. */
@@ -32,7 +35,7 @@ export class LockClient {
     this.caller = caller;
   }
 
-  /** Destroys the session of `lease` unless a call takes it in time. */
+  /** Remembers a turn that has just ended. Destroys the session of `lease` unless another call reuses it within `KEEP_MS`. */
   keepTurn(name: string, terms: SessionRequest, lease: Lease | null): void {
     const turn: LastTurn = { name, terms, endedAt: performance.now(), lease };
     this.#forgetOldTurns();
@@ -40,7 +43,7 @@ export class LockClient {
     if (lease !== null) setTimeout(() => void this.#end(turn), KEEP_MS);
   }
 
-  /** A turn at this lock that has just ended. The caller owns its lease from now on. */
+  /** Removes and returns the latest kept turn of this lock, or null. The caller then owns the turn's lease. */
   takeLastTurn(name: string, terms: SessionRequest): Pick<LastTurn, "lease"> | null {
     this.#forgetOldTurns();
     const turn = [...this.#turns].findLast((one) => one.name === name && isSameRequest(one.terms, terms));
@@ -64,7 +67,10 @@ export class LockClient {
     return lease;
   }
 
-  /** A Worker drops the timers of a request that has ended. The session of such a turn ends by its TTL. */
+  /**
+   * Forgets turns older than `KEEP_MS`. Their timers may never fire, because a Worker drops the timers of a finished
+   * request. The session of such a turn expires by its TTL.
+   */
   #forgetOldTurns(): void {
     for (const turn of this.#turns) {
       if (performance.now() - turn.endedAt <= KEEP_MS) return;

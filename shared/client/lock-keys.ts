@@ -6,8 +6,8 @@ import type { TxnOperation } from "./txn.ts";
 export interface LockKeys {
   readonly name: string;
   /**
-   * The holder locks this key in addition to `name`. If `name` is deleted, it is free before its holder can know. This
-   * key then keeps other clients out until the holder releases it.
+   * A second key that the holder locks in addition to `name`. Deleting `name` frees that key before the holder can notice.
+   * The guard key then keeps other clients out until the holder releases it.
    */
   readonly guard: string;
   /** The prefix of the waiters' places in the queue; a session's id follows. Their `createIndex` gives the order. */
@@ -17,19 +17,25 @@ export interface LockKeys {
    * its deletion.
    */
   readonly markers: string;
-  /** The newest waiter holds this key, so that the next one need not list the queue. It may be absent at any time. */
+  /**
+   * The key that the newest waiter holds, so that a joining waiter finds its predecessor without listing the queue. The key
+   * may be absent at any time.
+   */
   readonly tail: string;
-  /** The queue's keys contain only the beginning of the name, so a token for a longer prefix cannot use them. */
+  /** True if the lock's name is truncated in the queue's keys. A token limited to a longer prefix cannot access those keys. */
   readonly isShortened: boolean;
 }
 
-/** Consul's lock clients wait for a key with these flags, and fail at a key with others. */
+/** The flags of a lock key. Consul's lock clients wait for a key with these flags, and fail if the key has other flags. */
 export const CONSUL_LOCK_FLAGS = 0x2ddc_cbc0_58a5_0c18n;
 const SESSION_ID_BYTES = 36;
 const MAX_STEM_BYTES = MAX_KEY_BYTES - `${QUEUE_KEYS}markers/`.length - SESSION_ID_BYTES;
 const HASH_DIGITS = 16;
 
-/** Throws ClientError `key-too-large`. All keys but `name` begin with the guard, which has the rights of the name. */
+/**
+ * Returns the keys of the lock `name`. All keys except `name` begin with the guard key, which has the same access rights as
+ * `name`. Throws ClientError `key-too-large`.
+ */
 export function keysOfLock(name: string): LockKeys {
   const guard = LOCK_KEYS + name;
   checkPath(guard, "lock's name with its prefix");

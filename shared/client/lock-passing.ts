@@ -4,7 +4,10 @@ import type { LockWaiter } from "./lock-queue.ts";
 import { listQueue } from "./lock-queue.ts";
 import type { Caller } from "./perform.ts";
 
-/** Passing a first waiter that leaves the free lock untaken. Only its place is deleted: its session and the lock stay as they are. */
+/**
+ * Skips the first waiter of a queue if it does not acquire the free lock. Only the waiter's place in the queue is deleted;
+ * its session and the lock are unchanged.
+ */
 
 /** The wait has several rounds, so that an outage of the cluster counts as one round at most. */
 const ROUNDS = 3;
@@ -22,7 +25,8 @@ export async function passIdleWaiter(caller: Caller, own: LockWaiter, signal: Ab
     if (isHeld(lock)) return false;
     if (marker?.modifyIndex !== first.modifyIndex) return true;
     if (round === ROUNDS) break;
-    // A waiter's turn may come when the first one leaves. `tryLock` has its answer when the lock is taken.
+    // A queued caller watches the first waiter, because it may be next when that waiter leaves. `tryLock` watches the lock,
+    // because it can give up as soon as the lock is taken.
     if (own.mayBeQueued) await own.watch(first.key, first.modifyIndex, ROUND_MS, signal);
     else {
       const { rows, index } = await own.watch(guard, 0, 1, signal);
@@ -45,7 +49,10 @@ function isHeld(entries: readonly Entry[]): boolean {
   return entries.some(({ session }) => session);
 }
 
-/** No read shows a lock-delay. This transaction does, and changes nothing, because its last two checks exclude each other. */
+/**
+ * Tests with a dry-run transaction whether the lock could be acquired, because a read does not reveal a lock-delay. The
+ * transaction changes nothing, since its last two checks contradict each other.
+ */
 async function canAcquire(own: LockWaiter, signal: AbortSignal): Promise<boolean> {
   const locks = lockOperations(own.keys, own.session, "");
   const key = own.keys.guard;

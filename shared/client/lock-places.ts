@@ -1,24 +1,27 @@
 import { fieldsOf, isCount, parseJson } from "../util/json.ts";
 import type { Entry } from "./entry.ts";
 
-/** The values of a place in a lock's queue. Clients of release 0.4 read and write them too. */
+/**
+ * The formats of the values stored in a place, which is a waiter's key in a lock's queue. Clients of release 0.4 read and
+ * write them too.
+ */
 
 /** The value that a waiter writes to its place. */
 export interface PlaceRequest {
   /** The value for the lock's keys. */
   readonly holder: string;
-  /** The release may acquire the lock for this waiter. */
+  /** Whether the releasing holder may acquire the lock on behalf of this waiter. */
   readonly takesHandOver: boolean;
-  /** The waiter may be watching its place, and not the marker ahead. */
+  /** Whether the waiter may be watching its own place instead of its predecessor's marker. */
   readonly watchesPlace: boolean;
 }
 
-/** A place's `modifyIndex`, and the waiter's `holder` if it takes a hand-over. */
+/** A place's `modifyIndex`, and the waiter's `holder` value, or null if the waiter does not accept a hand-over. */
 export type KnownPlace = readonly [index: number, holder: string | null];
 
 /** The value that a release writes to the first waiter's place. */
 export interface Turn {
-  /** The sessions of some waiters behind it, in order, so that its own release need not list the queue. */
+  /** The sessions of the next few waiters, in order, so that the new holder can release the lock without listing the queue. */
   readonly upcoming: readonly string[];
   /** The places of `upcoming`. Release 0.4 omits them. */
   readonly known: readonly KnownPlace[];

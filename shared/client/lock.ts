@@ -23,7 +23,10 @@ export interface LockOptions {
    * `ttlMs`, so that a holder that is cut off loses the lock in time even when its session is destroyed.
    */
   readonly lockDelayMs?: number | undefined;
-  /** A name or an address, of at most 256 characters. It is the key's value, and the page shows it. */
+  /**
+   * Identifies the holder, e.g. by name or address; at most 256 characters. Stored as the key's value and shown on the web
+   * page.
+   */
   readonly holder?: string | undefined;
   /** Ends the wait. It has no effect on a lock that `lock` has returned. */
   readonly signal?: AbortSignal | undefined;
@@ -33,22 +36,19 @@ export interface LockOptions {
   readonly onRetry?: ((error: ClientError) => void) | undefined;
 }
 
-/**
- * The result of a step that did not get the lock. After `waiting` the next step follows at once, and after `refused`
- * after a pause.
- */
+/** The result of a step that did not get the lock. `waiting`: continue at once. `refused`: back off first. */
 type WaitStep = "waiting" | "refused";
 
 /** With the default lock-delay a holder has this long to stop after `lost`. */
 export const STOP_WITHIN_MS = 3_000;
 const MAX_LOCK_DELAY_MS = 60_000;
 const MAX_HOLDER_LENGTH = 256;
-/** A waiter checks the lock this long before its timeout, which leaves the time to pass an idle waiter. */
+/** A waiter checks the lock this long before its timeout, which leaves enough time to skip an idle waiter. */
 const LAST_CHECK_MS = PASS_AFTER_MS + 750;
 
 /**
- * If Consul's `TTL` or `LockDelay` were ignored, the lock would be protected for a different time than its holder
- * expects.
+ * Throws on other spellings of `ttlMs` and `lockDelayMs`, such as Consul's `TTL` and `LockDelay`. Ignoring them would
+ * protect the lock for a different time than its holder expects.
  */
 function refuseOtherNames(options: LockOptions): void {
   for (const name of Object.keys(options)) {
@@ -104,8 +104,8 @@ export class LockAttempts {
   }
 
   /**
-   * Unless `retriesFirstAttempt`, it is an error if the cluster does not answer the first attempt, because its address may be
-   * wrong.
+   * Waits until the lock is acquired. Unless `retriesFirstAttempt` is set, rejects if the cluster does not answer the first
+   * attempt, because the cluster's address may be wrong.
    */
   wait(retriesFirstAttempt: boolean): Promise<Lock> {
     return this.#finish(this.#attemptUntilHeld(retriesFirstAttempt));
@@ -155,7 +155,7 @@ export class LockAttempts {
         this.#options.onRetry?.(error);
         askedMs = Math.min(this.#terms.ttlMs, error.retryAfterMs);
       }
-      // The end of a lock-delay wakes no reader, so the first waiter finds it by trying.
+      // The first waiter has to poll, because the end of a lock-delay does not wake blocking queries.
       await sleep(askedMs + backoffMs(pauses++), signal);
     }
   }
@@ -190,7 +190,7 @@ export class LockAttempts {
       const isWanted = !waiter.mayHold && (await this.#isWanted(check));
       // The session may have been replaced during a long check.
       if (waiter !== this.#own?.waiter) continue;
-      // A copy of the request that arrives when this call has a place must not take the lock out of turn.
+      // The guard keeps a delayed duplicate of this request from jumping the queue after this call has joined it.
       const guards = this.#mayQueue ? [{ verb: "check-not-exists", key: waiter.place } as const] : [];
       const found = isWanted ? "refused" : await waiter.acquire(signal, ...guards);
       if (found === "refused") {
@@ -203,7 +203,10 @@ export class LockAttempts {
     }
   }
 
-  /** Passes idle waiters while the call has time for it. Otherwise a dead one would keep `tryLock` out for two TTLs. */
+  /**
+   * Whether the queue has a live waiter. Removes idle waiters while the timeout allows, because a dead waiter would
+   * otherwise block `tryLock` for two TTLs.
+   */
   async #hasLiveWaiters(): Promise<boolean> {
     const { signal } = this.#limit;
     while (await hasWaiters(this.#caller, this.#keys, signal)) {
@@ -242,7 +245,7 @@ export class LockAttempts {
     return "refused";
   }
 
-  /** Returns null if the answer came so late that the session may have ended. */
+  /** Creates the `Lock` after an acquisition. Returns null if the response came so late that the session may have expired. */
   #hold(token: number): Lock | null {
     const { lease, waiter } = this.#own!;
     const { ttlMs } = this.#terms;
@@ -251,7 +254,7 @@ export class LockAttempts {
     return holdLock(this.#caller, { ...lease, name: this.#keys.name, token, ttlMs, release }, this.end);
   }
 
-  /** Renews the session when that is due, and makes one when there is none. A new session has no place in the queue. */
+  /** Returns the call's waiter, after renewing or creating its session if needed. A new session has no place in the queue. */
   async #freshWaiter(): Promise<LockWaiter> {
     const { signal } = this.#limit;
     const own = this.#own;
@@ -297,7 +300,10 @@ export async function elect<Result>(
   }
 }
 
-/** A release by `lead` itself fires `lost` too, but is no reason to run it again. */
+/**
+ * Whether the lock was lost or the call was aborted. A release by `lead` itself also fires `lost`, but does not count,
+ * because `lead` must not run again then.
+ */
 function wasInterrupted({ lost }: Lock, signal: AbortSignal | undefined): boolean {
   return lost.aborted && (signal?.aborted || (lost.reason as ClientError).code !== "lock-released");
 }

@@ -6,7 +6,7 @@ export interface KnownNode {
   id: string | null;
   /** Failures in a row. */
   failures: number;
-  /** Until this time other nodes are asked first. */
+  /** The end of this node's backoff after a failure. Until then, other nodes are tried first. */
   restsUntil: number;
   /** Until this time writes are sent without a call id, because the node runs a release that refuses one. */
   plainUntil: number;
@@ -30,12 +30,12 @@ const FIRST_SEARCH_PAUSE_MS = 1_000;
 const MAX_SEARCH_PAUSE_MS = 30_000;
 
 /**
- * Which node leads, and which nodes answer. Every node accepts every request, so this only saves hops and failed
- * attempts, and may be out of date. It holds no promises, because in Workers a request must not wait for another one's
- * promise.
+ * Tracks which node is the leader and which nodes respond. Every node accepts every request, so this information only saves
+ * hops and failed attempts, and may be stale. The class stores no promises, because in Workers a request must not await a
+ * promise of another request.
  *
- * Only the given nodes are asked. The members' own addresses may not be reachable from here (NAT, a proxy's prefix),
- * and the token must not go to an address that a reply names. So the leader is found by its id.
+ * The client contacts only the configured URLs, and identifies the leader by its id. The members' own addresses may be
+ * unreachable from here (NAT, a proxy's prefix), and the token must not be sent to an address taken from a response.
  */
 export class Nodes {
   readonly all: readonly KnownNode[];
@@ -43,9 +43,9 @@ export class Nodes {
   #leaderNamedAt = Number.NEGATIVE_INFINITY;
   #searchedAt = Number.NEGATIVE_INFINITY;
   #searchPauseMs = FIRST_SEARCH_PAUSE_MS;
-  /** The log's time in the newest reply that had it, with this machine's clocks at that moment. */
+  /** The log's clock as last reported in a response, with this machine's two clocks at that moment. */
   #logTime: { readonly time: number; readonly wall: number; readonly monotonic: number } | null = null;
-  /** Random, so that clients begin with different nodes. */
+  /** The round-robin position. It starts at random, so that clients begin with different nodes. */
   #turn = Math.floor(Math.random() * 1024);
 
   constructor(urls: readonly string[]) {
@@ -72,10 +72,10 @@ export class Nodes {
     this.#logTime = { time, wall: Date.now(), monotonic: performance.now() };
   }
 
-  /** The best node that is not in `tried`; null when all are. Without a leader the nodes take turns. */
+  /** Returns the best node that is not in `tried`, or null if all were tried. Without a leader, nodes are picked round-robin. */
   pick(tried: ReadonlySet<KnownNode>, preference: Preference, now: number): KnownNode | null {
     const leader = preference === "leader" ? this.leader : null;
-    // Other nodes may still name a leader that has just failed.
+    // The backoff applies to the leader too, because other nodes may still report a leader that has just failed.
     if (leader !== null && leader.restsUntil <= now && !tried.has(leader)) return leader;
     const start = this.#turn++ % this.all.length;
     const turned = [...this.all.slice(start), ...this.all.slice(0, start)].filter((node) => !tried.has(node));
@@ -102,20 +102,21 @@ export class Nodes {
     this.#searchPauseMs = FIRST_SEARCH_PAUSE_MS;
   }
 
-  /** A reply has named the leader. When that is none of the given nodes, the known leader no longer leads either. */
+  /** Records the leader id from a response. If no configured node has that id, the previous leader is forgotten. */
   recordLeaderId(id: string, now: number): void {
     const named = this.all.find((node) => node.id === id);
     if (named === undefined) this.leader = null;
     else this.recordLeader(named, now);
   }
 
-  /** Whether this call should search the leader at all nodes. Of several calls at a time only one gets true. */
+  /** Whether this call should query all nodes to find the leader. Among concurrent calls, only one gets true. */
   beginSearch(now: number): boolean {
     if (this.all.length === 1) return false;
     if (this.leader !== null && now - this.#leaderNamedAt < LEADER_TRUSTED_MS) return false;
     if (now - this.#searchedAt < this.#searchPauseMs) return false;
     this.#searchedAt = now;
-    // Reset when a leader is found. When none of the given nodes leads, searches become rare, because they delay calls.
+    // Searches delay calls, so they back off while none of the configured nodes is the leader. Finding a leader resets the
+    // pause.
     this.#searchPauseMs = Math.min(MAX_SEARCH_PAUSE_MS, 2 * this.#searchPauseMs);
     return true;
   }

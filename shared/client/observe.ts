@@ -5,7 +5,7 @@ import { jsonMessage } from "./input.ts";
 import type { KnownNode } from "./nodes.ts";
 import type { CallResponse, ClientCall } from "./perform.ts";
 
-/** POST /command, and the routes that show the state of the cluster, as calls. */
+/** Builds the client calls for POST /command and for the routes that report the cluster's state. */
 
 /** The status of a node and its cluster: GET /status. */
 export interface NodeStatus {
@@ -16,7 +16,7 @@ export interface NodeStatus {
   readonly leader: string | null;
   /** The newest commands of clients. */
   readonly log: readonly { readonly term: number; readonly cmd: string }[];
-  /** Position of the first of `log` among all commands. */
+  /** Position of `log[0]` among all commands. */
   readonly logStart: number;
   /** Position of the newest committed command; -1 before the first. */
   readonly commitIndex: number;
@@ -90,7 +90,7 @@ export function healthCall(ask: KnownNode | null): ClientCall<Health> {
     if (status === 200 && ok === true) {
       return { value: { healthy: true, node, reason: null, quiet: quiet === true } };
     }
-    // An unhealthy node is an answer, not a failure.
+    // A 503 `unhealthy` is a valid result of a health check, so the call does not fail.
     if (status !== 503 || code !== "unhealthy") return null;
     return { value: { healthy: false, node, reason: String(reason), quiet: false } };
   });
@@ -121,7 +121,10 @@ function observeCall<Value>(
   return { message: { method: "GET", target }, safety: "read", ask: ask ?? "anyone", read };
 }
 
-/** A text command. Only GET may be repeated freely. A CAS may not, because it compares values, which can come back. */
+/**
+ * Builds the call for a text command. Only GET is always safe to retry. CAS is not, because it compares values, and a key
+ * can return to an earlier value.
+ */
 export function commandCall(cmd: string): ClientCall<CommandResult> {
   if (typeof cmd !== "string") throw badInput("bad-command", "a command is a string, e.g. SET x=5");
   return {
@@ -139,7 +142,7 @@ export function commandCall(cmd: string): ClientCall<CommandResult> {
   };
 }
 
-/** What `commands` of `defineStateMachine` make. */
+/** A command as created by the `commands` of `defineStateMachine`. */
 export interface TypedCommand<Result> {
   /** The command as text. */
   readonly name: string;
@@ -152,7 +155,10 @@ export interface Executed<Result> extends Omit<CommandResult, "result"> {
   readonly result: undefined extends Result ? Exclude<Result, void> | null : Result;
 }
 
-/** A handler may have any name and result: here `get` is no read, and false is no refusal. */
+/**
+ * Builds the call for a custom state machine's command. Handlers may have any name and result, so `get` is not treated as a
+ * read, and `false` is not treated as a failed CAS.
+ */
 export function executeCall<Result>(command: TypedCommand<Result>): ClientCall<Executed<Result>> {
   const { name } = fieldsOf(command);
   if (typeof name !== "string")

@@ -4,12 +4,12 @@ import { exchange } from "./exchange.ts";
 import { Limit } from "./limit.ts";
 import type { KnownNode } from "./nodes.ts";
 
-/** A call waits no longer than this for the leader's name, because forwarding by another node costs less. */
+/** The timeout of a leader search. Beyond this time it is cheaper to let a follower forward the request. */
 const MAX_SEARCH_MS = 500;
 
 /**
- * Asks all nodes for their id and role. Returns when a leader has answered, when all nodes have, or when the time is
- * over. The answers also show which nodes are down, by requests that may fail without harm.
+ * Queries all nodes for their id and role. Returns when a leader has responded, when all nodes have responded, or on
+ * timeout. These harmless requests also reveal which nodes are down.
  */
 export async function searchLeader(connection: Connection, outer: Limit): Promise<void> {
   const { nodes } = connection;

@@ -4,7 +4,7 @@ import { perform } from "./perform.ts";
 
 /** Sessions, which locks and updates are built on. The keys of a session are deleted when it ends. */
 
-/** A node's limits. */
+/** The range of TTLs that a node accepts. */
 export const MIN_TTL_MS = 10_000;
 export const MAX_TTL_MS = 86_400_000;
 /** How long a call may continue after its timeout or abort, to clean up its session. */
@@ -16,14 +16,14 @@ export interface SessionRequest {
   readonly lockDelayMs: number;
 }
 
-/** A write that is sent again like a read, because further copies do no harm. */
+/** Marks a write as safe to retry like a read, because duplicates of it are harmless. */
 export function repeatable<Value>(call: ClientCall<Value>, failure: string): ClientCall<Value> {
   return { ...call, safety: "read", failure };
 }
 
 /**
- * Resolves with the id, also shortly after an abort, because the caller needs the id to destroy the session. A session
- * whose answer was lost holds nothing, and ends by its TTL.
+ * Creates a session and resolves with its id. Still waits briefly after an abort, because the caller needs the id to destroy
+ * the session. If the response is lost, the session holds no keys and expires by its TTL.
  */
 export async function createSession(
   caller: Caller,

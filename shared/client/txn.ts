@@ -8,7 +8,7 @@ import { flagDigits, parseRows } from "./flags.ts";
 import { bytesOf, checkCount, checkGuards, checkKey, checkPrefix, jsonMessage } from "./input.ts";
 import type { CallResponse, ClientCall } from "./perform.ts";
 
-/** PUT /v1/txn as a call. */
+/** Builds the client call for PUT /v1/txn. */
 
 interface TxnRow {
   readonly value: string | Uint8Array;
@@ -43,7 +43,8 @@ export function txnCall(operations: readonly TxnOperation[]): ClientCall<TxnResu
     throw badInput("bad-txn", `a transaction is an array of 1 to ${MAX_OPERATIONS} operations`);
   return {
     message: jsonMessage("PUT", "/v1/txn", JSON.stringify(operations.map(encode))),
-    // A `cas` is no guard here: a put of an unchanged value keeps its index, so a second copy would pass too.
+    // A `cas` does not make a retry safe here: writing an unchanged value keeps the key's index, so a duplicate would pass
+    // too.
     safety: operations.every(({ verb }) => /^(get|check)/.test(verb)) ? "read" : "write",
     ask: "leader",
     read: readTxnResult,
@@ -53,15 +54,15 @@ export function txnCall(operations: readonly TxnOperation[]): ClientCall<TxnResu
 function encode(operation: TxnOperation): object {
   const { verb, key, value, flags, index, session } = fieldsOf(operation);
   if (typeof verb !== "string") throw badInput("bad-txn", 'an operation is e.g. { verb: "get", key: "x" }');
-  // These verbs compare no index, so the client refuses one. A node cannot refuse an index of 0, because Go clients
-  // always send it.
+  // These verbs ignore `index`, so the client rejects it. A node cannot reject an index of 0, because Go clients always send
+  // it.
   checkGuards(
     operation,
     /^(set|delete|delete-tree|lock|unlock)$/.test(verb) ? ["session"] : ["index", "session"],
   );
   if (verb.endsWith("-tree")) checkPrefix(key);
   else checkKey(key);
-  // A node would take a missing index for 0, and a missing session for "not locked".
+  // Require both fields here, because a node would treat a missing index as 0 and a missing session as "not locked".
   if (/(cas|index)$/.test(verb)) checkCount("bad-index", "index", index ?? null);
   if (/(lock|session)$/.test(verb) && typeof session !== "string")
     throw badInput("bad-txn", `${verb} needs a session`);

@@ -5,30 +5,30 @@ import type { Exchanged } from "./exchange.ts";
 import type { KnownNode, Nodes } from "./nodes.ts";
 import type { RetryVerdict } from "./verdict.ts";
 
-/** Together with `MARGIN_MS` this stays below the longest lifetime that a node accepts (MAX_CALL_MS). */
+/** The longest lifetime of a call id. With `MARGIN_MS` added, it stays below the limit that a node accepts (MAX_CALL_MS). */
 export const MAX_LIFETIME_MS = 300_000;
-/** Allows for an estimate of the log's time that is behind. */
+/** Extra lifetime for a call id, in case the client's estimate of the log's clock is behind. */
 const MARGIN_MS = 5_000;
 /** For this time a node of an earlier release gets writes without a call id. After that it may have been upgraded. */
 const PLAIN_WRITES_MS = 30_000;
 
 /**
- * What a write does after a request without a result:
+ * The next step of a write after a failed attempt:
  *
- * - `resend`: it asks the same node again at once, with a new call or without one.
- * - `last-round`: this node cannot give the result, and never will. It asks the others once, and then gives up.
- * - `retry`: it follows the verdict.
+ * - `resend`: retry on the same node at once, with a new call id or without one.
+ * - `last-round`: this node will never return the result. Try each other node once, then give up.
+ * - `retry`: do what the `RetryVerdict` says.
  */
 export type NextStep = "resend" | "last-round" | "retry";
 
 /**
- * Chooses the call id for each request of one write. All requests with the same call take effect once, and get the
- * first result (shared/protocol/call-id.ts). Nodes of an earlier release refuse a call. They get *plain* requests, each of which
- * can take effect.
+ * Chooses the call id for each request of one write. All requests with the same call id take effect once, and get the first
+ * result (shared/protocol/call-id.ts). Nodes of an earlier release reject call ids. They get *plain* requests, without an
+ * id, each of which can take effect.
  *
- * The write switches to another call, or to a plain request, only if its call has certainly had no effect, or if the
- * caller allows a second effect. A copy that a proxy may have sent does not prevent the switch, but counts for the
- * reported outcome.
+ * The write switches to a new call id, or to plain requests, only if its current id has certainly had no effect, or if the
+ * caller allows a second execution. A possible duplicate from a proxy does not prevent the switch, but affects the reported
+ * outcome.
  */
 export class WriteCalls {
   readonly #nodes: Nodes;
@@ -36,21 +36,24 @@ export class WriteCalls {
   #call: CallId | null = null;
   /** When the current call was created, by the monotonic clock. */
   #createdAt = 0;
-  /** The current call was dated by this machine's clock, because no reply had given the log's time yet. */
+  /**
+   * True if the current call id's expiry is based on this machine's clock, because no response had reported the log's time
+   * yet.
+   */
   #isDateGuessed = false;
   /**
-   * The calls that a node has refused for a reason of its own, such as a missing leader. A proxy may have sent the same
-   * request to another node first, so only the log can tell whether they took effect.
+   * The call ids that a node rejected for a local reason, such as having no leader. A proxy may have sent the same request
+   * to another node first, so only the log can show whether they took effect.
    */
   #unproven: readonly CallId[] = [];
   /** A request of the current call may have taken effect. */
   #isCallUnknown = false;
-  /** A plain request, or one of an earlier call, may have taken effect. The current call cannot deduplicate that. */
+  /** True if a request without a call id, or with an earlier id, may have taken effect. The current id cannot deduplicate it. */
   isOtherUnknown = false;
-  /** The cluster's level has no calls yet. */
+  /** True if the cluster's level does not support call ids yet. */
   #isLevelTooLow = false;
 
-  /** `mayRepeat`: a second effect is impossible or allowed. */
+  /** `mayRepeat` is true if the write cannot execute twice, or if the caller allows it to. */
   constructor(nodes: Nodes, mayRepeat: boolean) {
     this.#nodes = nodes;
     this.#mayRepeat = mayRepeat;
@@ -61,7 +64,10 @@ export class WriteCalls {
     return this.#isCallUnknown || this.isOtherUnknown || this.#unproven.length > 0;
   }
 
-  /** The longest wait for one node. A wrong date must be found while the nodes still keep the call's id. */
+  /**
+   * The timeout for one attempt. It is short while the call id's expiry is a guess, because a wrong guess must be detected
+   * while the nodes still remember the id.
+   */
   get maxWaitMs(): number {
     const mayCorrect = this.#call !== null && this.#isDateGuessed && this.#ageMs < MIN_KEPT_MS;
     return mayCorrect ? MIN_KEPT_MS / 2 : Number.POSITIVE_INFINITY;
@@ -79,7 +85,7 @@ export class WriteCalls {
     return !this.#isCallUnknown || this.#mayRepeat;
   }
 
-  /** The call for the next request; null: it is plain. */
+  /** Returns the call id for the next request, or null to send the request without an id. */
   callFor(node: KnownNode, remainingMs: number): CallId | null {
     const isPlain = this.#isLevelTooLow || performance.now() < node.plainUntil;
     if (isPlain && this.#mayLeaveCall) {
@@ -114,13 +120,17 @@ export class WriteCalls {
     else this.#isCallUnknown = true;
   }
 
-  /** A request with the current call was answered by an error. `hasTime`: the reply has the log's time. */
+  /**
+   * Records an error response to the current call id, and returns the next step. `hasTime`: the response includes the log's
+   * time.
+   */
   recordError(
     node: KnownNode,
     { code, status, outcome, again, replyStatus }: RetryVerdict,
     hasTime: boolean,
   ): NextStep {
-    // A program's own error may have any code. It has the log's time, and with 5xx the outcome `applied`.
+    // The code alone is not enough, because a program's own errors may use any code. Those errors include the log's time,
+    // and have the outcome `applied` if their status is 5xx.
     if (hasRetryRule(code, "for-result-only") && outcome === "applied" && !hasTime) {
       this.#isCallUnknown = true;
       this.#mayRepeat = false;
@@ -131,7 +141,7 @@ export class WriteCalls {
       if (hasTime && code === "call-expired") this.#recordExpired();
       else this.#recordUnproven();
       if (!hasTime || !this.#mayLeaveCall) return "last-round";
-      // The next call's condition may fail because of a forgotten copy of this one.
+      // A duplicate with this call id may have been executed and forgotten, which could make the retry's condition fail.
       if (code === "call-expired" && wasUnproven && this.#isCallUnproven) this.isOtherUnknown = true;
       this.#leaveCall();
       return "resend";
@@ -144,21 +154,21 @@ export class WriteCalls {
       return "retry";
     }
     if (outcome !== "none") return "retry";
-    // A refusal that is worth a retry is not one that every node would give.
+    // A retryable rejection is specific to this node, so another node may have accepted a duplicate of the request.
     if (again && replyStatus !== null) this.#recordUnproven();
     if (!hasRetryRule(code, "without-call-id")) return "retry";
-    // The timeout is a write's only parameter, and it carries the call. So this error means that the node does not know
-    // calls.
+    // `bad-parameter` means that the node does not support call ids: `timeout`, which carries the id, is a write's only
+    // parameter.
     if (code === "bad-parameter") node.plainUntil = performance.now() + PLAIN_WRITES_MS;
     else this.#isLevelTooLow = true;
     return this.#mayLeaveCall ? "resend" : "last-round";
   }
 
   /**
-   * A node has applied the log beyond the call's end, and does not know its id. So the call has had no effect, unless the
-   * node has forgotten the id. Each of two facts rules that out: the call is younger than `MIN_KEPT_MS`, or it had expired
-   * before it was created. The first can fail at a restarted node, and the second if the leader's clock steps ahead. So a
-   * request that is known to be unanswered needs both.
+   * Handles `call-expired`: a node has applied the log beyond the call id's expiry and does not know the id. So the call had
+   * no effect, unless the node has forgotten the id. Either of two facts rules that out: the id is younger than
+   * `MIN_KEPT_MS`, or it was already expired when it was created. The first is unreliable on a restarted node, and the
+   * second if the leader's clock jumps ahead. So both facts are required if an earlier request went unanswered.
    */
   #recordExpired(): void {
     const isStillKept = this.#ageMs < MIN_KEPT_MS;

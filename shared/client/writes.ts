@@ -8,16 +8,17 @@ import type { CallResponse, ClientCall } from "./perform.ts";
 import type { RetrySafety } from "./verdict.ts";
 
 /**
- * POST /v1/kv as calls. Single writes use it too, not PUT and DELETE. HTTP calls those two idempotent, so a proxy may
- * repeat them by itself when a node dies (nginx does), and would overwrite newer values. A POST is not repeated, which
- * matters at nodes of an earlier release. And its answer contains the index of the write, which the next `cas` can use.
+ * Builds the client calls for POST /v1/kv. Single writes use this route too, instead of PUT and DELETE. HTTP defines those
+ * two methods as idempotent, so a proxy may retry them when a node dies (nginx does) and overwrite newer values. Proxies do
+ * not retry a POST, which matters for nodes of an earlier release. The POST response also contains the write's index, for
+ * the next `cas`.
  */
 
 export interface PutOperation {
   /** The key. */
   readonly put: string;
   readonly value: string | Uint8Array;
-  /** Only if the key's `modifyIndex` is this; 0: only if the key is absent. */
+  /** Writes only if the key's `modifyIndex` equals this value. 0 writes only if the key is absent. */
   readonly cas?: number | undefined;
   /** Any number from 0 to 2^53-1, or a bigint up to 2^64-1, stored with the value. */
   readonly flags?: number | bigint | undefined;
@@ -26,7 +27,7 @@ export interface PutOperation {
 export interface DeleteOperation {
   /** The key, or with `recurse` a prefix. */
   readonly delete: string;
-  /** Only if the key's `modifyIndex` is this. An absent key counts as deleted. */
+  /** Deletes only if the key's `modifyIndex` equals this value. An absent key counts as deleted. */
   readonly cas?: number | undefined;
   /** Delete all keys that begin with the prefix; "" deletes all keys of the store. */
   readonly recurse?: boolean | undefined;
@@ -103,9 +104,9 @@ function encode(operation: Operation): object {
 }
 
 /**
- * An operation with a `cas` above 0 cannot take effect twice, because its index never comes back after the first time.
- * A `cas` of 0 does not protect: after another client has deleted the new key, the key is absent again. One put with a
- * `cas` protects a whole atomic batch. A delete does not, because its `cas` also matches an absent key.
+ * Decides whether a batch is safe to retry. An operation with a `cas` above 0 cannot take effect twice, because indexes
+ * never repeat. A `cas` of 0 is not safe, because another client may delete the new key. One put with a `cas` makes a whole
+ * atomic batch safe. A delete does not, because its `cas` also matches an absent key.
  */
 function safetyOf(operations: readonly Operation[], atomic: boolean): RetrySafety {
   const guarded = operations.filter(({ cas }) => cas !== undefined && cas > 0);

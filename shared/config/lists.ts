@@ -1,7 +1,7 @@
 import { printable } from "../text/printable.ts";
 import { usageError } from "./usage-error.ts";
 
-/** The items of texts that have commas or spaces between them. */
+/** Splits texts into items at commas and whitespace. */
 export function listItems(texts: readonly string[]): string[] {
   return texts.flatMap((text) => text.split(/[\s,]+/)).filter((item) => item !== "");
 }

@@ -7,8 +7,8 @@ const ORIGIN = /^([a-z][a-z0-9+.-]*):\/\/([\p{L}\p{M}\p{N}._-]+|\[[\da-f:.]+\])(
 const NAME = /^[\p{L}\p{M}\p{N}._-]+$/u;
 
 /**
- * Reads origins, with commas or spaces between, and returns each as browsers write it. `name` is the setting's. Throws
- * a usage error that names the bad piece.
+ * Parses origins separated by commas or spaces, and normalises them to the form that browsers send. Throws a usage error
+ * that names the setting `name` and the invalid item.
  */
 export function readOrigins(name: string, texts: readonly string[]): string[] {
   return pieces(name, texts, "https://tools.example").map((piece) => {
@@ -24,7 +24,7 @@ export function readOrigins(name: string, texts: readonly string[]): string[] {
   });
 }
 
-/** Reads host names in the same way. */
+/** Parses host names separated by commas or spaces. Throws a usage error for an invalid name. */
 export function readHostNames(name: string, texts: readonly string[]): string[] {
   return pieces(name, texts, "raft.example").map((piece) => {
     if (NAME.test(piece) && URL.canParse(`http://${piece}`)) return new URL(`http://${piece}`).hostname;

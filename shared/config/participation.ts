@@ -4,7 +4,10 @@ import { usageError } from "./usage-error.ts";
 
 export const MAX_QUIESCE_AFTER_MS = 86_400_000;
 
-/** Milliseconds without work until a cluster led here becomes quiet; 0 for the word `off`. Throws usage errors. */
+/**
+ * Parses the idle time in milliseconds after which this node, as leader, makes the cluster quiet. Returns 0 for `off`.
+ * Throws usage errors.
+ */
 export function readQuiesceAfter(name: string, text: string): number {
   if (text === "off") return 0;
   if (!/^\d+$/.test(text)) {
@@ -13,7 +16,7 @@ export function readQuiesceAfter(name: string, text: string): number {
   return wholeNumber(name, text, 1, MAX_QUIESCE_AFTER_MS);
 }
 
-/** Whether the node may lead like any other, or only where no other can. Throws a usage error. */
+/** Parses the election priority. With `low`, the node becomes leader only if no other node can. Throws a usage error. */
 export function readElectionPriority(name: string, text: string): ElectionPriority {
   if (text === "normal" || text === "low") return text;
   throw usageError(`${name}: "${text}" is neither normal nor low`);

@@ -1,7 +1,7 @@
 import { sizeText } from "../text/size-text.ts";
 import { usageError } from "./usage-error.ts";
 
-/** The tables of an empty node take a fifth of this. */
+/** The smallest allowed quota, five times the size of an empty node's tables. */
 export const MIN_QUOTA_BYTES = 1_000_000;
 
 const PREFIXES = ["", "k", "m", "g", "t"];

@@ -4,8 +4,8 @@ import { usageError } from "./usage-error.ts";
 const PROTECTS = /^(?:raft)?(?:(?:token|secret)s?(?:file)?|tls(?:cert|key|ca)?)$/;
 
 /**
- * Throws a usage error for an option that names a token, a secret or TLS and is none of `reads`. Ignoring it would leave the
- * cluster open.
+ * Throws a usage error for an option that looks like a token, secret or TLS setting but is not listed in `reads`. Ignoring
+ * such an option would leave the cluster unprotected.
  */
 export function refuseStrayCredentials(options: object, reads: readonly string[], advice: string): void {
   for (const [name, value] of Object.entries(options)) {

@@ -3,7 +3,7 @@ import { MIN_HEARTBEATS_PER_ELECTION_TIMEOUT } from "../node/defaults.ts";
 import { wholeNumber } from "./numbers.ts";
 import { usageError } from "./usage-error.ts";
 
-/** A longer time is most likely a typing mistake. */
+/** The upper limit for timing settings. A larger value is most likely a typo. */
 export const MAX_TIMING_MS = 600_000;
 export const MAX_HEARTBEAT_MS = MAX_TIMING_MS / 10;
 
@@ -32,9 +32,9 @@ export function parseTimings(
 }
 
 /**
- * The timings of a node. A value that is null is taken from `base`, or follows the other value where `base` would not
- * fit. An election timeout below three heartbeats is refused, because the nodes would raise it to that. Throws usage
- * errors.
+ * Returns a node's timings. A null setting defaults to `base`, or is derived from the other setting if `base` does not fit
+ * with it. An election timeout below three heartbeats is rejected, because the nodes would raise it to three anyway. Throws
+ * usage errors.
  */
 export function chooseTimings(
   base: Timings,

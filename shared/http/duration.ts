@@ -8,7 +8,10 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   h: 3_600_000,
 };
 
-/** Milliseconds of a duration as Consul takes it (`10s`, `1m30s`, `1.5h`), or of a bare number of them. null: it is neither. */
+/**
+ * Parses a Consul duration (`10s`, `1m30s`, `1.5h`) or a bare number of milliseconds. Returns milliseconds, or null if
+ * invalid.
+ */
 export function durationMs(text: string): number | null {
   if (/^\d{1,9}$/.test(text)) return Number(text);
   if (!/^(\d{1,15}(\.\d{1,18})?([nuµm]?s|m|h))+$/.test(text)) return null;

@@ -5,16 +5,16 @@ import type { HttpRequest } from "./request.ts";
 
 export interface HandlerOptions {
   /**
-   * If set, the Raft routes require it (`authorization: Bearer SECRET`). With two lines both are accepted. A function
-   * returns the current text.
+   * The secret that the Raft routes require, if set (`authorization: Bearer SECRET`). If the text has two lines, either is
+   * accepted. Pass a function to supply the current text.
    */
   readonly secret?: string | (() => string) | undefined;
   /**
-   * If set, the clients' routes require it: all but the Raft routes, /health and /metrics. May list tokens with rights
-   * (docs/operating/security.md).
+   * The token that client routes require, if set. These are all routes except the Raft routes, /health and /metrics. May be
+   * a list of tokens with rights (docs/operating/security.md).
    */
   readonly token?: string | (() => string) | undefined;
-  /** Called with the name of a token whose rights do not allow a request, and a line that says so. */
+  /** Called when a token lacks the rights for a request, with the token's name and a one-line message. */
   readonly onForbidden?: ((token: string, message: string) => void) | undefined;
   /**
    * The Raft routes refuse every caller (403 `raft-routes-closed`) unless a secret is set: the nodes reach each other
@@ -34,11 +34,11 @@ export interface HandlerOptions {
   readonly checkPeer?: ((request: HttpRequest) => void) | undefined;
   /** When the node's certificate expires, in milliseconds since 1970. /metrics shows it, and /health in the last 14 days. */
   readonly certificateEndsAt?: (() => number) | undefined;
-  /** Called after an exchange with the member that made it: lets a host tie a connection to a peer. */
+  /** Called after an RPC with the member that sent it, so that a host can associate the connection with a peer. */
   readonly onPeerRequest?: ((request: Request, peer: string) => void) | undefined;
-  /** Called with every error that no route expected; the client sees only that there was one. */
+  /** Called with every unexpected error. The client gets only a generic error. */
   readonly onError?: ((error: unknown) => void) | undefined;
-  /** This runtime's fast paths. Default: the objects of fetch. */
+  /** This runtime's fast paths. Default: the standard `Request` and `Response`. */
   readonly host?: HttpHost | undefined;
   /** Turns a text into a command of a custom state machine (`StateMachine.acceptText`). If set, POST /command is served. */
   readonly acceptText?: ((text: string) => Uint8Array) | undefined;
@@ -49,7 +49,8 @@ export interface HandlerOptions {
 }
 
 /**
- * Called for requests that no route of the node takes; undefined: the program has no such route either. A token, where
- * set, guards these routes too. RaftLiteErrors are answered as problem details. Bodies are not limited here.
+ * Handles requests that match none of the node's routes. Returns undefined if the program has no such route either. The
+ * token, if set, protects these routes too. A thrown RaftLiteError is sent as problem details. Body sizes are not limited
+ * here.
  */
 export type OwnRoutes = (request: Request) => Response | undefined | Promise<Response | undefined>;

@@ -11,7 +11,7 @@ const encoder = new TextEncoder();
 /** Yields the next item as JSON, or null for a step of work without an item. The first step must yield an item. */
 export type JsonItems = Iterator<string | null, void>;
 
-/** Steps without an item. They tell the pacer of work that the length of an item does not show. */
+/** Returns `count` empty steps, which charge the pacer for work that an item's length does not reflect. */
 export function idleSteps(count: number): null[] {
   return new Array(count).fill(null);
 }
@@ -51,7 +51,7 @@ export function jsonArrayBody(
         items.return?.();
       },
     },
-    // No piece is made before the connection takes it.
+    // Produce a piece only when the connection is ready for it.
     { highWaterMark: 0 },
   );
 

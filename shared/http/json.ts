@@ -23,14 +23,14 @@ export function parseValue(text: string, example: string): unknown {
   });
 }
 
-/** The same for a JSON object. */
+/** Like `parseValue`, but requires a JSON object. */
 export function parseObject(text: string, example: string): Readonly<Record<string, unknown>> {
   const value = parseValue(text, example);
   if (kindOf(value) === "an object") return value as Record<string, unknown>;
   throw malformed(`the request body is ${kindOf(value)}, not a JSON object; send e.g. ${example}`);
 }
 
-/** The same for an array. */
+/** Like `parseValue`, but requires an array. */
 export function parseArray(text: string, example: string): readonly unknown[] {
   const value = parseValue(text, example);
   if (Array.isArray(value)) return value;

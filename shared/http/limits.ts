@@ -10,7 +10,7 @@ export const CLIENT_BODY_LIMIT_BYTES = 1_048_576;
 /** The limit for the Raft routes, which carry batches of entries. */
 export const RAFT_BODY_LIMIT_BYTES = 16 * 1_048_576;
 
-/** In Consul's words: Terraform and OpenTofu write a state in pieces only after an error that says "too large". */
+/** The 413 error, in Consul's wording. Terraform and OpenTofu split a state into chunks only if the error says "too large". */
 export function bodyTooLarge(limitBytes: number, announcedBytes?: number): RaftLiteError {
   const size = announcedBytes === undefined ? "" : `(${announcedBytes} bytes)`;
   const message = `Request body${size} too large, max size: ${limitBytes} bytes`;
@@ -22,7 +22,7 @@ export function bodyIncomplete(cause: unknown): RaftLiteError {
   return new RaftLiteError("body-incomplete", "the request body broke off", { status: 400, cause });
 }
 
-/** Refuses by the announced length, before a byte of the body is read. */
+/** Throws `body-too-large` if Content-Length exceeds the limit, before the body is read. */
 export function checkContentLength(request: HttpRequest, limitBytes: number): void {
   const announced = Number(request.headers.get("content-length"));
   if (announced > limitBytes) throw bodyTooLarge(limitBytes, announced);

@@ -1,4 +1,7 @@
-/** null: the encoding is malformed, or not UTF-8. Bundlers remove a call of `decodeURIComponent` whose result is not used. */
+/**
+ * Decodes percent-encoding. Returns null if it is malformed or not UTF-8. Use this for validation too, because bundlers
+ * remove a `decodeURIComponent` call whose result is unused.
+ */
 export function percentDecoded(text: string): string | null {
   try {
     return decodeURIComponent(text);

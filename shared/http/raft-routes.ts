@@ -8,7 +8,7 @@ import { bodyText } from "./json.ts";
 import { RAFT_BODY_LIMIT_BYTES } from "./limits.ts";
 import { PROBLEM_TYPE } from "./reply.ts";
 
-/** POST /raft: the nodes' exchange, a batch of messages each way. */
+/** POST /raft: the RPC between nodes. The request and the response each carry a batch of messages. */
 export function exchangeRoute(context: RouteContext): RouteHandler {
   const { node, host } = context;
   return (request) => take(context, request, (body) => node.exchange(body, host.callerOf?.(request)));
@@ -19,7 +19,7 @@ export function singleRoute(context: RouteContext, type: SingleMessageType): Rou
   return (request) => take(context, request, (body) => context.node.single(type, body));
 }
 
-/** POST /installSnapshot. No leader sends a snapshot: a follower asks for one in an exchange. */
+/** POST /installSnapshot always fails with 501. Leaders do not push snapshots; a follower requests one through POST /raft. */
 export function snapshotRoute(): RouteHandler {
   return () => {
     const message =

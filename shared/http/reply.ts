@@ -9,8 +9,8 @@ import type { HttpRequest } from "./request.ts";
 export const JSON_TYPE = "application/json";
 
 /**
- * Values and commands come from clients. So characters that could control a terminal are escaped, which keeps the
- * JSON's meaning.
+ * Encodes JSON with terminal control characters escaped, because values and commands come from clients. The escapes do not
+ * change the JSON's meaning.
  */
 export function jsonText(value: unknown): string {
   return printable(JSON.stringify(value));
@@ -20,7 +20,7 @@ export function jsonReply(host: HttpHost, value: unknown): Response {
   return host.respond(jsonText(value), { status: 200, headers: { "content-type": JSON_TYPE } });
 }
 
-/** JSON that no cache may keep. */
+/** Responds with JSON and forbids caching. */
 export function freshReply(host: HttpHost, json: string | ReadableStream<Uint8Array> | null): Response {
   return host.respond(json, {
     status: 200,
@@ -56,8 +56,8 @@ export function publicError(cause: unknown): RaftLiteError {
 const LOG_TIME = Symbol("log time");
 
 /**
- * Attaches the log's time to an error. `time` is that of the call which failed. For a misdated call the node has put it
- * in the details.
+ * Attaches the log's time to an error. `time` is the log time of the failed call. If a call id was rejected for its expiry,
+ * the time comes from the error's details instead.
  */
 export function withLogTime(error: RaftLiteError, time?: number): RaftLiteError {
   const { code, message, status, details, cause } = error;

@@ -15,8 +15,8 @@ const NOT_OF_CONSUL =
   "of Consul's API there are keys, sessions and transactions here, and no services, checks or catalogue";
 
 /**
- * The answer to a request that no route took: 404 with the list of routes, 405 with the methods that would do, and
- * for OPTIONS those methods alone.
+ * Responds to a request that matched no route: 404 with the list of routes, or 405 with the allowed methods. OPTIONS gets
+ * just the allowed methods.
  */
 export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request: HttpRequest): Response {
   const path = new URL(request.url).pathname;

@@ -1,6 +1,7 @@
 /**
- * Faults that a user can cause where RAFT_CHAOS allows it. `stop` ends a node as a crash does, until `start`. After `crash` it
- * comes back by itself. `cut` lets no message pass between it and the other nodes, until `reconnect`. Each may be repeated.
+ * Faults that a user can inject if RAFT_CHAOS allows it. `stop` crashes a node and keeps it down until `start`. After
+ * `crash` the node restarts by itself. `cut` partitions the node from all others until `reconnect`. Each action may be
+ * repeated.
  */
 export const CHAOS_ACTIONS = ["stop", "start", "crash", "cut", "reconnect"] as const;
 

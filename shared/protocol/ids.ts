@@ -13,8 +13,8 @@ const PEER_ROUTE_SEGMENTS: readonly string[] = [
 ];
 
 /**
- * First segments of routes, present and planned. A node's id is itself a first segment where several nodes share one
- * address (`/A/status` under `wrangler dev`), so neither may be taken for the other.
+ * The first path segments of current and planned routes. They are not valid node ids, because a node's id is the first
+ * segment when several nodes share one address (`/A/status` under `wrangler dev`).
  */
 const ROUTE_SEGMENTS: ReadonlySet<string> = new Set([
   ...["status", "command", "client", "client_command", "v1", "health", "metrics", "chaos"],
@@ -24,8 +24,8 @@ const ROUTE_SEGMENTS: ReadonlySet<string> = new Set([
 const ID_PATTERN = /^[A-Za-z0-9_-]{1,32}$/;
 
 /**
- * What is wrong with `text` as a node's id, to follow the id in a sentence; null when it is one:
- * `[A-Za-z0-9_-]{1,32}` and not the first segment of a route.
+ * Returns why `text` is not a valid node id, as a phrase to follow the id in a message, or null if it is valid. A valid id
+ * matches `[A-Za-z0-9_-]{1,32}` and is not the first segment of a route.
  */
 export function nodeIdProblem(text: string): string | null {
   if (!ID_PATTERN.test(text)) return "is not 1 to 32 of the characters A-Z a-z 0-9 _ -";
@@ -38,7 +38,7 @@ export function isRouteSegment(segment: string): boolean {
   return ROUTE_SEGMENTS.has(segment);
 }
 
-/** The same for the routes between nodes. */
+/** Whether a path that begins with this segment is a route for RPCs between nodes. */
 export function isPeerRouteSegment(segment: string): boolean {
   return PEER_ROUTE_SEGMENTS.includes(segment);
 }

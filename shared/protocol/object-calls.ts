@@ -1,16 +1,22 @@
 import type { RaftLiteError } from "../errors.ts";
 
-/** What `connect` and `watch` share with the route of an object (docs/internals/objects.md, "Remote calls"). */
+/** The protocol between the client's `connect` and `watch` and an object's route (docs/internals/objects.md, "Remote calls"). */
 
 export const OBJECT_PATH = "/v1/object/";
 export const METHOD_PATH: RegExp = /^\/v1\/object\/([^/]+)$/;
 
-/** A body of this type is written as a state is. A request has the argument, and its response a `MethodAnswer`. */
+/**
+ * The content type of bodies that are encoded like an object's state. A request holds the argument, and a response a
+ * `MethodAnswer`.
+ */
 export const TYPED_VALUE_TYPE = "application/vnd.raft-lite.value+json";
 
-/** On the response to a watch: names the answer. The next request waits for another one with `?watch=DIGEST`. */
+/**
+ * A header of watch responses, with the answer's digest. The next request sends `?watch=DIGEST` to wait for a different
+ * answer.
+ */
 export const DIGEST_HEADER = "raft-digest";
-/** On the response to a watch: the route also takes a WebSocket. */
+/** A header of watch responses, set if the route also accepts WebSockets. */
 export const SOCKET_HEADER = "raft-socket";
 
 export const SOCKET_PROTOCOL = "raft-lite";
@@ -22,5 +28,5 @@ export const POLL_MS = 30_000;
 
 export type MethodRefusal = Pick<RaftLiteError, "code" | "message" | "status" | "details">;
 
-/** What a handler has returned or thrown. A node's own errors are never answers, because a retry may cure them. */
+/** A handler's result or thrown error. Errors of the node itself are never sent in this form, because a retry may succeed. */
 export type MethodAnswer = { readonly result: unknown } | { readonly refusal: MethodRefusal };

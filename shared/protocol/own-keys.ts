@@ -1,10 +1,10 @@
-/** Keys that the client keeps beside those of its caller. The nodes know them, so that a token for a prefix may use them. */
+/** The client library's internal keys. Nodes recognise them, so that a token that is limited to a prefix can still use them. */
 
-/** Followed by the name of a lock. */
+/** The prefix of a lock's guard key. The lock's name follows. */
 export const LOCK_KEYS = ".raft-lite/locks/";
-/** Between the second key of a lock and the keys of its queue. */
+/** Appended to a lock's guard key to form the prefix of its queue's keys. */
 export const QUEUE_KEYS = "/.queue/";
-/** Followed by the id of a session, a slash and a number. */
+/** The prefix of the receipts of `update`. A session id, a slash and a number follow. */
 export const RECEIPT_KEYS = ".raft-lite/receipts/";
 
 export function isQueueKey(key: string): boolean {

@@ -2,8 +2,9 @@ import type { RaftLiteError } from "../errors.ts";
 import { printable } from "../text/printable.ts";
 
 /**
- * An error as the text of RFC 9457 problem details. `error` is the lab's word for it, `code` is for programs. What the
- * error's details bring stands beside them and can replace neither. Clients' own text in it is safe to print.
+ * Formats an error as RFC 9457 problem details. `error` is the field that the lab expects, and `code` is for programs. The
+ * error's details become further fields, and cannot overwrite these two. Text from clients is escaped, so the result is safe
+ * to print.
  */
 export function problemText({ code, status, message, details }: RaftLiteError): string {
   const title = titleOf(code);

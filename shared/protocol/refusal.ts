@@ -25,17 +25,20 @@ export function refusal(error: RaftLiteError): Refusal {
   return made;
 }
 
-/** A state machine class may also write a refusal by hand, or read one from its tables. So the fields count, unless `asResult` was called. */
+/**
+ * Whether a result is a refusal. The test is by fields, because a state machine class may build a refusal by hand or read
+ * one from its tables. Results marked with `asResult` are excluded.
+ */
 export function isRefusal(result: unknown): result is Refusal {
   return hasRefusalFields(result) && !lookalikes.has(result);
 }
 
-/** Whether `refusal` has made this very object. */
+/** Whether `value` was created by `refusal`, compared by identity. */
 export function isMadeRefusal(value: unknown): boolean {
   return madeRefusals.has(value as object);
 }
 
-/** Declares that this very object is no refusal, regardless of its fields. */
+/** Marks `result`, by identity, as an ordinary result, even if it has the fields of a refusal. */
 export function asResult<Result>(result: Result): Result {
   if (hasRefusalFields(result)) lookalikes.add(result);
   return result;

@@ -1,11 +1,11 @@
-/** The names under which some route or call takes a condition of a write, in any letter case. */
+/** Match the names that any route or client method uses for write conditions, in any letter case. */
 const COMPARE = /^[\W_]*(?:cas|(?:modify[-_]?)?index)[\W_]*$/i;
 const OTHERS = /^[\W_]*(?:acquire|release|session)[\W_]*$/i;
 const ATOMIC = /^[\W_]*atomic[\W_]*$/i;
 
-/** A place where a write may have guards: a query, a JSON object, the options of a call. */
+/** A place where a write may have guards (conditions such as `cas`): a query, a JSON object, or the options of a call. */
 export interface GuardPlace {
-  /** The guards that are read here, in their exact spelling. */
+  /** The guards that this place supports, in their exact spelling. */
   readonly reads: readonly string[];
   /** The write has several operations, which are not atomic by themselves. */
   readonly isBatch?: boolean;
@@ -14,8 +14,8 @@ export interface GuardPlace {
 }
 
 /**
- * The first of `fields` that would guard a write and is not read in this place, with the message for its refusal. Ignoring it
- * would make the write unconditional. null when there is none.
+ * Returns the first field that looks like a write condition but is not supported in this place, with an error message, or
+ * null if there is none. Ignoring such a field would make the write unconditional.
  */
 export function strayGuard(
   fields: Readonly<Record<string, unknown>>,

@@ -15,7 +15,7 @@ export const BLOCK_ENTRIES = 64;
 const kept = 4096;
 
 const kindNumbers: Readonly<Record<EntryKind, number>> = { noop: 1, configuration: 2, command: 3 };
-/** Seven numbers, then the id of the node that took the command: 32 characters of ASCII at most. */
+/** An entry's hashed header: seven numbers, then the id of the node that accepted the command (at most 32 ASCII characters). */
 const numberBytes = 7 * 8;
 const header = new DataView(new ArrayBuffer(numberBytes + 32));
 const headerBytes = new Uint8Array(header.buffer);
@@ -43,7 +43,7 @@ export class ContentHash {
     return this.#hash === null ? null : hashText(this.#hash);
   }
 
-  /** The log ends at `index`, with entries that are not known. */
+  /** Moves the end of the log to `index` without hashing the entries up to there. */
   skipTo(index: LogIndex): void {
     this.#last = index;
     this.#hash = null;

@@ -6,12 +6,12 @@ import { RecordedVotes } from "./recorded-elections.ts";
 /**
  * The kinds of gaps in recordings:
  *
- * - `head`: what was before the first record;
- * - `tail`: what came after the last one;
- * - `away`: what came between an incarnation that ended without a clean stop and the next incarnation;
+ * - `head`: the time before the first record;
+ * - `tail`: the time after the last record;
+ * - `away`: the time between an unclean stop and the next start;
  * - `dropped`: records that could not be written;
- * - `missing`: a node of which there is no recording;
- * - `untold`: what follows a line that is not as it was written.
+ * - `missing`: a node that has no recording;
+ * - `untold`: everything after a corrupt or modified line.
  */
 export type GapKind = "head" | "tail" | "away" | "dropped" | "missing" | "untold";
 

@@ -24,7 +24,7 @@ export type Rule =
   | "applied-follows-commit"
   | "read-follows-applied";
 
-/** A line of a file, as one number. */
+/** A file number and a line number, packed into one number. */
 export type Where = number & { readonly flavor?: "where" };
 
 /** More lines than a node writes into a file. */
@@ -46,14 +46,17 @@ interface RawFinding {
   readonly records: readonly Where[];
 }
 
-/** Further findings are only counted: the first ones show what went wrong, and their records have to be read again. */
+/**
+ * Findings beyond this number are only counted. The first findings show what went wrong, and the records of each kept
+ * finding must be read again.
+ */
 const maxKept = 20;
 
 export class Findings {
   readonly kept: RawFinding[] = [];
   count = 0;
 
-  /** `records`: a line that is given twice is kept once. */
+  /** Adds a finding. Duplicates in `records` are dropped. */
   add(rule: Rule, message: string, ...records: Where[]): void {
     this.count++;
     if (this.kept.length < maxKept) this.kept.push({ rule, message, records: [...new Set(records)] });

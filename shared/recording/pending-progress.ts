@@ -23,7 +23,7 @@ export class PendingProgress {
   #entries: AddedEntries | null = null;
   #indexes: { -readonly [Name in keyof ProgressRecord]?: ProgressRecord[Name] } = {};
 
-  /** `hash`: that of the log. Entries are added to it here. */
+  /** `hash` is the log's content hash, which `addEntries` updates. */
   constructor(hash: ContentHash) {
     this.#hash = hash;
   }

@@ -4,14 +4,14 @@ import type { LogEntry } from "../storage/entry.ts";
 /** What a message promises: a vote, or that the log is durable up to an index. */
 export type Promised = { readonly term: Term; readonly to: NodeId } | LogIndex;
 
-/** null when the message promises nothing. */
+/** Returns the vote or acknowledgement that a message carries, or null if it has neither. */
 export function promiseOf(message: OutgoingMessage): Promised | null {
   if (message.type === "AppendEntriesResponse") return message.success ? message.matchIndex : null;
   if (message.type !== "RequestVoteResponse" || !message.voteGranted || message.preVote) return null;
   return { term: message.requestTerm, to: message.to };
 }
 
-/** A write that is not durable yet, and the promises that are recorded when it is. */
+/** A write that is not durable yet, with the votes and acknowledgement to record once it is durable. */
 interface PendingWrite {
   readonly number: number;
   readonly hardState: HardState | undefined;
@@ -32,7 +32,10 @@ export class PendingWrites {
     this.#writes.push({ number, hardState, first, last, votes: [], acknowledged: 0 });
   }
 
-  /** Keeps a promise until the newest write is durable. Returns false when all writes are: it can be recorded now. */
+  /**
+   * Defers a vote or acknowledgement until the newest write is durable. Returns false if no write is pending, so the caller
+   * can record it now.
+   */
   promise(promised: Promised): boolean {
     const write = this.#writes.at(-1);
     if (write === undefined) return false;
@@ -49,14 +52,14 @@ export class PendingWrites {
     for (const write of this.#writes) write.acknowledged = Math.min(write.acknowledged, from - 1);
   }
 
-  /** The writes up to this one are durable. Removes and returns them. */
+  /** Removes and returns the writes up to `number`, which have become durable. */
   complete(number: number): PendingWrite[] {
     const done: PendingWrite[] = [];
     while ((this.#writes[0]?.number ?? Number.POSITIVE_INFINITY) <= number) done.push(this.#writes.shift()!);
     return done;
   }
 
-  /** The last entry that no pending write replaces; Infinity when there is none that does. */
+  /** The last index that no pending write overwrites, or Infinity if no pending write has entries. */
   get untouched(): LogIndex {
     let untouched = Number.POSITIVE_INFINITY;
     for (const { first } of this.#writes) if (first > 0) untouched = Math.min(untouched, first - 1);

@@ -14,7 +14,7 @@ import { shortStore } from "./segment-name.ts";
 export interface RecordingFile extends SegmentName {
   /** For messages. */
   readonly path: string;
-  /** Its bytes from the beginning; every call reads them again. */
+  /** Reads the file from the beginning, on every call. */
   read(): AsyncIterable<Uint8Array>;
 }
 
@@ -22,14 +22,14 @@ export interface RecordingFile extends SegmentName {
 export type NumberedFile = readonly [number: number, file: RecordingFile];
 
 /**
- * Reads the files of one recording in order and hands out its records. Each is checked to be the one that was written
- * after the record before; at the first that is not, reading stops, because nothing after it can be trusted.
+ * Reads the files of one recording in order and passes each record to `take`. Verifies that each record follows the previous
+ * one, and stops at the first mismatch, because nothing after it can be trusted.
  *
- * A file may end in the middle of a line, because the process was killed or the disk was full. That is a gap, and the next
- * file continues after the last whole line.
+ * A file may end in the middle of a line, because the process was killed or the disk was full. That counts as a gap, and the
+ * next file continues after the last complete line.
  *
- * Resolves with whether all was read, up to the end of a record. Throws `recording-too-new` when a newer release wrote a
- * file, and what reading throws.
+ * Resolves with true if everything was read and the last record is complete. Throws `recording-too-new` if a newer release
+ * wrote a file, and passes on read errors.
  */
 export async function readRecording(
   files: readonly NumberedFile[],
@@ -40,7 +40,7 @@ export async function readRecording(
   let lastWhere: Where = 0;
   let lastCrc: string | null = null;
   let isWhole = true;
-  /** The first file of all is there, so no file before it can be missing. */
+  /** True if file 1 is present, so that no earlier file can be missing. */
   const fromFirst = files[0]?.[1].segment === 1;
 
   let before: number | null = null;
@@ -57,7 +57,7 @@ export async function readRecording(
   }
   return isWhole;
 
-  /** Returns whether to go on. */
+  /** Verifies and processes one line. Returns false if reading must stop. */
   function takeLine(file: RecordingFile, where: Where, { number, bytes, end }: SegmentLine): boolean {
     isWhole = end === "whole";
     if (end === "too long")

@@ -63,7 +63,10 @@ interface ReadLine {
   readonly crc: string;
 }
 
-/** `before`: the checksum of the line before, null at the front of a file. null: this line was not written after that one. */
+/**
+ * Verifies a line's checksum and parses the line. Returns null on a mismatch. `before` is the previous line's checksum, or
+ * null for a file's first line.
+ */
 export function readLine(line: Uint8Array, before: string | null): ReadLine | null {
   const crc = sealOf(line);
   if (crc === null) return null;
@@ -71,7 +74,7 @@ export function readLine(line: Uint8Array, before: string | null): ReadLine | nu
   return hashText(expected) === crc ? { value: parseJson(line), crc } : null;
 }
 
-/** The place that a line names, without a check of its checksum; null when it is not a record's line. */
+/** Returns a line's sequence number and checksum without verifying them, or null if the line is not a record. */
 export function placeOf(line: Uint8Array): { readonly seq: number; readonly crc: string } | null {
   const crc = sealOf(line);
   const { seq } = fieldsOf(crc === null ? undefined : parseJson(line));

@@ -10,13 +10,13 @@ export interface RecordedCluster {
   readonly clusterId: string;
   readonly log: RecordedLog;
   readonly elections: RecordedElections;
-  /** All members that its configurations ever named: the stores under each id. */
+  /** The store ids of each node id, over all configurations that the cluster ever had. */
   readonly members: Map<NodeId, Set<string>>;
 }
 
 /**
- * The clusters in the recordings. Mostly one; others come from machines of other clusters, and from first leaders that
- * ended before another node had their first entry.
+ * The clusters that appear in the recordings. Usually there is one. More appear if a recording comes from another cluster's
+ * machine, or if a first leader died before replicating its first entry.
  */
 export class RecordedClusters {
   readonly #findings: Findings;

@@ -21,7 +21,7 @@ interface Following {
 /** The votes in one recording. */
 export interface RecordedElectorate {
   readonly store: string;
-  /** Whether it has every vote that its node gave in `term`. */
+  /** Whether the recording has every vote that its node cast in `term`. */
   knows(term: Term): boolean;
 }
 
@@ -59,7 +59,10 @@ export class RecordedElections {
     this.#findings = findings;
   }
 
-  /** `isElected`: the node has just won its election. Otherwise it led before, and its election may be recorded too. */
+  /**
+   * Records a leadership. `isElected` is true if the node has just won the election, and false if it was already leader;
+   * that election may have been recorded too.
+   */
   leads(leadership: Leadership, isElected: boolean): void {
     const { term, node, store, where } = leadership;
     this.all.push(leadership);
@@ -75,7 +78,7 @@ export class RecordedElections {
     for (const leadership of this.leaders.values()) this.#checkMajority(leadership, votes, electorates);
   }
 
-  /** A follower has heard from its leader, so it proves who led, also where the leader's own recording is missing. */
+  /** Checks that all followers of a term agree on its leader. This works even if the leader's own recording is missing. */
   #checkFollowers(): void {
     const heard = new Map<Term, Following>();
     for (const following of this.followings) {
@@ -92,7 +95,10 @@ export class RecordedElections {
     }
   }
 
-  /** Reports a finding only if enough recordings cover the whole term and have no vote for the leader. */
+  /**
+   * Checks that a majority elected the leader. Reports a finding only if enough recordings cover the whole term and have no
+   * vote for it.
+   */
   #checkMajority(
     leadership: Leadership,
     votes: RecordedVotes,

@@ -7,7 +7,7 @@ import type { Stretch, TermRuns } from "./term-runs.ts";
 
 /** A node's new commit index. */
 interface CommitClaim {
-  /** The first entry that is newly committed there. */
+  /** The first newly committed entry on that node. */
   readonly from: LogIndex;
   readonly index: LogIndex;
   readonly runs: TermRuns;
@@ -23,14 +23,14 @@ interface CommitClaim {
 
 /** A range of committed entries of one term. */
 interface Committed extends Stretch, Pick<CommitClaim, "voters" | "since" | "node" | "where"> {
-  /** The term of `node` when it knew them to be committed. */
+  /** The term that `node` was in when it learned of the commit. */
   readonly knownIn: Term;
 }
 
 /** `node` removed these entries from its log. */
 interface Removal {
   readonly node: NodeId;
-  /** The earliest term in which it may have done so. */
+  /** The earliest term in which the node may have removed the entries. */
   readonly inTerm: Term;
   readonly stretches: readonly Stretch[];
   readonly where: Where;
@@ -45,11 +45,11 @@ export interface LogRange {
 /** Everything that one node ever had on its disk, as far as its recording shows. */
 interface Holdings {
   readonly store: string;
-  /** By term: in every log, entries of one term follow each other. */
+  /** The range of entries for each term. One range is enough, because a term's entries are contiguous in every log. */
   readonly held: ReadonlyMap<Term, LogRange>;
   /** Entries that the recording does not cover. */
   readonly unknown: readonly LogRange[];
-  /** The recording has all that the node acknowledged in terms before this one. */
+  /** The recording has all of the node's acknowledgements for terms below this value. */
   readonly reachesTerm: Term;
 }
 
@@ -93,7 +93,7 @@ export class RecordedLog {
     return this.#committed.at(-1)?.where ?? null;
   }
 
-  /** The entries of `term` begin at `first`, after one of term `before` (undefined: not known). */
+  /** Records that the entries of `term` begin at index `first`. `before` is the previous entry's term, or undefined if unknown. */
   begins(term: Term, first: LogIndex, before: Term | undefined, where: Where): void {
     const known = getOrAdd(this.#beginnings, term, () => ({ first, before, where }));
     if (known.first !== first) {
@@ -107,7 +107,7 @@ export class RecordedLog {
     }
   }
 
-  /** The entry at `index`, and those before it in its block, have this hash. */
+  /** Records the content hash at `index`, and reports a finding if another log has a different hash for that index and term. */
   hashes(term: Term, index: LogIndex, hash: string, where: Where): void {
     const table = getOrAdd(this.#hashes, term, () => new HashTable());
     const other = table.note(index, Number.parseInt(hash, 16), where);
@@ -149,7 +149,7 @@ export class RecordedLog {
     }
   }
 
-  /** Joins `part` with the part before when it continues that one. Returns the position after it. */
+  /** Inserts `part`, or merges it with the previous range if it continues that range. Returns the position after `part`. */
   #insert(at: number, part: Committed): number {
     const before = this.#committed[at - 1];
     const continues =
@@ -160,7 +160,7 @@ export class RecordedLog {
       before.node === part.node &&
       before.since === part.since &&
       before.voters === part.voters;
-    // The later record commits all entries before it too, so it stands for both.
+    // The merged range cites the later record, which proves the commit of the earlier entries too.
     if (continues) this.#committed[at - 1] = { ...part, first: before.first };
     else this.#committed.splice(at, 0, part);
     return continues ? at : at + 1;
@@ -205,7 +205,7 @@ export class RecordedLog {
     return [...this.#commits.values()].some((claim) => claim.term <= term && claim.index >= index);
   }
 
-  /** A leader has all entries that were committed in earlier terms. */
+  /** Checks that each leader has all entries that were committed in earlier terms. */
   #checkLeaders(leaders: readonly LeaderLog[]): void {
     const commits = [...this.#commits.values()].sort((a, b) => a.term - b.term);
     let due: CommitClaim | null = null;
@@ -229,10 +229,14 @@ export class RecordedLog {
     this.#findings.add("leader-completeness", message, due.where, where);
   }
 
-  /** Reports a finding only if enough recordings show that their nodes cannot have had the entry when it was committed. */
+  /**
+   * Checks that committed entries were durable on a majority. Reports a finding only if enough recordings show that their
+   * nodes cannot have had the entry when it was committed.
+   */
   #checkMajority(part: Committed): void {
     const { voters, term, first, last } = part;
-    // A leader counts by its newest configuration: the one in force at the entry, or one that it appended later.
+    // A leader computes its quorum from its newest configuration, which is either in force at the entry or was appended
+    // later.
     const possible = [...this.#electorates.values()].filter(({ index }) => index >= part.since);
     const ends = this.holdings.flatMap(({ held }) => held.get(term)?.last ?? []);
     for (const index of [first, ...ends.map((end) => end + 1)]) {
@@ -263,8 +267,8 @@ function isWithin(index: LogIndex, range: LogRange | undefined): boolean {
 }
 
 /**
- * Hashes by index, each with the first record that names it. Takes some 60 bytes for each: five recordings of a busy day
- * hold millions.
+ * Hashes by index, each with the first record that contains it. The layout is compact, about 60 bytes per hash, because five
+ * recordings of a busy day hold millions.
  */
 class HashTable {
   readonly #slots = new Map<LogIndex, number>();

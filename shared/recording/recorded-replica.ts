@@ -11,8 +11,8 @@ type Taken<Event extends FlightRecord["event"]> = Extract<FlightRecord, { event:
 type Election = Pick<Taken<"leader">, "term" | "clusterId" | "voters">;
 
 /**
- * One node, record by record, from its whole recording: terms, votes and leadership here, the log in replica-log.ts. Rules
- * that need several nodes are applied to the evidence of all.
+ * Replays one node's recording record by record, and checks its terms, votes and leadership. replica-log.ts checks its log.
+ * Rules that involve several nodes are checked on the combined `Evidence`.
  */
 export class RecordedReplica implements RecordedElectorate {
   readonly #first: FlightRecord & Opener;
@@ -90,7 +90,7 @@ export class RecordedReplica implements RecordedElectorate {
     return term < this.#durableTerm || (term === this.#durableTerm && this.#vote !== null);
   }
 
-  /** All records have been read. `isWhole`: to the end of the last one. */
+  /** Finishes the replay after all records have been read. `isWhole`: the recording was read up to the end of its last record. */
   conclude(isWhole: boolean): void {
     const { id: node, evidence } = this.#node;
     const [clusterId, ...others] = this.#log.clusters;

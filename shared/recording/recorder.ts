@@ -34,8 +34,8 @@ const recordedRuns = 64;
 const maxWaiting = 8192;
 
 /**
- * Turns what a node does into records. The writer of the files takes them from time to time, beside the node's work.
- * Records hold nothing that clients wrote, only hashes of it.
+ * Turns a node's activity into records, which the file writer collects periodically in the background. Records contain only
+ * hashes of clients' data, never the data itself.
  *
  * Order within a turn: events, then removed entries, added entries, and the commit index. So no record depends on a later
  * one.
@@ -66,7 +66,7 @@ export class Recorder implements NodeRecorder {
 
   // ---- for the writer of the files ----
 
-  /** The records since the last call, in order, as far as they belong into one file. */
+  /** Removes and returns the queued records in order, up to the start of the next file. */
   take(): Unnumbered[] {
     this.#flush();
     const taken = this.#waiting;
@@ -85,7 +85,10 @@ export class Recorder implements NodeRecorder {
     this.#open("rotated");
   }
 
-  /** Drops the records that wait, and those to come. `lost`: how many were taken and then lost. */
+  /**
+   * Drops the queued records, and all new records until `resume`. `lost` counts records that the writer took but failed to
+   * write.
+   */
   pause(lost = 0): void {
     this.#flush();
     this.dropped += this.#waiting.length + lost;
@@ -155,7 +158,10 @@ export class Recorder implements NodeRecorder {
     this.#news ??= "progress";
   }
 
-  /** Called at the end of each of the node's calls, because until then the records and the state may disagree. */
+  /**
+   * Reports new records to the writer. Runs only at the end of each `NodeRecorder` method, because until then records and
+   * state may disagree.
+   */
   #notify(): void {
     const news = this.#news;
     this.#news = null;
@@ -166,7 +172,7 @@ export class Recorder implements NodeRecorder {
 
   opened(opening: Opening): void {
     const { id, storeId, boot, hardState, lastIndex, runs, applied, configurations } = opening;
-    // Left over from the previous incarnation, whose pending writes never happen.
+    // Flush the previous incarnation's progress, and discard its pending writes, which will never complete.
     this.#flush();
     this.#writes = new PendingWrites();
     this.#acknowledged = 0;
@@ -216,7 +222,7 @@ export class Recorder implements NodeRecorder {
       else this.#recordTrace(event, entries);
     }
     for (const message of send) this.#recordPromise(promiseOf(message));
-    // Entries that were added and removed within the turn were never handed out.
+    // Entries that were added and removed within one turn never reached the recorder, so their truncation is not recorded.
     if (truncated <= this.#runs.last) this.#truncate(truncated);
     if (entries.length > 0) this.#append(entries);
     if (persist !== null) this.#writes.add(persist.number, persist.hardState, entries);
@@ -230,7 +236,7 @@ export class Recorder implements NodeRecorder {
 
   #recordTrace(trace: RaftTrace, entries: readonly LogEntry[]): void {
     switch (trace.type) {
-      // Recorded with the entries that are there at the end of the turn.
+      // These events are recorded later, from the log as it is at the end of the turn.
       case "appended":
       case "configuration":
       case "committed":
@@ -262,7 +268,10 @@ export class Recorder implements NodeRecorder {
     this.#record({ event: type, ...rest } as RecordedEvent);
   }
 
-  /** The first election of a cluster takes place before its configuration is in the log. */
+  /**
+   * Returns the cluster id and voters of an election. For a cluster's first election they come from `entries`, because the
+   * configuration is not in the log yet.
+   */
   #electorate(entries: readonly LogEntry[]): Pick<RecordedConfiguration, "clusterId" | "voters"> {
     const founding = entries.find(({ configuration }) => configuration !== undefined);
     const known =
@@ -297,8 +306,8 @@ export class Recorder implements NodeRecorder {
     } else if (promised > this.#acknowledged) {
       this.#acknowledged = promised;
       this.#progress.set("acknowledged", promised);
-      // This needs a record of its own. A later durable index in the same record would hide that the acknowledgement
-      // came too early.
+      // An acknowledgement beyond the durable index gets its own record. A later durable index in the same record would hide
+      // that it came too early.
       if (promised > this.#state.durable) this.#flush();
       this.#progressed();
     }
@@ -326,7 +335,7 @@ export class Recorder implements NodeRecorder {
   }
 
   applied(index: LogIndex): void {
-    // A state machine that stores nothing applies the log again after a start.
+    // Ignore replays: a state machine that stores nothing applies the log again after a restart.
     if (index <= this.#state.applied) return;
     this.#moved("applied", index);
     this.#notify();
@@ -357,7 +366,7 @@ export class Recorder implements NodeRecorder {
   }
 }
 
-/** Never the error's message: it may contain what clients wrote. */
+/** Returns a code for the error. The message is never recorded, because it may contain clients' data. */
 function codeOf(error: unknown): string {
   if (error instanceof RaftLiteError) return error.code;
   if (error instanceof InvariantViolation) return error.rule;

@@ -18,9 +18,9 @@ import {
 } from "./shape.ts";
 
 /**
- * The records of a recording, as they stand in its files: one JSON object a line (docs/reference/recording-format.md).
- * Files must stay readable: a new event, or another meaning of a member, needs a new version. In every version the
- * first line of a file has `format` and `version`, and each line ends with a checksum.
+ * The file format of recordings: one JSON record per line (docs/reference/recording-format.md). Old files must stay
+ * readable, so adding an event or changing a field's meaning needs a new version. In every version, a file's first line has
+ * `format` and `version`, and each line ends with a checksum.
  */
 
 export const RECORDING_FORMAT = "raft-lite-recording";
@@ -37,10 +37,10 @@ const runs = listOf(pairOf(index, index), (all) => {
   });
 });
 
-/** More than any cluster has. Bounded, because every commitment is checked against every voter. */
+/** A limit above any real cluster's size. It bounds the cost of checking every commit against every voter. */
 const maxVoters = 1024;
 
-/** A member: its id and its data directory's own name. null is an open slot. */
+/** A member's id and store id, or null for an open slot. */
 export type RecordedVoter = readonly [id: string, storeId: string] | null;
 const voters = listOf(orNull(pairOf(text, text)), (all) => all.length <= maxVoters);
 
@@ -102,22 +102,22 @@ const progress = {
   /** The added entries. */
   first: optional(index),
   last: optional(index),
-  /** Their terms. */
+  /** The terms of the added entries. */
   runs: optional(runs),
-  /** The hash at the end of each block that ends among them; null: not known. */
+  /** The hash of each block that ends within the added entries; null if unknown. */
   blocks: optional(listOf(orNull(hash))),
   /** The hash at `last`. */
   hash: optional(orNull(hash)),
-  /** The configurations among them. */
+  /** The configurations among the added entries. */
   configurations: optional(listOf(object(configuration))),
   durable: optional(count),
-  /** What the node acknowledged to a leader: durable, and equal to the leader's log. */
+  /** The index up to which the node acknowledged to a leader that its log is durable and matches. */
   acknowledged: optional(count),
   commit: optional(index),
   applied: optional(index),
   /** How many reads were answered. */
   reads: optional(count),
-  /** The highest index at which they were answered. */
+  /** The highest read index of the answered reads. */
   readIndex: optional(count),
 };
 export interface ProgressRecord extends Shaped<typeof progress> {
@@ -139,7 +139,7 @@ const otherEvents = {
   "vote-granted": vote,
   "vote-refused": { ...vote, reason: text },
   "vote-received": { term: index, from: text, preVote: flag },
-  /** `voters`: those of the election. */
+  /** The node has become leader. `voters` are the voters in that election. */
   leader: { term: index, clusterId: text, voters },
   follows: { term: index, leader: text },
   "stepped-down": campaign,
@@ -182,8 +182,8 @@ const shapes = new Map(
 );
 
 /**
- * Why the JSON of a line is not a record; null when it is one. A line with the right checksum can hold anything: other
- * software may have written it.
+ * Returns why a parsed line is not a valid record, or null if it is valid. A correct checksum is not enough, because other
+ * software may have written the line.
  */
 export function recordProblem(value: unknown): string | null {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return "it is no JSON object";
@@ -202,7 +202,7 @@ export function recordProblem(value: unknown): string | null {
   return null;
 }
 
-/** `first`, `last` and `runs` are there together, and fit each other. */
+/** Whether `first`, `last` and `runs` are all absent, or all present and consistent. */
 function entriesAreWhole({ first, last, runs: terms }: ProgressRecord): boolean {
   if (first === undefined) return last === undefined && terms === undefined;
   return last !== undefined && last >= first && terms?.[0]?.[0] === first;
@@ -237,12 +237,12 @@ export function recordedConfiguration(
   return { index: at, clusterId, voters: all };
 }
 
-/** Open slots count only for the founding. */
+/** Returns the size of a majority. Open slots count only while the cluster is being founded. */
 export function quorumOf(voters: readonly RecordedVoter[], isFounding: boolean): number {
   return Math.floor(voters.filter((voter) => isFounding || voter !== null).length / 2) + 1;
 }
 
-/** For messages. */
+/** Returns a voter's name for use in messages. */
 export function nameOf(voter: RecordedVoter): string {
   return voter === null ? "a slot that nobody has taken" : voter[0];
 }

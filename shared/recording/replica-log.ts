@@ -33,10 +33,13 @@ export class RecordedNode {
   }
 }
 
-/** The log of one node, from its recording. Each record must fit those before it; log rules need all nodes (recorded-log.ts). */
+/**
+ * Replays one node's log from its recording, and checks each record against the earlier ones. Rules across nodes are in
+ * recorded-log.ts.
+ */
 export class ReplicaLog {
   readonly #node: RecordedNode;
-  /** Clusters that it belonged to: more than one only while none of their entries was committed. */
+  /** The clusters that the node belonged to. It can change clusters only while none of their entries is committed. */
   readonly clusters = new Set<string>();
   runs = new TermRuns([], 0);
   /** How far the log is durable, acknowledged, committed and applied. */
@@ -81,8 +84,8 @@ export class ReplicaLog {
   // ---- after a start or a gap ----
 
   /**
-   * Checks that the entries which were durable or acknowledged are still there. During a gap in the recording a later
-   * leader may have replaced them, but a log never only gets shorter.
+   * Checks that durable or acknowledged entries still exist. During a gap in the recording a later leader may have replaced
+   * them, but they must not disappear without a replacement.
    */
   survives(state: RecordedState, before: Where): void {
     const due = Math.max(this.#reached.durable, this.#reached.acknowledged);
@@ -97,7 +100,8 @@ export class ReplicaLog {
       this.#node.refuse("durable-survives-restart", `${what}, which was durable`, before);
     }
     const { id: node, where } = this.#node;
-    // A leader of any term after the entry's, and from the last recorded one on, may have replaced it.
+    // The earliest term whose leader could have replaced the entry: above the entry's term, and at least the last recorded
+    // term.
     const inTerm = isReplaced ? Math.max(this.#node.term, term + 1) : term;
     this.#log?.removals.push({ node, inTerm, stretches: this.runs.stretches(at, due), where });
   }
@@ -158,8 +162,8 @@ export class ReplicaLog {
   }
 
   /**
-   * After a start only the newest configuration is known. When it is removed, an older one is in force, of the same
-   * cluster.
+   * Drops the configurations from index `from` on. After a restart only the newest configuration is known. If it is
+   * truncated, a placeholder represents the older configuration of the same cluster.
    */
   #forgetConfigurations(from: LogIndex): void {
     const newest = this.#configurations.at(-1);

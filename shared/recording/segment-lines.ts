@@ -2,10 +2,13 @@ import { joinBytes } from "../util/join-bytes.ts";
 
 /** A line of a file, without its line end. */
 export interface SegmentLine {
-  /** From 1. */
+  /** The line number, from 1. */
   readonly number: number;
   readonly bytes: Uint8Array;
-  /** `cut`: the file ends in the middle of it. `too long`: longer than `maxLineBytes`; the rest of the file is not read. */
+  /**
+   * `cut`: the file ends in the middle of the line. `too long`: the line exceeds `maxLineBytes`, and the rest of the file is
+   * not read.
+   */
   readonly end: "whole" | "cut" | "too long";
 }
 
@@ -14,7 +17,7 @@ export const maxLineBytes = 1 << 23;
 
 const newline = 0x0a;
 
-/** Cuts a file into lines, and gives the lines of a chunk together. Their bytes are valid until the next chunk is read. */
+/** Splits a file into lines, and yields them chunk by chunk. A line's bytes are valid only until the next chunk is read. */
 export async function* segmentLines(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncIterable<readonly SegmentLine[]> {

@@ -1,10 +1,10 @@
 /**
- * The name of a recording's file: the node, the first characters of its data directory's own name, and a number that
- * rises, as in `A-1f3c9a02-000007.ndjson`. Files with other names do not belong to a recording.
+ * The parts of a recording's file name: the node id, the start of the store id, and a sequence number, as in
+ * `A-1f3c9a02-000007.ndjson`. Files with other names do not belong to a recording.
  */
 export interface SegmentName {
   readonly node: string;
-  /** As `shortStore` gives it. */
+  /** The store id, shortened by `shortStore`. */
   readonly store: string;
   readonly segment: number;
 }

@@ -2,10 +2,10 @@ import { fieldsOf, isCount } from "../util/json.ts";
 
 /** Descriptions of JSON objects. They give the objects' types, and are used to validate them. */
 
-/** Whether a member of a JSON object is what it should be. `undefined`: it is not there. */
+/** Validates one field of a JSON object. An absent field is passed as `undefined`. */
 type FieldCheck<Value> = (value: unknown) => value is Value;
 
-/** The members of an object. */
+/** A validator for each field of a JSON object. */
 type Shape = Readonly<Record<string, FieldCheck<unknown>>>;
 
 type ValueOf<Member> = Member extends FieldCheck<infer Value> ? Value : never;
@@ -54,7 +54,7 @@ export function object<Members extends Shape>(shape: Members): FieldCheck<Shaped
   return (value): value is Shaped<Members> => firstInvalidField(fieldsOf(value), shape) === null;
 }
 
-/** Name of the first member that does not fit; null when all do. */
+/** Returns the name of the first invalid field, or null if all fields are valid. */
 export function firstInvalidField(record: Readonly<Record<string, unknown>>, shape: Shape): string | null {
   return Object.entries(shape).find(([name, check]) => !check(record[name]))?.[0] ?? null;
 }

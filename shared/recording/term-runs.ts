@@ -21,7 +21,7 @@ class LinkedTermRun {
   readonly term: Term;
   readonly before: LinkedTermRun | null;
   readonly jump: LinkedTermRun | null;
-  /** How many runs are before it. */
+  /** The number of earlier runs. */
   readonly depth: number;
 
   constructor(before: LinkedTermRun | null, first: LogIndex, term: Term) {
@@ -43,7 +43,7 @@ export class TermRuns {
   first: LogIndex;
   last: LogIndex;
 
-  /** The terms of entries before the first run are not known; without a run, none up to `last` is. */
+  /** The terms of entries before the first run are unknown. If `runs` is empty, all terms up to `last` are unknown. */
   constructor(runs: readonly RecordedRun[], last: LogIndex) {
     for (const [first, term] of runs) this.#newest = new LinkedTermRun(this.#newest, first, term);
     this.first = runs[0]?.[0] ?? last + 1;
@@ -54,7 +54,7 @@ export class TermRuns {
     return this.#newest?.term ?? 0;
   }
 
-  /** Takes the same time for every length of the log: a recording may have an election for every entry. */
+  /** Returns a copy in constant time, which matters because a recording may have an election for every entry. */
   copy(): TermRuns {
     const copy = new TermRuns([], this.last);
     copy.#newest = this.#newest;
@@ -85,7 +85,7 @@ export class TermRuns {
     this.first = Math.min(this.first, from);
   }
 
-  /** undefined where the term is not known, or there is no entry. */
+  /** Returns the entry's term, or undefined if the term is unknown or the entry does not exist. */
   termAt(index: LogIndex): Term | undefined {
     if (index < this.first || index > this.last) return undefined;
     return this.#runAt(index)?.term;

@@ -7,7 +7,7 @@ import type { Rule } from "./findings.ts";
 /** A line of a recording, to be shown. */
 interface RecordText {
   readonly path: string;
-  /** From 1. */
+  /** The line number, from 1. */
   readonly line: number;
   readonly text: string;
 }
@@ -15,11 +15,11 @@ interface RecordText {
 export interface Finding {
   readonly rule: Rule;
   readonly message: string;
-  /** The records that show it, of both nodes where two are concerned. */
+  /** The records that show the violation, from both nodes if two are involved. */
   readonly records: readonly RecordText[];
 }
 
-/** Something that the recordings do not cover. They are still accepted. */
+/** A part of the history that the recordings do not cover. A gap does not make the verification fail. */
 export interface Gap {
   readonly kind: GapKind;
   readonly message: string;
@@ -49,7 +49,7 @@ export interface RecordingSummary {
 
 export interface ClusterSummary {
   readonly clusterId: string;
-  /** By term. */
+  /** The leader of each term, sorted by term. */
   readonly leaders: readonly { readonly term: Term; readonly node: NodeId }[];
   /** The highest commit index in the recordings. */
   readonly commit: LogIndex;

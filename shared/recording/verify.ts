@@ -14,11 +14,11 @@ import type { ClusterSummary, RecordingSummary, Verdict } from "./verdict.ts";
 const maxBytes = 1 << 16;
 
 /**
- * Checks the recordings of a cluster's nodes: whether each is as it was written, and whether together they satisfy Raft's
- * safety properties. Missing parts are accepted, and named. The order of events on different nodes is concluded from terms
- * and indexes alone, not from clocks.
+ * Checks that the recordings of a cluster's nodes are intact, and that together they satisfy Raft's safety properties.
+ * Missing parts are reported, but are not errors. The order of events on different nodes is derived from terms and indexes
+ * alone, not from clocks.
  *
- * Throws `recording-given-twice`, `recording-too-new`, and what reading a file throws.
+ * Throws `recording-given-twice` or `recording-too-new`, and passes on read errors.
  */
 export async function verifyRecordings(files: readonly RecordingFile[]): Promise<Verdict> {
   const evidence = new Evidence();
@@ -74,7 +74,7 @@ function groupFiles(files: readonly RecordingFile[]): readonly NumberedFile[][] 
   return [...recordings.values()].sort(([a], [b]) => (a![1].node < b![1].node ? -1 : 1));
 }
 
-/** Members of a cluster that committed something, and of which there is no recording. */
+/** Reports a gap for each member without a recording, in every cluster that has committed an entry. */
 function noteMissing(evidence: Evidence, recordings: readonly RecordingSummary[]): void {
   const recorded = new Set(recordings.map(({ node, store }) => `${node} ${store}`));
   for (const { clusterId, log, members } of evidence.clusters.all) {
@@ -89,7 +89,7 @@ function noteMissing(evidence: Evidence, recordings: readonly RecordingSummary[]
   }
 }
 
-/** Empty for a cluster that never had a leader or a commit. */
+/** Returns the cluster's summary as a one-item list, or an empty list if it never had a leader or a commit. */
 function summaryOf({ clusterId, log, elections }: RecordedCluster): ClusterSummary[] {
   const leaders = [...elections.leaders.values()]
     .map(({ term, node }) => ({ term, node }))

@@ -4,8 +4,8 @@ import type { Payload } from "./entry.ts";
 import { rowChecksum } from "./entry-row.ts";
 
 /**
- * The checksum in an entry's fingerprint. Members compare it across releases, so its input must never change. It omits
- * the body of a configuration, which each member encodes by itself.
+ * Returns the checksum for an entry's fingerprint. Members of different releases compare it, so its input must never change.
+ * It omits the body of a configuration, because each member encodes that body itself.
  */
 export function entryChecksum(kind: EntryKind, { origin, schema, bytes }: Payload): number {
   if (kind !== "command") return rowChecksum(kind);

@@ -52,7 +52,10 @@ export class IncarnationHistory {
       : new IncarnationHistory(sql, last.run);
   }
 
-  /** Whether one of this directory's incarnations had that id. Throws `storage-damaged` if a damaged row hides the answer. */
+  /**
+   * Whether this directory had an incarnation with the id `run`. Throws `storage-damaged` if a corrupt row could be that
+   * incarnation.
+   */
   has(run: string): boolean {
     if (run === this.run || readIncarnations(this.#sql, NEWEST_OF, run).length > 0) return true;
     // A damaged row may have had this id, so all rows are verified before the answer is no.
@@ -61,7 +64,7 @@ export class IncarnationHistory {
   }
 }
 
-/** Throws `storage-damaged` for a row that is not as it was written. */
+/** Reads the incarnations that the SQL clause `which` selects. Throws `storage-damaged` for a corrupt row. */
 function readIncarnations(sql: SqlStorage, which: string, ...bindings: string[]): IncarnationRow[] {
   const rows = readable("raft_runs", "all rows", () =>
     sql.exec<IncarnationRow>(`SELECT boot, run, checksum FROM raft_runs ${which}`, ...bindings).toArray(),

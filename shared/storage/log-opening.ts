@@ -10,12 +10,12 @@ import { readHardState, readMeta, writeHardState, writeMeta } from "./meta.ts";
 import type { DurableStorage, SqlBinding, SqlStorage } from "./port.ts";
 import { createTables, existingTables, SCHEMA_VERSION, schemaVersionOf } from "./schema.ts";
 
-/** What `LogStore.open` does first: it fills empty storage, and reads and verifies what is stored. */
+/** The first steps of `LogStore.open`: initialising empty storage, and reading and verifying the stored data. */
 
 export interface StoreIdentity {
   /** The name with which this node is started. */
   readonly id: string;
-  /** Makes a random name for this storage. Called only when the storage is empty. */
+  /** Creates a random store id. Called only when the storage is empty. */
   readonly mintStoreId: () => string;
   /** The configuration that empty storage begins with, as a committed entry. If absent, a leader writes the first entry. */
   readonly firstEntry?: UncountedEntry | undefined;

@@ -2,17 +2,17 @@ import type { LogIndex } from "../raft/types.ts";
 import { damaged } from "./entry-row.ts";
 
 /**
- * Where the log begins. Up to `index` it has been shortened (log-sweep.ts): the table `entries` holds only the entries that are
- * still needed. All later entries are there.
+ * The log's compaction point. Up to `index` the log is compacted (log-sweep.ts): the table `entries` holds only the entries
+ * that are still needed. All later entries are present.
  */
 export interface LogStart {
-  /** 0: the log has not been shortened. */
+  /** The last compacted index, or 0 if the log was never compacted. */
   readonly index: LogIndex;
   /** Time of the entry `index`. */
   readonly time: number;
   /**
-   * The checksum of the entry `index` (entry-checksum.ts). Earlier releases store none, and keep this field
-   * unchanged when they move the start. So it is valid only if it names `index`.
+   * The checksum of the entry at `index` (entry-checksum.ts). Valid only if `last.index` equals `index`, because earlier
+   * releases do not update this field when they compact.
    */
   readonly last?: { readonly index: LogIndex; readonly checksum: number } | undefined;
   /** The number of commands up to `index`, removed ones included. */
@@ -23,15 +23,15 @@ export interface LogStart {
   readonly sum: number;
 }
 
-/** The part that a snapshot carries of its sender's `LogStart`. */
+/** The fields of the sender's `LogStart` that a snapshot includes. */
 export type SnapshotStart = Pick<LogStart, "index" | "time" | "last" | "commands">;
 
 export const WHOLE_LOG: LogStart = { index: 0, time: 0, commands: 0, rows: 0, bytes: 0, sum: 0 };
 
-/** Replaces the counts after a snapshot was installed. The next start counts the entries. */
+/** A placeholder for the counts after a snapshot was installed. The entries are counted at the next startup. */
 export const NOT_COUNTED = { rows: -1, bytes: 0, sum: 0 } as const;
 
-/** `LogStart` as it is stored in `meta`, whose rows have checksums. null: the log has not been shortened. */
+/** Parses the `LogStart` stored in `meta`, whose rows have checksums. `text` is null if the log was never compacted. */
 export function parseLogStart(text: string | null): LogStart {
   if (text === null) return WHOLE_LOG;
   try {
@@ -39,7 +39,7 @@ export function parseLogStart(text: string | null): LogStart {
     if (Object.keys(WHOLE_LOG).every((name) => Number.isSafeInteger(start[name as keyof LogStart])))
       return start;
   } catch {
-    // The error below says the same.
+    // Invalid JSON falls through to the error below.
   }
   throw damaged("meta", "key=logStart", "its value cannot be read");
 }

@@ -5,14 +5,14 @@ import type { DurableStorage, SqlStorage } from "./port.ts";
 /** What a node has stored about a peer's data directory. */
 export interface KnownStore {
   readonly storeId: string;
-  /** The peer's last start that this node has seen. */
+  /** The id of the peer's latest incarnation that this node has seen. */
   readonly run: string;
-  /** The last committed entry that the peer is known to hold. 0 and 0: none yet. */
+  /** The last committed entry that the peer is known to hold. Index and term are 0 if none is known. */
   readonly index: LogIndex;
   readonly term: Term;
 }
 
-/** One small row, because a Durable Object that wakes for a moment must write little. */
+/** All records share one small row, to minimise the writes of a Durable Object that wakes only briefly. */
 const TABLE = `CREATE TABLE IF NOT EXISTS raft_peers (
   id INTEGER PRIMARY KEY CHECK (id = 1), records TEXT NOT NULL, checksum INTEGER NOT NULL)`;
 
@@ -44,7 +44,7 @@ export class PeerRecords {
     this.isRemoved = isRemoved === true;
   }
 
-  /** Throws `storage-damaged` when the row is not as it was written. */
+  /** Loads the records. Throws `storage-damaged` if their row is corrupt. */
   static open(storage: DurableStorage): PeerRecords {
     const { sql } = storage;
     storage.transactionSync(() => sql.exec(TABLE));

@@ -2,7 +2,7 @@ import { RaftLiteError } from "../errors.ts";
 import { KNOWN_LEVEL } from "../raft/level.ts";
 import type { SqlStorage } from "./port.ts";
 
-/** The version that new data gets: that of the tables below and of the key-value store's. */
+/** The schema version of new storage. It covers the tables below and those of the key-value store. */
 export const SCHEMA_VERSION = 2;
 
 /**

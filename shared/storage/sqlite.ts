@@ -17,14 +17,14 @@ export interface SqliteStatement {
   all(...bindings: SqliteBinding[]): Record<string, unknown>[];
 }
 
-/** The limit of Durable Objects. It holds on all hosts, so that no statement works on some of them only. */
+/** The Durable Objects limit on bindings. It is enforced on all hosts, so that a statement behaves the same everywhere. */
 const MAX_BINDINGS = 100;
 /** How many statements are kept prepared. Far fewer are in use, so the limit matters only for generated ones. */
 const MAX_PREPARED = 500;
 
 /**
- * Statements for transactions, locks and files, which only the adapter may run. Durable Objects refuse most of them too. The
- * pragmas that pass describe a table, or end with their transaction.
+ * Statements for transactions, locks and files, which only the adapter may run. Durable Objects reject most of them too. The
+ * only allowed pragmas describe a table or last for one transaction.
  */
 const RESERVED =
   /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|ATTACH|DETACH|VACUUM|PRAGMA(?! defer_foreign_keys = ON$))\b/i;
@@ -34,7 +34,7 @@ const LEADING_BLANKS = /^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/)+/;
 const TOKENS = /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?\*\/|[\s\S]/g;
 
 interface PreparedStatement {
-  /** null: several statements, which SQLite runs but does not prepare. */
+  /** null if the query has several statements, which SQLite can run but not prepare. */
   readonly statement: SqliteStatement | null;
   readonly writes: boolean;
 }
@@ -76,13 +76,13 @@ export abstract class SqliteStorage implements DurableStorage {
   protected abstract beforeUse(): void;
   /** Called before a transaction, or a statement outside one, that may write. Throws when the write must fail. */
   protected abstract beforeWrite(): void;
-  /** Called after a statement that may write. `bindings` are the caller's memory: copy what you keep. */
+  /** Called after a statement that may write. `bindings` belong to the caller, so copy them to keep them. */
   protected abstract afterStatement(query: string, bindings: readonly SqliteBinding[]): void;
   /** Called after a transaction, or a statement outside one, was written. The next `sync` must cover it. */
   protected abstract afterCommit(): void;
   /** Called after everything since the last commit was undone. */
   protected abstract afterRollback(): void;
-  /** Turns an error of the library into the one to throw, and keeps it if the storage can no longer be used. */
+  /** Converts an error of the SQLite library to the error to throw. Remembers the error if it leaves the storage unusable. */
   protected abstract explain(error: unknown): unknown;
 
   transactionSync<Result>(work: () => Result): Result {
@@ -110,7 +110,7 @@ export abstract class SqliteStorage implements DurableStorage {
       const at = Math.floor(scheduledTime);
       const table = this.#alarmTable();
       if (table === null) this.#exec(ALARM_TABLE, []);
-      // The first release made this table, without checksums.
+      // Release 0.1 created this table without the checksum column.
       else if (!table.includes("checksum"))
         this.#exec("ALTER TABLE host_alarm ADD COLUMN checksum INTEGER", []);
       this.#exec("INSERT OR REPLACE INTO host_alarm (id, at, checksum) VALUES (1, ?, ?)", [
@@ -136,7 +136,7 @@ export abstract class SqliteStorage implements DurableStorage {
     await this.sync();
   }
 
-  /** The statement that made the table. null: there is no such table. */
+  /** Returns the alarm table's CREATE statement, or null if the table does not exist. */
   #alarmTable(): string | null {
     const [table] = this.#exec("SELECT sql FROM sqlite_schema WHERE name = 'host_alarm'", []);
     return table === undefined ? null : (table.sql as string);
@@ -219,7 +219,7 @@ function isSeveral(text: string): boolean {
   return false;
 }
 
-/** Node 22 binds an empty array as NULL, unless there is memory behind it. */
+/** An empty view of a non-empty buffer. Node 22 binds an empty array as NULL if it has no backing memory. */
 const EMPTY_BLOB = new Uint8Array(new ArrayBuffer(1), 0, 0);
 
 /** @internal for tests */
@@ -236,7 +236,7 @@ export function toSqlite(value: SqlBinding): SqliteBinding {
 function toPort(rows: readonly Record<string, unknown>[]): Record<string, SqlValue>[] {
   if (rows.length === 0) return [];
   const columns = Object.keys(rows[0]!);
-  // A plain object would take this column as its prototype.
+  // Assigning a column named `__proto__` to a plain object would set its prototype.
   const isPlain = !columns.includes("__proto__");
   return rows.map((row) => {
     const copy: Record<string, SqlValue> = isPlain ? {} : Object.create(null);
@@ -248,14 +248,14 @@ function toPort(rows: readonly Record<string, unknown>[]): Record<string, SqlVal
   });
 }
 
-/** A buffer that holds only the blob's bytes, as the port says. */
+/** Returns a buffer with exactly the blob's bytes, as the storage port requires. */
 function ownBuffer({ buffer, byteOffset, byteLength }: Uint8Array): ArrayBuffer {
   return (
     byteLength === buffer.byteLength ? buffer : buffer.slice(byteOffset, byteOffset + byteLength)
   ) as ArrayBuffer;
 }
 
-/** Hands out rows that have been read already. Like the cursor of a Durable Object, it hands out each row once. */
+/** A cursor over rows that are already in memory. Like a Durable Object's cursor, it returns each row only once. */
 class RowCursor<Row extends Record<string, SqlValue>> implements SqlCursor<Row> {
   readonly #rows: Row[];
   #next = 0;

@@ -14,7 +14,7 @@ export function isBuiltIn(name: string): boolean {
   return NODE_TABLES.has(name) || STORE_TABLES.has(name);
 }
 
-/** Whether no state machine can have a table of this name. */
+/** Whether this table name is reserved, so that a state machine cannot use it. */
 export function isReserved(name: string): boolean {
   const folded = foldCase(name);
   return NODE_TABLES.has(folded) || folded.startsWith(SCRATCH_PREFIX) || PLATFORM_TABLE.test(name);
@@ -27,7 +27,7 @@ export function isLegacyScratch(name: string): boolean {
   );
 }
 
-/** SQLite compares names without the case of ASCII letters. */
+/** Lower-cases ASCII letters only, which is how SQLite compares names. */
 export function foldCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 }

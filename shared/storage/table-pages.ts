@@ -5,11 +5,11 @@ import type { KeyColumn } from "./table-schema.ts";
 import { keyOf, rowidName, storedColumns } from "./table-schema.ts";
 
 /**
- * Reads, fills and empties a table of any form, a few milliseconds at a time.
+ * Reads, fills and empties a table of any schema, a few milliseconds at a time.
  *
- * JavaScript's values cannot hold all of SQLite's: 1 and 1.0 are one number, integers end at 2^53, and text must be valid
- * Unicode. So values are *tagged* on their way. A number is a REAL, a string is an INTEGER in decimal digits, and bytes are a
- * TEXT after the letter t, or a BLOB after the letter b.
+ * JavaScript cannot represent every SQLite value: 1 and 1.0 are the same number, integers end at 2^53, and text must be
+ * valid Unicode. So values are *tagged* with their type in transit. A REAL becomes a number, an INTEGER a decimal string, a
+ * TEXT bytes with the prefix "t", and a BLOB bytes with the prefix "b".
  */
 
 /** The storage port allows 100 bindings in a statement. */
@@ -40,9 +40,9 @@ export function* readPages(sql: SqlStorage, table: string): Generator<TableRows,
   const key = keyOf(sql, table);
   const values = names.map((name, at) => `${tagged(`t.${name}`)} AS c${at}`).join(", ");
   let last: SqlBinding[] = [];
-  // Measuring reads the rows, so few are measured where they have been large.
+  // How many rows to measure next. Measuring reads the rows, so the limit stays low while rows are large.
   let limit = 1;
-  // The rows that share the first `shared` columns of the key with the last row come next. -1: no row is read yet.
+  // Each query reads the next rows whose first `shared` key columns equal those of the last row. -1 before the first row.
   for (let shared = -1; ; ) {
     const bound = last.slice(0, shared + 1);
     const from = `FROM ${quoteName(table)} AS t ${after(key, bound)} ORDER BY ${orderOf(key.slice(Math.max(shared, 0)))}`;
@@ -77,7 +77,10 @@ function after(key: readonly KeyColumn[], values: readonly SqlBinding[]): string
   return terms.length === 0 ? "" : `WHERE ${terms.join(" AND ")}`;
 }
 
-/** How many of the rows of `from` it takes to reach `bytes`; all of them if they are smaller. */
+/**
+ * Returns how many rows of the query `from` are needed to reach `bytes`, or the number of all its rows if they are smaller
+ * in total.
+ */
 function countWithin(
   sql: SqlStorage,
   names: readonly string[],
@@ -98,7 +101,7 @@ function sumOf(terms: readonly string[]): string {
   return half === 0 ? terms[0]! : `(${sumOf(terms.slice(0, half))} + ${sumOf(terms.slice(half))})`;
 }
 
-/** Adds rows to `table`. Rows that are not tagged may come twice: the first one stays. */
+/** Inserts rows into `table`. Untagged rows may be duplicates, which are ignored. */
 export function insertRows(sql: SqlStorage, table: string, { columns, rows, isTagged }: TableRows): void {
   const into = `INTO ${quoteName(table)} (${columns.map(quoteName).join(", ")})`;
   const places = `(${columns.map(() => "?").join(", ")})`;
@@ -123,7 +126,7 @@ export function deleteSome(sql: SqlStorage, table: string): boolean {
   const count = countWithin(sql, names, `${from} LIMIT ${DELETE_ROWS}`, [], DELETE_BYTES);
   if (count === 0) return false;
   const list = key.map(({ name }) => name).join(", ");
-  // With another collation than that of the key, SQLite would read the whole table.
+  // Use the key's own collation, or SQLite would scan the whole table.
   const keys = `SELECT ${key.map(collated).join(", ")} ${from} LIMIT ${count}`;
   sql.exec(`DELETE FROM ${quoteName(table)} WHERE (${list}) IN (${keys})`);
   return true;

@@ -11,7 +11,7 @@ export interface TableRows {
 
 export interface TableToRead {
   readonly table: string;
-  /** The first one is the key, by which the rows are sorted. */
+  /** The first column is the key, by which the rows are sorted. */
   readonly columns: readonly string[];
   /** A value below all keys. */
   readonly first: SqlBinding;

@@ -13,7 +13,7 @@ export type SchemaObject = {
 };
 
 export interface KeyColumn {
-  /** Quoted. */
+  /** The column's name, quoted for SQL. */
   readonly name: string;
   readonly collation: string;
   readonly isDescending: boolean;
@@ -27,7 +27,7 @@ const ROWID_NAMES = ["rowid", "_rowid_", "oid"];
 /** Names in any kind of quotes, and words. */
 const NAMES = /"((?:[^"]|"")*)"|`([^`]*)`|\[([^\]]*)\]|'((?:[^']|'')*)'|([\w$\u0080-\uffff]+)/g;
 
-/** All objects in the order of their creation, which decides the order in which triggers fire. */
+/** Returns all schema objects in order of creation, which determines the order in which triggers fire. */
 export function schemaObjects(sql: SqlStorage): SchemaObject[] {
   return sql.exec<Omit<SchemaObject, "sequence">>(OBJECTS).toArray();
 }
@@ -81,7 +81,10 @@ function namesIn(statement: string): string[] {
 
 type Column = { name: string; pk: number; hidden: number };
 
-/** Cloudflare documents these pragmas as statements, and not as functions such as `pragma_table_xinfo`. */
+/**
+ * Runs a pragma that describes a table. Uses the statement form, because Cloudflare does not document functions such as
+ * `pragma_table_xinfo`.
+ */
 function describe<Row extends Record<string, SqlValue>>(
   sql: SqlStorage,
   pragma: "table_xinfo" | "index_xinfo" | "foreign_key_list",
@@ -90,7 +93,10 @@ function describe<Row extends Record<string, SqlValue>>(
   return sql.exec<Row>(`PRAGMA ${pragma}(${quoteName(table)})`).toArray();
 }
 
-/** `pk`: its place in the primary key, or 0. `hidden`: not 0 for a generated column. */
+/**
+ * Returns a table's columns. `pk` is a column's position in the primary key, or 0. `hidden` is non-zero for a generated
+ * column.
+ */
 export function columnsOf(sql: SqlStorage, table: string): Column[] {
   return describe(sql, "table_xinfo", table);
 }
@@ -100,7 +106,7 @@ export function storedColumns(sql: SqlStorage, table: string): string[] {
   return columnsOf(sql, table).flatMap(({ name, hidden }) => (hidden ? [] : name));
 }
 
-/** The name under which the rowid can be read. null: the table has no rowid, or columns have all of its names. */
+/** Returns a name that selects the rowid, or null if the table has no rowid or its columns shadow all rowid aliases. */
 export function rowidName(sql: SqlStorage, table: string): string | null {
   if (clusteredKey(sql, table).length > 0) return null;
   const columns = columnsOf(sql, table);
@@ -144,8 +150,8 @@ export function dropObjects(sql: SqlStorage, objects: readonly SchemaObject[]): 
 }
 
 /**
- * Renames a table and leaves views and triggers as they are. SQLite would make them follow the table. The caller must have a
- * transaction: without one a crash loses them.
+ * Renames a table without updating views and triggers, which SQLite would otherwise point at the new name. Must run in a
+ * transaction, because they are dropped and recreated, and a crash in between would lose them.
  */
 export function renameTable(sql: SqlStorage, from: string, to: string): void {
   const all = schemaObjects(sql).filter(({ type }) => type === "view" || type === "trigger");

@@ -11,8 +11,8 @@ export interface DiskStatus {
   /** This node has no disk space for new values. */
   readonly full?: boolean;
   /**
-   * Only at a leader that is not quiet: the cluster refuses new values, because the leader or a majority has no disk
-   * space.
+   * Whether the cluster rejects new values, because the leader or a majority has no disk space. Reported only by a leader
+   * that is not quiet.
    */
   readonly writesRefused?: boolean;
 }
@@ -31,7 +31,10 @@ export interface DiskNotice {
   readonly lines: readonly string[];
 }
 
-/** The same as in the alert RaftLiteDiskFilling (docs/operating/monitoring.md). */
+/**
+ * A disk is nearly full when less than this share of the quota is left, as in the alert RaftLiteDiskFilling
+ * (docs/operating/monitoring.md).
+ */
 const NEARLY_FULL = 0.15;
 /**
  * The share of the quota that values may fill. The rest is the reserve: for deletions, configurations, terms and votes.
@@ -40,7 +43,7 @@ export const FOR_VALUES = 0.9;
 const ADVICE =
   "Delete keys, free space on the disk, or raise the quota (--quota, or RAFT_QUOTA of a Worker).";
 
-/** `nodes` are those that answer. null: all have disk space, or do not report it. */
+/** Builds the disk warning for the `nodes` that respond. Returns null if none of them reports low disk space. */
 export function diskNotice(nodes: readonly NodeDisk[], voters: number): DiskNotice | null {
   const disks = nodes.flatMap(({ disk, ...node }) =>
     disk === undefined ? [] : { ...node, ...completed(disk) },

@@ -41,7 +41,7 @@ export function fromBase64(text: string): Uint8Array | null {
 /** Like `fromBase64`, and faster, for bytes that are not kept: they may be a view of a larger buffer. */
 export function viewOfBase64(text: string): Uint8Array | null {
   const bytes = (globalThis as unknown as Runtime).Buffer?.from(text, "base64");
-  // Node's decoder accepts any text. A text is base64 for certain if its bytes are encoded as the same text.
+  // Node's decoder accepts invalid input, so validate by a round trip: the bytes must encode to the same text.
   return bytes?.toString("base64") === text ? bytes : fromBase64(text);
 }
 

@@ -1,4 +1,4 @@
-/** Registered, because a program may load two copies of this package. */
+/** The symbol is in the global registry, because a program may load two copies of this package. */
 const BUILT_IN = Symbol.for("raft-lite.built-in");
 
 /** Marks a state machine of this package, which cannot serve a second node without a reset. */
@@ -6,7 +6,7 @@ export function markBuiltIn(machine: object): void {
   Object.assign(machine, { [BUILT_IN]: true });
 }
 
-/** Also true for a subclass, a spread and a proxy of such a state machine. */
+/** Whether `markBuiltIn` has marked the state machine. Also true for a subclass, a spread copy or a proxy of a marked one. */
 export function isBuiltIn(machine: object): boolean {
   return BUILT_IN in machine;
 }

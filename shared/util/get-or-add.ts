@@ -1,4 +1,4 @@
-/** The value of `key`. Where there is none, `make` makes one and the map keeps it. */
+/** Returns the value of `key`. If the key is missing, creates the value with `make` and adds it to the map. */
 export function getOrAdd<Key, Value>(map: Map<Key, Value>, key: Key, make: () => Value): Value {
   const known = map.get(key);
   if (known !== undefined) return known;

@@ -6,8 +6,8 @@ const PLAIN_CHARACTERS = /[ !#-[\]-\uffff]*/y;
 const WORDS = ["true", "false", "null"];
 
 /**
- * Where a text that `JSON.parse` has refused stops being JSON. `position` counts UTF-16 units from 0, as `JSON.parse` does; its
- * own messages differ between runtimes, and often lack the position.
+ * Locates the first syntax error in a text that `JSON.parse` has rejected, because that function's messages differ between
+ * runtimes and often lack the position. `position` counts UTF-16 code units from 0, as `JSON.parse` does.
  */
 export function jsonFault(text: string): { readonly position: number; readonly message: string } {
   const position = new Scanner(text).firstFault();
@@ -32,7 +32,7 @@ class Scanner {
     this.#text = text;
   }
 
-  /** Without recursion, because a body may have a million brackets. */
+  /** Returns the position of the first error. Avoids recursion, because a body may have a million nested brackets. */
   firstFault(): number {
     const closers: string[] = [];
     for (;;) {
@@ -67,7 +67,7 @@ class Scanner {
     }
   }
 
-  /** Skips blanks first. */
+  /** Skips whitespace, then consumes `character` if it comes next. */
   #take(character: string): boolean {
     if (this.#text.charCodeAt(this.#at) <= 0x20) this.#match(BLANKS);
     return this.#next(character);

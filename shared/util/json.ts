@@ -9,7 +9,7 @@ export function parseJson(json: string | Uint8Array): unknown {
   }
 }
 
-/** The same, with every digit of flags: a member of that name, in any letter case, is a bigint above 2^53-1. */
+/** Like `parseJson`, but a field named "flags", in any letter case, becomes a bigint if it exceeds 2^53-1. */
 export function parseWithFlags(json: string | Uint8Array): unknown {
   try {
     const text = typeof json === "string" ? json : decoder.decode(json);
@@ -29,7 +29,7 @@ function reviveFlags(
   return isWide ? BigInt(source) : value;
 }
 
-/** The members of a JSON object; none for anything else. */
+/** Returns `value` if it is a JavaScript object, and `{}` otherwise. */
 export function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
 }

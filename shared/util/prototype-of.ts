@@ -1,4 +1,4 @@
-/** Fake timers replace `Date` by a derived class, before or after this module is loaded. */
+/** Finds the native `Date` prototype. Fake timers may replace `Date` with a subclass, before or after this module is loaded. */
 function nativeDatePrototype(prototype: object): object {
   return Object.hasOwn(prototype, "getTime")
     ? prototype
@@ -11,7 +11,7 @@ export const NativeDate = nativeDatePrototype(Date.prototype).constructor as Dat
 export function prototypeOf(value: object): object | null {
   const prototype = Object.getPrototypeOf(value);
   if (!(value instanceof NativeDate)) return prototype;
-  // A date that has outlived its fake timers still names the native constructor.
+  // A fake date is still recognisable after its fake timers are removed, because its `constructor` is the native one.
   const isFake =
     prototype === Date.prototype ||
     (value.constructor === NativeDate && Object.getPrototypeOf(prototype) === NativeDate.prototype);

@@ -6,7 +6,7 @@ export function runSteps<Result>(steps: Generator<void, Result>): Result {
   }
 }
 
-/** The same, but yields to the event loop after each step. */
+/** Like `runSteps`, but awaits `others` after each step, to yield to the event loop. */
 export async function runYielding<Result>(
   steps: Generator<void, Result>,
   others: (() => Promise<void> | undefined) | undefined,

@@ -15,10 +15,10 @@ import { StateWriter } from "./state-writer.ts";
  */
 
 /**
- * The state in parts, each written when it is asked for. The state must not change until the last part is there. Throws a
- * TypeError that names the place of the first value that would not come back as it was: a function, an object of a class,
- * a getter. `takesBuffers`: a Buffer is written too, and comes back as a Uint8Array. `deleted`: the top-level fields
- * to be marked as deleted.
+ * Serialises a state lazily, in parts. The state must not change until the last part has been read. Throws a TypeError with
+ * the path of the first value that would not survive a round trip: a function, a class instance or a getter. With
+ * `takesBuffers`, a Buffer is accepted and is read back as a Uint8Array. `deleted` lists the top-level fields to mark as
+ * deleted.
  */
 export function stateToText(
   state: unknown,
@@ -28,12 +28,12 @@ export function stateToText(
   return new StateWriter(takesBuffers, deleted).write(state);
 }
 
-/** What `stateToText` was given. An object that stands at two places of the state does so again. */
+/** The inverse of `stateToText`. Shared references within the state are preserved. */
 export function stateFromText(text: string): unknown {
   return new StateReader().read(JSON.parse(text));
 }
 
-/** The same, with the names of the fields that are marked as deleted. */
+/** Like `stateFromText`, and also returns the names of the fields that are marked as deleted. */
 export function stateAndDeletedFromText(text: string): {
   readonly state: unknown;
   readonly deleted: ReadonlySet<string>;
@@ -44,10 +44,13 @@ export function stateAndDeletedFromText(text: string): {
 
 type StateFields = Record<string, unknown>;
 
-/** Turns what JSON held back into the state. */
+/** Rebuilds a state from its parsed JSON. */
 class StateReader {
   readonly deleted = new Set<string>();
-  /** By their number. An object is here before its parts are read, because they may lead back to it. */
+  /**
+   * The JavaScript objects read so far, by their `$same` number. Each is added before its contents are read, because they
+   * may refer back to it.
+   */
   readonly #objects: object[] = [];
 
   read(written: unknown): unknown {

@@ -3,21 +3,21 @@ import { NativeDate, prototypeOf } from "./prototype-of.ts";
 
 /** Reading a deeper state could overflow the stack, which is smaller on some machines. */
 const MAX_STATE_DEPTH = 500;
-/** Of one part: writing it takes a few milliseconds. */
+/** The size of one part of the output. Writing a part takes a few milliseconds. */
 const PART_CHARACTERS = 64 << 10;
 
 /** An object whose content is being written, between `start` and `end`. */
 interface OpenObject {
   readonly start: string;
   readonly end: string;
-  /** Writes the next piece of the content; false: there is none. */
+  /** Writes the next piece of the content. Returns false if nothing is left. */
   readonly writeNext: () => boolean;
-  /** Where in the object the last piece belongs. */
+  /** The path segment of the last written piece, for error messages. */
   readonly place: () => string;
 }
 
 /**
- * Writes a state as state-text.ts describes it. The objects that it is in are on a stack of its own, so that it can pause
+ * Serialises a state in the format of state-text.ts. Uses an explicit stack instead of recursion, so that it can pause
  * anywhere.
  */
 export class StateWriter {
@@ -48,7 +48,7 @@ export class StateWriter {
     yield this.#text;
   }
 
-  /** Writes a value whole, or opens it. */
+  /** Writes a simple value completely, or starts a container and pushes it onto the stack. */
   #writeValue(value: unknown): void {
     const content =
       typeof value === "object" && value !== null ? this.#contentOf(value) : this.#textOf(value);
@@ -86,7 +86,7 @@ export class StateWriter {
     this.#numbers.set(value, this.#numbers.size);
     if (this.#open.length > this.#maxDepth) throw this.#refusal(`more than ${this.#maxDepth} levels deep`);
     const isBytes = this.#takesBuffers && value instanceof Uint8Array;
-    // The prototype itself is compared: an object of a derived class would come back as one of the class below it.
+    // Compare the exact prototype, because an instance of a subclass would be read back as an instance of its base class.
     switch (isBytes ? Uint8Array.prototype : prototypeOf(value)) {
       case Object.prototype:
         return this.#fieldsOf(value, "{", "}");
@@ -129,7 +129,7 @@ export class StateWriter {
 
   #itemsOf(value: readonly unknown[]): OpenObject {
     const names = Object.keys(value);
-    // Names of its own come after all positions.
+    // Checking the last key is enough, because an array's named properties come after all its indexes.
     if (names.length !== value.length || (names.length > 0 && names.at(-1) !== String(value.length - 1)))
       throw this.#refusal("an array with holes or with names");
     let at = 0;

@@ -1,36 +1,39 @@
 /** A copy of an argument or a result that shares nothing with the original. */
 export interface ValueCopy {
   readonly value: unknown;
-  /** It holds a Date, Map, Set, Uint8Array or bigint. */
+  /** Whether the value contains a Date, Map, Set, Uint8Array or bigint. */
   readonly isTyped: boolean;
 }
 
 /**
- * Copies JSON values, undefined, all numbers, bigint, Date, Map, Set and Uint8Array as they are. Programs rely on what JSON
- * makes of their own objects, so that is kept: `toJSON` is called, an object of a class becomes its fields, and a field
- * that is a function is omitted.
+ * Deep-copies JSON values, undefined, all numbers, bigint, Date, Map, Set and Uint8Array. Other JavaScript objects are
+ * converted as JSON would convert them, because programs rely on that: `toJSON` is called, a class instance becomes its
+ * fields, and function fields are omitted.
  *
- * Throws a TypeError that names the place of any other value, and of one more than `deepest` levels down. `name` is what
- * the message calls the whole value.
+ * Throws a TypeError with the path of any other value, or of a value nested more than `deepest` levels. `name` names the
+ * whole value in that message.
  */
 export function copyValue(value: unknown, name: string, deepest: number): ValueCopy {
   const copier = new ValueCopier(name, deepest);
   return { value: copier.copy(value), isTyped: copier.isTyped };
 }
 
-/** No argument is so deep, and a deeper one could overflow the stack of code that walks through it. */
+/**
+ * The nesting limit for arguments. Real arguments stay below it, and deeper nesting could overflow the stack of recursive
+ * code.
+ */
 export const MAX_ARGUMENT_DEPTH = 100;
 
-/** Stands for the copy of an object whose parts are being copied. */
+/** A placeholder for a copy in progress, used to detect cycles. */
 const OPEN = Symbol();
 
 class ValueCopier {
   isTyped = false;
   readonly #name: string;
   readonly #deepest: number;
-  /** An object that stands at two places does so in the copy too. */
+  /** Maps originals to their copies, so that shared references are preserved. */
   #copies: Map<object, unknown> | undefined;
-  /** The way to the value that is being copied: names of fields, and positions. */
+  /** The path to the value that is being copied: field names and array indexes. */
   readonly #path: (string | number)[] = [];
 
   constructor(name: string, deepest: number) {
@@ -76,7 +79,7 @@ class ValueCopier {
     const kind = Object.prototype.toString.call(value).slice(8, -1);
     if (kind === "Object" || kind === "Error") return this.#copyFields(value);
     if (kind === "String" || kind === "Number" || kind === "Boolean") return value.valueOf();
-    // The content of a RegExp, an ArrayBuffer or an iterator is in no field.
+    // Reject values such as a RegExp, an ArrayBuffer or an iterator, whose content is not held in fields.
     if (ArrayBuffer.isView(value) || Object.keys(value).length === 0)
       throw this.#refusal(`an object of class ${kind}`);
     return this.#copyFields(value);

@@ -18,7 +18,10 @@ export class Access {
     this.#onForbidden = onForbidden;
   }
 
-  /** For a prefix: whether all keys under it are allowed. The second key of a lock has the rights of the lock's name. */
+  /**
+   * Whether the caller may read or write `key`, or for a prefix, all keys under it. A lock's guard key has the same rights
+   * as the lock's name.
+   */
   may(verb: "read" | "write", key: string): boolean {
     if (this.rights.hasAll) return true;
     return this.rights[verb].some((prefix) => key.startsWith(prefix) || key.startsWith(LOCK_KEYS + prefix));

@@ -4,13 +4,13 @@ import type { HttpRequest } from "../request.ts";
 import { Access, FULL_ACCESS } from "./access.ts";
 import { followed, parseSecrets, parseTokens } from "./credentials.ts";
 
-/** The cluster's secret opens the clients' routes too. A client's token never opens the Raft routes. */
+/** The cluster's secret is also valid for client routes. A client's token is never valid for the Raft routes. */
 type AuthOptions = Pick<
   HandlerOptions,
   "secret" | "token" | "closesRaftRoutes" | "clientsOnly" | "onForbidden"
 >;
 
-/** Throws `unauthorized` (401) or `raft-routes-closed` (403). Does not read the body. */
+/** Authenticates a request without reading its body. Throws `unauthorized` (401) or `raft-routes-closed` (403). */
 export type Guard = (request: HttpRequest) => Access;
 
 /** Returns the credentials that are valid now. */

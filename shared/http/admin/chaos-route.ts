@@ -10,7 +10,7 @@ export function chaosOperation(path: string): ChaosOperation | null {
   return path === "/chaos" ? "state" : (CHAOS_ACTIONS.find((action) => path === `/chaos/${action}`) ?? null);
 }
 
-/** Throws `method-not-allowed` 405. */
+/** Throws `method-not-allowed` 405 unless the method is GET for the state, or POST for an action. */
 export function checkChaosMethod(action: ChaosOperation, method: string): void {
   const allowed = action === "state" ? "GET" : "POST";
   if (method !== allowed)

@@ -8,7 +8,7 @@ export function membersRoute(context: RouteContext): RouteHandler {
   return (request) => answer(context, request, null);
 }
 
-/** DELETE /v1/members/ID: answers once the member has been removed, with those that are left. */
+/** DELETE /v1/members/ID: removes the member, then responds with the remaining members. */
 export function removeMemberRoute(context: RouteContext): RouteHandler {
   return (request) => answer(context, request, request.params.id ?? "");
 }

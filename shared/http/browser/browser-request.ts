@@ -10,7 +10,7 @@ export function isFromBrowser(headers: SenderHeaders): boolean {
   return isMarked(headers) || isUnmarkedBrowser(headers);
 }
 
-/** A browser says where the request comes from. Pages can neither change nor remove these two headers. */
+/** Whether the request has `Origin` or `Sec-Fetch-Site`, which browsers add. Pages can neither change nor remove these headers. */
 export function isMarked(headers: SenderHeaders): boolean {
   return headers.get("origin") !== null || headers.get("sec-fetch-site") !== null;
 }

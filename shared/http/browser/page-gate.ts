@@ -7,8 +7,8 @@ import { admitPage } from "./page-rules.ts";
 type GatedHandler<Asked extends HttpRequest> = (request: Asked) => Promise<Response>;
 
 /**
- * Puts the rules for web pages in front of a handler. Nothing of a refused request is executed; `refuse` answers it,
- * and drains its body where the host needs that.
+ * Wraps a handler with the cross-site checks for browsers. A rejected request never reaches the handler: `refuse` builds its
+ * response, and drains its body if the host requires that.
  */
 export function behindPageRules<Asked extends HttpRequest>(
   host: HttpHost,

@@ -5,7 +5,10 @@ import type { HttpRequest } from "../request.ts";
 /** The cluster's page, or the simulator's. */
 export type PageName = "cluster" | "sim";
 
-/** The page that a request asks for. `path`: below the node's base URL. Only the cluster's page shares a path with JSON. */
+/**
+ * Returns the web page that a request is for, or null. `path` is relative to the node's base URL. `Accept` matters only for
+ * the cluster's page, whose path also serves JSON.
+ */
 export function pageAskedFor({ method, headers }: HttpRequest, path: string): PageName | null {
   if (method !== "GET" && method !== "HEAD") return null;
   if (/^\/sim\/?$/.test(path)) return "sim";
@@ -13,8 +16,8 @@ export function pageAskedFor({ method, headers }: HttpRequest, path: string): Pa
 }
 
 /**
- * Returns the page, unless a program's own route at the same path has made `reply`. The page holds no data. So it is
- * also served without a token, which it then asks for, and for a node that does not run.
+ * Returns the web page, unless `reply` comes from a program's own route at the same path. The page contains no data, so it
+ * is served even if the node is not running, and without a token (the page then prompts for it).
  */
 export function pageUnless(reply: Response, host: HttpHost, html: string): Response {
   if (![401, 404, 503].includes(reply.status)) return reply;

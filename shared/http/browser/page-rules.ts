@@ -81,8 +81,9 @@ function isFollowedLink({ method, headers }: HttpRequest): boolean {
 }
 
 /**
- * Nodes on one machine may list each other by 127.0.0.1, and people open their pages by localhost, or by the name or
- * address under which they reach this node.
+ * Whether `origin` is the page of a cluster member. A member listed by a loopback address also matches localhost and this
+ * request's host, because nodes on one machine may list each other as 127.0.0.1 while users open their pages under another
+ * name.
  */
 function isMember(origin: string, host: URL, members: readonly URL[]): boolean {
   const page = parsed(origin);
@@ -97,7 +98,7 @@ function isLoopback(hostname: string): boolean {
   return hostname === "localhost" || hostname === "[::1]" || /^127(\.\d+){3}$/.test(hostname);
 }
 
-/** DNS rebinding cannot redirect these hosts. */
+/** Whether `name` is localhost or an IP address, which DNS rebinding cannot redirect. */
 function isAddress(name: string): boolean {
   return name === "localhost" || name.startsWith("[") || /^\d+(\.\d+){3}$/.test(name);
 }

@@ -18,7 +18,10 @@ type CommandBody = Readonly<Record<string, unknown>>;
 
 const COMMAND: GuardPlace = { reads: [], advice: "a command's condition is in its text, as in CAS x 5 6" };
 
-/** POST /command: the lab's route. A GET is a linearizable read and leaves no entry; all else is committed first. */
+/**
+ * POST /command, the route that the lab uses. A GET command is a linearizable read and writes no log entry. Every other
+ * command is committed before the response.
+ */
 export function commandRoute(context: HttpContext): RouteHandler {
   const { node, store } = context;
   const paced = pacedValueReads(context);
@@ -34,7 +37,7 @@ export function commandRoute(context: HttpContext): RouteHandler {
   });
 }
 
-/** POST /command where the state machine is another one than the key-value store: every text is a command to commit. */
+/** POST /command for a custom state machine. Every command is committed to the log. */
 export function textCommandRoute(
   context: RouteContext,
   acceptText: (text: string) => Uint8Array,
@@ -75,7 +78,7 @@ function answer(
   return jsonReply(host, { ok: true, index: ordinal, term, leader, result });
 }
 
-/** The one command in the body, under either of its names. `example`: a right body, shown in the error. */
+/** Reads the command from the body's field `cmd` or `command`. `example` is a valid body to show in errors. */
 async function readCommand(
   context: RouteContext,
   request: RoutedRequest,

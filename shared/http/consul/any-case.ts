@@ -31,7 +31,7 @@ export class AnyCase {
     return [...this.#fields.keys()];
   }
 
-  /** `place.reads` are in lower case. */
+  /** Throws if a field is a write condition that `place` does not support. The names in `place.reads` must be lower case. */
   refuseStrayGuards(place: GuardPlace): void {
     const stray = strayGuard(Object.fromEntries(this.#fields), place);
     if (stray !== null) throw badField(`${this.#what}: ${stray.message}`);

@@ -10,8 +10,9 @@ import { indexHeaders, kvReply } from "../kv/kv-reply.ts";
 import { badParameter, parameter } from "../parameters.ts";
 
 /**
- * PUT /v1/kv/KEY with `?acquire`, `?release` or `?cas`: a transaction of one step. The answer to an acquisition carries the
- * fencing token. No read gives it, because a holder whose session has ended would read its successor's.
+ * PUT /v1/kv/KEY with `?acquire`, `?release` or `?cas`, run as a one-step transaction. The response to an acquisition
+ * carries the fencing token. Reads never return the token, because a holder whose session has ended would read its
+ * successor's token.
  */
 export function conditionalPutRoute(context: HttpContext): RouteHandler {
   const prepare = async (request: RoutedRequest) => {

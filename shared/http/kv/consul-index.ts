@@ -26,13 +26,13 @@ export function firstIndex(node: IndexContext["node"]): number {
 /** The store's indexes at the moment of a read. */
 export interface ReadMoment {
   readonly current: number;
-  /** The last change of the key or prefix. null: the answer has the store's index. */
+  /** The index of the last change to the key or prefix, or null if the response uses the store's index. */
   readonly changed: number | null;
   /** One key was asked for, and it is present. */
   readonly isPresent: boolean;
 }
 
-/** `modifyIndex`: that of the one key that was found. */
+/** Captures the store's indexes for a read. `modifyIndex` is given if a single key was read and found. */
 export function readMoment(
   context: IndexContext,
   { key, form }: ReadRequest,

@@ -6,7 +6,7 @@ export interface Evictable {
   evict(): void;
 }
 
-/** Limits the memory of the responses, and pieces of responses, that are kept for further clients. The oldest go first. */
+/** Limits the memory of responses and response pieces that are cached for other clients. Evicts the oldest first. */
 export class KeptBodies {
   readonly #sizes = new Map<Evictable, number>();
   #bytes = 0;

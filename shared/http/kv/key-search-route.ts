@@ -10,7 +10,7 @@ import { flag, parameter } from "../parameters.ts";
 import { readableNames } from "./key-names.ts";
 import { readMeter } from "./value-reads.ts";
 
-/** The routes from which the page reads keys, as this node has applied them. They wake no quiet cluster. */
+/** The routes through which the web page reads keys from this node's applied state. They do not wake a quiet cluster. */
 
 /** One request scans this many keys for a substring match. Prefix matches are found among any number of keys. */
 const MAX_SCANNED = 10_000;
@@ -18,7 +18,7 @@ const MAX_SEARCH_VALUE_BYTES = 8192;
 const PREVIEW_BYTES = 1024;
 /** A value may have a megabyte, so the pacer yields after a few values. */
 const STEPS_PER_VALUE = 32;
-/** A search has two passes. Its cursor is the mark of a pass, followed by a key. */
+/** A search has two passes. Its cursor is one of these pass markers, followed by a key. */
 const PREFIX_PASS = "1";
 const SUBSTRING_PASS = "2";
 
@@ -62,7 +62,10 @@ export function keyListRoute(context: HttpContext): RouteHandler {
   };
 }
 
-/** GET /v1/observe/key?key=KEY: a list of that key, or an empty one. A browser cannot put the key `..` into a path. */
+/**
+ * GET /v1/observe/key?key=KEY: returns a list with that key, or an empty list. The key is a parameter because a browser
+ * cannot send the key `..` in a path.
+ */
 export function oneKeyRoute(context: HttpContext): RouteHandler {
   return (request) => {
     const key = checkedKey(request, "read", unchecked(parameter(request, "key") ?? ""));
@@ -142,7 +145,7 @@ function* matches(
       : { name, kind: isMatch(name) ? "key" : "no-match", cursor: SUBSTRING_PASS + name };
 }
 
-/** null: the bytes are not UTF-8. `isCut`: they may end within a character. */
+/** Decodes UTF-8, or returns null if the bytes are invalid. With `isCut`, they may end in the middle of a character. */
 function text(bytes: Uint8Array, isCut = false): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isCut });

@@ -20,7 +20,7 @@ export interface Piece {
   readonly endsList: boolean;
 }
 
-/** Makes the pieces of a list, from the key or name after `after` on. */
+/** Encodes a list as pieces of JSON, starting with the key or name that follows `after`. */
 export class PieceMaker {
   readonly #store: StoreReader;
   readonly #hasLocks: boolean;
@@ -40,8 +40,8 @@ export class PieceMaker {
   }
 
   /**
-   * Works on the next piece for one turn of a pacer. If the piece was made before, `end` is where it ended: at a key or
-   * name, or with null at the end of the list.
+   * Encodes the next piece for one pacer turn. When a piece is encoded again, `end` is the key or name at which it ended the
+   * first time, or null if it ended the list.
    */
   work(end?: string | null): { readonly piece: Piece | null; readonly steps: number } {
     const stepsRead = readMeter(this.#store);

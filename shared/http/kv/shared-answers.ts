@@ -14,14 +14,14 @@ import { readMeter } from "./value-reads.ts";
 
 const encoder = new TextEncoder();
 
-/** The result of a read at one moment, shared by all readers that ask the same. */
+/** The result of a read at one point in time, shared by all clients that make the same read. */
 interface Answer {
-  /** null: there is nothing to show. A list of one piece becomes its bytes. */
+  /** null if no key was found. A list that fits into one piece is replaced by its bytes. */
   body: SharedList | Uint8Array | null;
   /** Set if one key was read and found. */
   readonly modifyIndex: number | undefined;
   readonly hasLocks: boolean;
-  /** The store's last change when the answer was last known to be current, and the indexes then. */
+  /** The store's `lastChange` when this answer was last known to be current. `moment` has the indexes of that time. */
   lastChange: number;
   moment: ReadMoment;
 }
@@ -41,7 +41,7 @@ class Question implements Evictable {
   }
 }
 
-/** What a client has after its first turn: a whole body, or a list that it has joined and perhaps the first piece. */
+/** The result of a client's first pacer turn: a complete body, or a reader of a shared list with its first piece, if ready. */
 type TakenAnswer = { readonly answer: Answer; readonly moment: ReadMoment } & (
   | { readonly reader: null; readonly body: Uint8Array | null }
   | { readonly reader: ListReader; readonly piece: Piece | null }
@@ -56,14 +56,14 @@ export class SharedAnswers {
   readonly #context: HttpContext;
   readonly #questions = new Map<string, Question>();
   readonly #kept = new KeptBodies();
-  /** The last read with a whole body. It is kept for clients that arrive one after the other. */
+  /** The latest read with a complete body. It stays cached, so that consecutive clients can share it too. */
   #newest: Question | null = null;
 
   constructor(context: HttpContext) {
     this.#context = context;
   }
 
-  /** To be called when the store may be read for `asked`. The reply shows the store as of now or later. */
+  /** Builds the response to `asked` from the store's current or a later state. Call it only after `untilReadable`. */
   async reply(asked: ReadRequest, hasWaited: boolean): Promise<Response> {
     const context = this.#context;
     const { store, pacer } = context;
@@ -90,7 +90,7 @@ export class SharedAnswers {
     }
   }
 
-  /** Ends the pacer's turn, also when the store throws. */
+  /** Reuses the cached answer or computes a new one. Ends the pacer's turn, even if the store throws. */
   #take(question: Question, asked: ReadRequest, needed: number): TakenAnswer {
     const stepsRead = readMeter(this.#context.store);
     let steps = 0;
@@ -134,7 +134,7 @@ export class SharedAnswers {
     return true;
   }
 
-  /** This runs synchronously, so the body and the indexes are of the same moment. */
+  /** Reads a new answer from the store. Runs synchronously, so that the body and the indexes are consistent. */
   #find(question: Question, asked: ReadRequest): Answer {
     const context = this.#context;
     const { store } = context;
@@ -168,7 +168,7 @@ export class SharedAnswers {
     return answer;
   }
 
-  /** The question stays while its list is read, so that further clients can join. */
+  /** Streams a list to one client. Keeps the `Question` registered meanwhile, so that other clients can share the list. */
   #stream(question: Question, reader: ListReader, hasWaited: boolean): ReadableStream<Uint8Array> {
     let isOver = false;
     question.users++;

@@ -27,7 +27,7 @@ class ListPosition implements Evictable {
   readers = 0;
   piece: Piece | null = null;
   maker: PieceMaker | null = null;
-  /** undefined: the piece has never been made. null: it ends the list. */
+  /** The next position; undefined until this piece has been encoded; null if this piece ends the list. */
   next: ListPosition | null | undefined;
 
   constructor(after: string | null) {
@@ -45,12 +45,12 @@ class ListPosition implements Evictable {
 }
 
 /**
- * The JSON of a list at one moment, in pieces that are made once for all its readers. A reader that needs a missing piece
- * makes it, so no reader waits for a slower one. A reader that falls behind the kept pieces makes them again from the same
- * moment, together with the readers near it.
+ * A snapshot of a list as JSON, in pieces that are encoded once for all readers. The first reader that needs a piece encodes
+ * it, so no reader waits for a slower one. A reader that falls behind the cached pieces encodes them again from the same
+ * snapshot, and shares them with nearby readers.
  */
 export class SharedList {
-  /** false: a new reader needs a new list. Otherwise a succession of readers could hold back the store's cleanup without end. */
+  /** Whether new readers may still join. Joining must end, or a steady flow of readers could block the store's cleanup forever. */
   isJoinable = true;
   readonly #list: KeyList;
   readonly #kept: KeptBodies;
@@ -154,7 +154,7 @@ export class ListReader {
     this.#place = list.join();
   }
 
-  /** The piece at this reader's place, in as many turns as that takes. null: the reader has left meanwhile. */
+  /** Resolves with this reader's next piece, which may take several pacer turns, or with null if the reader has left meanwhile. */
   async piece(pacer: Pacer): Promise<Piece | null> {
     for (;;) {
       await pacer.turn();
@@ -202,7 +202,7 @@ export class ListReader {
       this.leave();
       onEnd();
     };
-    // No piece is made before the connection takes it.
+    // Produce a piece only when the connection is ready for it.
     const stream = new ReadableStream<Uint8Array>({ pull, cancel }, { highWaterMark: 0 });
     return Object.assign(stream, { hasWaited, nextPiece: () => this.#place ?? this });
   }

@@ -11,7 +11,7 @@ interface LongPoll {
   readonly key: string;
   /** The digest of the answer that the client has. */
   readonly known: string;
-  /** Reads the node's own state. null: only a new request can read it. */
+  /** Runs the read on this node's local state. Returns null if the client has to send a new request instead. */
   readonly read: () => WatchMessage | null;
 }
 
@@ -46,7 +46,8 @@ export class LongPolls {
       return () => {
         this.#waiting.delete(poll);
         this.#due.delete(poll);
-        // A Durable Object makes routes for each host name, and a listener would keep all of them in memory.
+        // Remove the idle listener: a Durable Object creates routes for each host name, and listeners would keep them all in
+        // memory.
         if (this.#waiting.size === 0) listeners.delete(this.#recordChange);
       };
     };
@@ -65,7 +66,10 @@ export class LongPolls {
     setTimeout(() => this.#refresh(), 0);
   }
 
-  /** Each read walks the whole state, so many reads of a large state take several turns. */
+  /**
+   * Runs the reads of waiting polls again. Each read walks the whole state, so many reads of a large state are spread over
+   * several turns.
+   */
   #refresh(): void {
     this.#isRefreshDue = false;
     const messages = new Map<string, WatchMessage | null>();

@@ -18,7 +18,10 @@ export interface WatchMessage {
   readonly digest: string;
 }
 
-/** Runs a read. Throws if the node cannot open its state, because another node may. */
+/**
+ * Runs a read and returns its result or refusal. Throws if this node cannot open its state, because a retry on another node
+ * may succeed.
+ */
 export function answerOfRead(read: () => unknown): MethodAnswer {
   try {
     return { result: read() };
@@ -49,7 +52,10 @@ export function answerOfReadRefusal(error: RaftLiteError): MethodAnswer {
   }
 }
 
-/** For a refusal that came through the log. Throws it unless it is the handler's, as for a call that has expired. */
+/**
+ * Converts a committed command's refusal to an answer if it comes from the handler. Throws any other refusal, such as an
+ * expired call id.
+ */
 export function answerOfRefusal(
   { code, message, status, details }: MethodRefusal,
   time?: number,
@@ -63,20 +69,23 @@ export function typedText(answer: MethodAnswer): string {
   return [...new StateWriter(true, [], MAX_RESULT_DEPTH + 2).write(answer)].join("");
 }
 
-/** The digest is two unrelated 32-bit hashes, because the platform's own digests are asynchronous. */
+/** Adds a digest to an answer. It uses two independent 32-bit hashes, because the platform's digest API is asynchronous. */
 export function watchMessage(json: string): WatchMessage {
   const text = printable(json);
   return { text, digest: `${text.length} ${hashText(text)} ${crc32c(new TextEncoder().encode(text))}` };
 }
 
-/** null: the answer is still the one that the client has. */
+/** Builds the response to a long poll. A null `message` means that the answer is unchanged, and results in status 204. */
 export function watchReply(host: HttpHost, message: WatchMessage | null): Response {
   if (message === null) return host.respond(null, { status: 204, headers: {} });
   const headers = { "content-type": TYPED_VALUE_TYPE, [DIGEST_HEADER]: message.digest };
   return host.respond(message.text, { status: 200, headers });
 }
 
-/** For a caller that sends plain JSON, a refusal is thrown, and so becomes problem details. `time`: the log's time. */
+/**
+ * Builds the response to a method call. If the caller sent plain JSON, a refusal is thrown, and so becomes problem details.
+ * `time` is the log's time.
+ */
 export function methodReply(
   host: HttpHost,
   { isTyped }: MethodCall,

@@ -22,7 +22,7 @@ export interface MethodCall {
   readonly known: string | undefined;
 }
 
-/** undefined: the path is that of another route. Throws `bad-path`. */
+/** Returns the method name in `path`, or undefined if the path belongs to another route. Throws `bad-path`. */
 export function methodIn(path: string): string | undefined {
   const segment = METHOD_PATH.exec(path)?.[1];
   const method = segment && percentDecoded(segment);
@@ -30,7 +30,10 @@ export function methodIn(path: string): string | undefined {
   return method;
 }
 
-/** Throws `unknown-method`. The message lists no names, because the caller may be allowed only some. */
+/**
+ * Throws `unknown-method` if there is no such method. The message does not list the methods, because the caller may be
+ * allowed only some.
+ */
 export function checkMethod({ commands, reads }: RemoteMethods, method: string, isWatched: boolean): void {
   if (Object.hasOwn(reads, method) || (!isWatched && Object.hasOwn(commands, method))) return;
   const name = JSON.stringify(method.slice(0, 100));
@@ -40,7 +43,10 @@ export function checkMethod({ commands, reads }: RemoteMethods, method: string, 
   throw httpError(404, "unknown-method", message);
 }
 
-/** A repeated id gets the first result. Each method has its own ids, so that an open method returns no result of a closed one. */
+/**
+ * Scopes a call id to its method. A repeated id returns the first result, so without the scope a public method could return
+ * the result of a restricted one.
+ */
 export function callIdFor(method: string, call: CallId | undefined): CallId | undefined {
   return call && { id: `${call.id}-${hashText(method).toString(36)}`, until: call.until };
 }
@@ -62,6 +68,7 @@ export function parseMethodCall(
 
 function parseJsonArgument(method: string, body: string): unknown {
   if (body.trim() === "") return undefined;
-  // `parseValue` explains a mistake. It does not come first, because it gives the field `Flags` a meaning.
+  // `parseValue` is only the fallback, for its error messages. It cannot come first, because it treats a field named `Flags`
+  // specially.
   return copyArgument(method, parseJson(body) ?? parseValue(body, '{"seat":"1A"} or "1A"')).value;
 }

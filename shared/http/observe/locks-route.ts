@@ -7,7 +7,7 @@ import { freshReply, jsonText } from "../reply.ts";
 import { lockWaiters } from "./lock-waiters.ts";
 import type { SeenWaiter } from "./observe-reply.ts";
 
-/** The waiters are collected in one turn of the event loop. */
+/** The most waiters listed. The number is limited because they are collected in one turn of the event loop. */
 const MAX_WAITERS = 1_000;
 
 /** A key that a session holds, or that its lock-delay still blocks. */
@@ -20,7 +20,7 @@ export interface ListedLock {
   readonly isDelayed: boolean;
   /** 0: the session does not expire. */
   readonly ttlMs: number;
-  /** Until the session expires unless it is renewed, or until the lock-delay ends. Only the leader knows it. */
+  /** The time until the session expires unless renewed, or until the lock-delay ends. Only the leader knows this time. */
   readonly expiresInMs: number | null;
 }
 
@@ -28,11 +28,11 @@ export interface LocksReply {
   /** The leader's URL, if that is another node. */
   readonly leaderAddress: string | null;
   readonly locks: readonly ListedLock[];
-  /** Release 0.4 omits them. */
+  /** The sessions that wait for locks. Absent in responses of release 0.4. */
   readonly waiters?: readonly SeenWaiter[];
 }
 
-/** GET /v1/locks: all locks that the caller may read. A long list is streamed, and is not of one moment. */
+/** GET /v1/locks: all locks that the caller may read. A long list is streamed, and is not a consistent snapshot. */
 export function locksRoute(context: HttpContext): RouteHandler {
   const { node, store, host, pacer } = context;
   return async (request) => {
@@ -48,7 +48,10 @@ export function locksRoute(context: HttpContext): RouteHandler {
   };
 }
 
-/** The client holds a second key for each lock. It is listed in place of the lock if the first key was deleted. */
+/**
+ * Yields each lock as JSON. If a lock's key was deleted, the lock is still listed through the guard key that the client also
+ * holds.
+ */
 function* lockTexts({ node, store }: HttpContext, access: Access): Generator<string | null, void> {
   const listed = new Set<string>();
   for (const taken of store.takenKeys?.() ?? []) {

@@ -10,20 +10,20 @@ export interface HostFacts {
   readonly chaos?: readonly ChaosAction[];
   /** The path under which the Worker in front serves all nodes, each under its id. */
   readonly workerPath?: string;
-  /** For the pages of releases before 0.4. Later ones read `raft.version`. */
+  /** The release, for web pages older than 0.4. Newer pages read `raft.version`. */
   readonly release?: string;
 }
 
-/** GET /v1/observe. A node of the first release gives its status alone. */
+/** The response to GET /v1/observe. A node of release 0.1 returns only its status. */
 export interface ObserveReply extends NodeStatus, HostFacts {
   readonly observed?: Observation;
-  /** Changes whenever `log` does. A caller that sends it back gets an empty `log` as long as it is the same. */
+  /** Works like an ETag for `log`. A caller that sends the mark back gets an empty `log` while the log is unchanged. */
   readonly logMark?: string;
   /** Index of the last change of a key. Absent where the state machine is not the key-value store. */
   readonly keysIndex?: number;
-  /** Index of the last entry that created or ended a session. Absent before 0.4, like the routes with pages. */
+  /** Index of the last entry that created or ended a session. Absent before release 0.4, as are the paginated routes. */
   readonly sessionsIndex?: number;
-  /** At the leader, when there are any. */
+  /** The current locks. Present only on the leader, and only if there are any. */
   readonly locks?: SeenLocks;
 }
 
@@ -83,8 +83,8 @@ export type KeySearchItem = KeyPreview | "more";
 export interface KeyPreview {
   readonly key: string;
   /**
-   * null: the value is not UTF-8, or is too long for /v1/observe/keys. The other routes return its beginning, unless
-   * `?whole` is set.
+   * The value as text; null if it is not UTF-8, or is too long for /v1/observe/keys. The other routes return only the start
+   * of a long value, unless `?whole` is set.
    */
   readonly value: string | null;
   readonly bytes: number;

@@ -8,9 +8,9 @@ import { lockWaiters } from "./lock-waiters.ts";
 import type { ListEnd, SeenLock, SeenLocks, SeenSession } from "./observe-reply.ts";
 import { listReply, PAGE_ITEMS } from "./page-list.ts";
 
-/** Locks and sessions for the page, as this node has applied them. Only the leader knows their times. */
+/** Locks and sessions for the web page, from this node's applied state. Only the leader knows their expiry times. */
 
-/** There may be tens of thousands of locks. */
+/** Limits for GET /v1/observe, because there may be tens of thousands of locks. */
 const MAX_LOCKS_OBSERVED = 40;
 const MAX_LOCKS_SCANNED = 200;
 const HOLDER_LENGTH = 80;

@@ -61,7 +61,7 @@ function put(
   space.commit(revision);
 }
 
-/** Refuses a body with space around the command, because the ranges of the command count bytes of the trimmed text. */
+/** Parses a command from the log. Rejects surrounding whitespace, because the command's byte ranges refer to the trimmed text. */
 function parseBody(body: Uint8Array): Command {
   let text: string;
   try {

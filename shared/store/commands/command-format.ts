@@ -7,10 +7,11 @@ export interface TouchedKey {
 export const ALL_KEYS: readonly TouchedKey[] = [{ key: "", isPrefix: true }];
 
 /**
- * What the bytes of one schema's commands say without being applied. `formatOf` (formats.ts) lists all formats, and
- * `applyCommand` (apply/apply-command.ts) applies their commands. See docs/internals/add-a-command.md.
+ * Inspects the commands of one schema without applying them. `formatOf` (formats.ts) lists all formats, and `applyCommand`
+ * (apply/apply-command.ts) applies their commands. See docs/internals/add-a-command.md.
  *
- * The bytes may be malformed. `describe`, `onlyDeletes` and `touchedKeys` then throw a RaftLiteError with a status below 500.
+ * The bytes may be malformed. `describe`, `onlyDeletes` and `touchedKeys` then throw a RaftLiteError with a status below
+ * 500.
  */
 export interface CommandFormat {
   /**

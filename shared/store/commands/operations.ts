@@ -25,7 +25,7 @@ export interface PutOperation {
   readonly flags: number;
   /** Replaces `flags`: the decimal digits of a number up to 2^64-1. */
   readonly exactFlags?: string | undefined;
-  /** Put only if the key's ModifyIndex is this; 0: only if the key is absent. null: no condition. */
+  /** The ModifyIndex that the key must have; 0 if the key must be absent; null for an unconditional put. */
   readonly cas: number | null;
 }
 
@@ -34,7 +34,7 @@ export interface DeleteOperation {
   /** With `recurse`: a prefix, which may be empty. */
   readonly key: string;
   readonly recurse: boolean;
-  /** Delete only if the key's ModifyIndex is this; 0 never deletes. As in Consul, to delete an absent key is a success. */
+  /** The ModifyIndex that the key must have to be deleted; 0 never deletes. As in Consul, deleting an absent key succeeds. */
   readonly cas: number | null;
 }
 
@@ -107,7 +107,7 @@ function kindOf(operation: Operation | TextPut): OperationKind {
     case "delete":
       return operation.recurse ? DELETE_PREFIX : DELETE;
     default:
-      // Only a caller without types gets here.
+      // Reachable only from untyped JavaScript.
       operation satisfies never;
       return DELETE;
   }

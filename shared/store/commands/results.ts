@@ -7,8 +7,8 @@ export type CommandResult = "OK" | 0 | 1 | boolean | ShownValue | null;
 export interface OperationResult {
   readonly ok: boolean;
   /**
-   * If the operation was done: the index of its change, or 0 if there was nothing to delete. If not: the index of its key, or 0
-   * if the key is absent.
+   * On success, the index of the change, or 0 if there was nothing to delete. On failure, the key's current index, or 0 if
+   * the key is absent.
    */
   readonly ModifyIndex: number;
   /** Why the operation was not done: its `cas` did not match, or that of another operation in an atomic batch. */

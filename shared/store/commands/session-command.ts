@@ -7,15 +7,15 @@ export interface SessionTerms {
   readonly id: string;
   readonly name: string;
   readonly node: string;
-  /** The name of the token that made it; empty for one with all rights. */
+  /** The name of the token that created the session; empty if that token has all rights. */
   readonly owner: string;
   /** As the client wrote it, e.g. `15s`. */
   readonly ttl: string;
-  /** 0: it lasts until it is destroyed. */
+  /** 0 if the session lasts until it is destroyed. */
   readonly ttlMs: number;
-  /** For how long its keys cannot be acquired after it has ended. */
+  /** How long the session's keys cannot be acquired after the session has ended. */
   readonly lockDelayMs: number;
-  /** What happens to its keys when it ends. */
+  /** What happens to the session's keys when the session ends. */
   readonly behavior: "release" | "delete";
 }
 
@@ -25,7 +25,7 @@ export type SessionCommand =
   | { readonly type: "destroy"; readonly id: string }
   | { readonly type: "expire"; readonly timers: readonly string[] };
 
-/** Sessions are kept in memory, so their texts are short. */
+/** The maximum length of a session's text fields. It is small because sessions are kept in memory. */
 export const MAX_SESSION_TEXT = 256;
 
 /** A type or a behavior is stored as its position in these lists. */
@@ -50,7 +50,7 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
   return writer.finish();
 }
 
-/** Throws `bad-operation` 400 for bytes that are no such command. */
+/** Decodes a session command. Throws `bad-operation` 400 if the bytes are malformed. */
 export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
   const reader = new ByteReader(bytes);
   const command = readCommand(reader);

@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import { checkKeySize } from "../keys/keys.ts";
 import { quote } from "../keys/quote.ts";
 
-/** The place of a part in the UTF-8 of its command. */
+/** A byte range within a command's UTF-8 encoding. */
 export interface ByteRange {
   readonly offset: number;
   readonly length: number;
@@ -59,9 +59,9 @@ export function parseCommand(input: string): Command {
 }
 
 /**
- * Parses a client's command, and returns it with the bytes for the log. It must be one line, which the log does not demand:
- * otherwise two commands that were pasted into one body would become one value. A client can set a value with line breaks by
- * /v1/kv. Throws like `parseCommand`.
+ * Parses a client's command, and returns it with the bytes for the log. Unlike `parseCommand`, it requires a single line, so
+ * that two commands pasted into one body do not become one value. Values with line breaks can be set through /v1/kv. Throws
+ * like `parseCommand`.
  */
 export function acceptCommand(input: string): { readonly command: Command; readonly bytes: Uint8Array } {
   const command = parseCommand(input);
@@ -174,7 +174,7 @@ function isControl(unit: number): boolean {
   return unit < 0x20 || (unit >= 0x7f && unit <= 0x9f);
 }
 
-/** Verbs must be ASCII, because some other letters have an ASCII upper case: that of the long s is S. */
+/** Verbs must be ASCII, because some non-ASCII letters upper-case to ASCII: the long s becomes S. */
 function isAscii(text: string): boolean {
   for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 0x7f) return false;
   return true;

@@ -3,7 +3,10 @@ import type { LogEntry } from "../../storage/entry.ts";
 import { ALL_KEYS } from "./command-format.ts";
 import { formatOf } from "./formats.ts";
 
-/** The keys that some commands may change, found without applying them. An index is that of the last such command; 0: none. */
+/**
+ * The keys that a list of commands may change, found without applying them. The methods return the index of the last command
+ * that may change a key or prefix, or 0 if there is none.
+ */
 export class TouchedKeys {
   readonly #keys = new Map<string, number>();
   /** The prefixes of recursive deletions. */

@@ -26,7 +26,7 @@ export class DeletionSweep {
   readonly #maxWaiting: number;
   /** The position of the current deletion in the oldest batch. */
   #at = 0;
-  /** The first key under its prefix that is not swept yet. null: its sweep has not begun. */
+  /** The first unswept key under the current deletion's prefix, or null if its sweep has not begun. */
   #from: Uint8Array | null = null;
 
   /** `maxWaiting`: see `KeySpaceLimits.deletionsWaiting`. */

@@ -7,10 +7,13 @@ const ROW_BYTES = 32;
  */
 export class FreedBytes {
   bytes = 0;
-  /** The part of `bytes` since the last release began. The compaction that follows that release does not free it. */
+  /**
+   * The part of `bytes` freed since `KeySpace.release` last began. The compaction that follows `release` does not reclaim
+   * this part.
+   */
   late = 0;
 
-  /** The lengths of a key's value before and after a change. null: the key is absent. */
+  /** Accounts for one change. `before` and `after` are the value's lengths, or null if the key is absent. */
   note(keyLength: number, before: number | null, after: number | null): void {
     const freed = before === null ? 0 : keyLength + before + ROW_BYTES;
     const taken = after === null ? 0 : keyLength + after + ROW_BYTES;

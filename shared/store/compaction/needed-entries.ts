@@ -124,8 +124,9 @@ class EntrySums {
 }
 
 /**
- * A set of indexes in two bytes for each. It has no false negatives, and up to one false positive in sixteen, so some
- * unneeded entries stay. Another salt gives other false positives, so those entries do not stay for long.
+ * A probabilistic set of indexes, with two bytes per index. It has no false negatives, and up to one false positive in
+ * sixteen, so some unneeded entries survive a compaction. Each salt has different false positives, so those entries do not
+ * survive for long.
  */
 class IndexFilter {
   readonly #bits: Int32Array;

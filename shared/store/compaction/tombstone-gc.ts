@@ -21,7 +21,7 @@ const MIN_SHARE = 1 / 64;
  * with an index of at least `upTo`. The node knows every deletion after that index.
  */
 export class TombstoneGc {
-  /** Tombstones up to this entry may have been removed; 0: none was. It is never above the last written change. */
+  /** Tombstones up to this index may have been removed; 0 if none was. Never above the index of the last written change. */
   upTo: number;
   readonly #tables: KeyTables;
   readonly #log: ChangeLog;
@@ -39,13 +39,14 @@ export class TombstoneGc {
   }
 
   /**
-   * Removes a part of the rows of keys that were deleted up to entry `upTo`, in the caller's transaction, which must save
-   * `this.upTo` as well. Returns whether it has reached the end of the table. `changes`: how many were just written.
+   * Removes some tombstones of deletions up to index `upTo`, in the caller's transaction, which must also save `this.upTo`.
+   * `changes` is the number of changes just written. Returns whether the end of the table was reached.
    */
   removeSome(upTo: number, changes: number): boolean {
     const { deletedRows, blocks } = this.#tables;
     if (this.#from.length === 0 && deletedRows < MIN_SHARE * blocks.rows) return true;
-    // A list shows keys that were deleted after it began, and finds them by their rows. Later lists begin after `upTo`.
+    // Keep tombstones newer than the oldest open list, which needs their rows to find keys deleted since it began. Later
+    // lists begin after `upTo`.
     this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
     for (let left = Math.min(MAX_ROWS, Math.max(MIN_ROWS, ROWS_PER_CHANGE * changes)); left > 0; ) {
       const { rows, removed, end } = this.#tables.removeDeleted(this.#from, this.upTo);

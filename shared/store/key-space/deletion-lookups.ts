@@ -4,7 +4,7 @@ import type { RowState } from "../tables/key-row.ts";
 /** A key from memory or from the table. */
 export type FoundKey = KeyRecord | RowState;
 
-/** The number of look-ups in a step, which take about a millisecond. Three nodes may share one thread. */
+/** The lookups per step. A step takes about a millisecond, which is kept short because three nodes may share one thread. */
 const LOOKUPS_PER_STEP = 50;
 
 /**
@@ -18,7 +18,7 @@ export class DeletionLookups {
   readonly #found = new Map<string, FoundKey | null>();
   #next = 0;
 
-  /** `revision`: that of the entry. */
+  /** `revision` is the index of the entry that deletes the prefixes. */
   constructor(
     revision: number,
     prefixes: readonly string[],

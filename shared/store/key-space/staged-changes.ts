@@ -17,7 +17,7 @@ import type { FoundKey } from "./deletion-lookups.ts";
 import { DeletionLookups } from "./deletion-lookups.ts";
 
 const NO_VALUE = new Uint8Array(0);
-/** The work for a record in memory, as a share of the work for a row of a table. */
+/** The cost of reading a record from memory, as a fraction of the cost of reading a table row. */
 const ROWS_PER_HELD_RECORD = 1 / 16;
 
 export interface StagedChangesParts {
@@ -29,16 +29,16 @@ export interface StagedChangesParts {
   readonly freed: FreedBytes;
 }
 
-/** The changes of the entry that is being applied. They are made in the records, and can be undone. */
+/** The changes of the entry that is being applied. They modify the records in place, and can be rolled back. */
 export class StagedChanges {
   readonly #parts: StagedChangesParts;
   /** The changed records, each once. */
   #staged: KeyRecord[] = [];
-  /** Their fields from before the entry. null: the entry is never undone. */
+  /** The changed records' fields from before the entry, or null if the entry cannot be rolled back. */
   #saved: SavedRecord[] | null = null;
   /** The freed bytes without the entry's changes. Valid while `#saved` is set. */
   readonly #savedFreed = new FreedBytes();
-  /** The prefixes that the entry has deleted. All keys that are left under them were put by the entry after that. */
+  /** The prefixes that this entry has deleted. Any key still under them was put later in the same entry. */
   #emptied = new PrefixMap<string>();
   #puts = 0;
   /** The blocks of the key table that were verified for this entry. */
@@ -67,14 +67,14 @@ export class StagedChanges {
     else {
       scans.keep(record, deletedAt);
       this.#parts.freed.note(record.keyLength, record.valueLength, null);
-      // An earlier entry has deleted the key, and a rollback keeps that.
+      // An earlier entry deleted the key, so its bytes stay freed after a rollback.
       this.#savedFreed.note(record.keyLength, record.valueLength, null);
       record.markDeleted(deletedAt);
     }
     return record;
   }
 
-  /** Puts the value that is the `length` bytes from `offset` in `body`, the body of entry `revision`. */
+  /** Stages a put. The value is `length` bytes at `offset` in `body`, the body of the entry at `revision`. */
   put(
     revision: number,
     record: KeyRecord,
@@ -106,7 +106,7 @@ export class StagedChanges {
     record.extra = extra;
   }
 
-  /** The state of a key, with the changes so far; null: it is absent. Changes nothing. */
+  /** Returns a copy of a key's state, including staged changes, or null if the key is absent. */
   present(key: string): KeyState | null {
     this.#parts.tables.values.countRows(1);
     const record = this.#parts.cache.find(key);
@@ -151,7 +151,7 @@ export class StagedChanges {
     this.#emptied.set(prefix, prefix);
     const known = this.lookupsFor(revision)?.get(prefix);
     if (known === null) return this.#deletePuts(revision, prefix);
-    // The entry itself may have changed the key since.
+    // Check the key again, because this entry may have changed it since the lookup.
     const first = known && cache.recordOf(known);
     if (first !== undefined && this.#isPresent(first)) {
       deletions.stage(prefix, revision);
@@ -191,8 +191,8 @@ export class StagedChanges {
   }
 
   /**
-   * Any `atMost` present keys that begin with `prefix`, or a few more. `row`: the first one with a value in the table of
-   * keys. One entry may delete thousands of prefixes, most of them with few keys or none. This finds those fast.
+   * Returns up to about `atMost` present keys under `prefix`, not necessarily the first ones. `row` is the key table's first
+   * live row under the prefix. Optimised for prefixes with few or no keys, because one entry may delete thousands of those.
    */
   #findUnder(prefix: string, atMost: number, row = this.#firstRows([prefix])[0] ?? null): FoundKey[] {
     const { tables, cache } = this.#parts;
@@ -200,7 +200,7 @@ export class StagedChanges {
       const record = cache.recordOf(row);
       if (this.#isPresent(record)) return [record];
     }
-    // There may be tens of thousands, which take long to sort.
+    // Sorting is deferred, because there may be tens of thousands of dirty keys.
     const newest = cache.dirtyInAnyOrder(prefix);
     const present = newest.filter((one) => this.#isPresent(one));
     if (row === null || present.length >= atMost) return present.slice(0, atMost).sort(compareKeys);
@@ -214,14 +214,14 @@ export class StagedChanges {
     return found;
   }
 
-  /** Returns the changed records, and ends the entry. */
+  /** Returns the changed records, and resets this object for the next entry. */
   take(): KeyRecord[] {
     const changed = this.#staged;
     this.#reset();
     return changed;
   }
 
-  /** Undoes all changes since `keepForRollback`, and ends the entry. */
+  /** Undoes all changes since `keepForRollback`, and resets this object for the next entry. */
   rollBack(): void {
     this.#parts.cache.rollBack(this.#saved ?? []);
     this.#parts.deletions.rollback();
@@ -239,7 +239,7 @@ export class StagedChanges {
     this.#left = null;
   }
 
-  /** Notes the change of a record. If an entry changes a key twice, that is one change from the state before the entry. */
+  /** Marks a record as changed. Several changes of a key within one entry count as one change. */
   #stage(revision: number, record: KeyRecord): void {
     if (record.revision === revision) return;
     const { scans, cache } = this.#parts;

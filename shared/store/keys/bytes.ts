@@ -7,7 +7,10 @@ const FIRST_CAPACITY = 4096;
 /** A larger buffer is dropped after use, so that one large batch does not hold the memory permanently. */
 const MAX_KEPT_BYTES = 256 * 1024;
 
-/** Short byte strings share buffers. A buffer for each would cost more to make and to collect than its bytes. */
+/**
+ * Short byte strings share buffers of this size, because allocating and collecting a buffer for each would dominate their
+ * cost.
+ */
 const SHARED_BYTES = 16 * 1024;
 const MAX_SHARED_BYTES = 1024;
 let shared = new Uint8Array(SHARED_BYTES);
@@ -108,7 +111,7 @@ export class ByteWriter {
     if (this.#bytes.length > MAX_KEPT_BYTES) this.#bytes = new Uint8Array(FIRST_CAPACITY);
   }
 
-  /** Replaces the length at `start` by a larger one. If that takes more bytes, moves the text behind it. */
+  /** Replaces the length prefix at `start` with a larger length. Moves the following text if the prefix needs more bytes. */
   #lengthen(start: number, length: number): void {
     const from = this.#length;
     this.#length = start;
@@ -173,7 +176,7 @@ export class ByteReader {
   }
 }
 
-/** The key in the `length` bytes from `offset`. Throws like a ByteReader. */
+/** Decodes the key in `length` bytes at `offset`. Throws like a ByteReader. */
 export function decodeKey(bytes: Uint8Array, offset = 0, length = bytes.length - offset): string {
   const units = UNITS[length];
   if (units !== undefined) {
@@ -183,7 +186,7 @@ export function decodeKey(bytes: Uint8Array, offset = 0, length = bytes.length -
       units[at] = unit;
       all |= unit;
     }
-    // One call makes the whole text. If it were concatenated, the engine would copy it before it can hash or compare it.
+    // Build the string in one call. The engine would have to flatten a concatenated string before hashing or comparing it.
     if (all < 0x80) return String.fromCharCode(...units);
   }
   try {
@@ -193,9 +196,9 @@ export function decodeKey(bytes: Uint8Array, offset = 0, length = bytes.length -
   }
 }
 
-/** The longest key that is encoded and decoded by a loop. Most keys are short ASCII, for which that takes half the time. */
+/** Keys up to this length are encoded and decoded with a plain loop, which is twice as fast for the usual short ASCII keys. */
 const MAX_LENGTH_BY_HAND = 48;
-/** An array for the code units of a text of each length. */
+/** Reusable arrays of code units, one for each text length. */
 const UNITS: number[][] = Array.from({ length: MAX_LENGTH_BY_HAND + 1 }, (_, length) =>
   Array.from({ length }, () => 0),
 );

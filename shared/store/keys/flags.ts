@@ -1,4 +1,7 @@
-/** A client's own number beside a value, from 0 to 2^64-1. Above 2^53-1 it is `exactFlags`, in decimal digits, and `flags` is 0. */
+/**
+ * A client-defined number stored with a value, from 0 to 2^64-1. Above 2^53-1, `exactFlags` holds its decimal digits and
+ * `flags` is 0.
+ */
 export interface Flags {
   readonly flags: number;
   readonly exactFlags?: string | undefined;

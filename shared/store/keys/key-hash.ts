@@ -1,9 +1,9 @@
 import { MAX_KEY_BYTES } from "./keys.ts";
 
 /**
- * Hashes of keys. Each object draws its own random weights, so a client cannot choose keys that collide more often than
- * others (Dietzfelbinger, "Universal Hashing and k-Wise Independent Random Variables via Integer Arithmetic without Primes",
- * 1996). The weights must stay secret, so nothing that a client can see may depend on a hash.
+ * A hash function for keys. Each instance has its own random weights, so a client cannot choose keys that collide more often
+ * than others (Dietzfelbinger, "Universal Hashing and k-Wise Independent Random Variables via Integer Arithmetic without
+ * Primes", 1996). The weights must stay secret, so nothing that a client can see may depend on a hash.
  */
 export class KeyHash {
   readonly #weights: Int32Array;
@@ -19,7 +19,8 @@ export class KeyHash {
     let sum = weights[MAX_KEY_BYTES]!;
     // `byte + 1`, so that zeros at the end of a key make a difference.
     for (let at = 0; at < length; at++) sum = (sum + Math.imul(bytes[offset + at]! + 1, weights[at]!)) | 0;
-    // Without this step numbered keys would have hashes at even distances, and long runs of them could overlap.
+    // Mix the bits. Otherwise sequentially numbered keys would have evenly spaced hashes, and long runs of them could
+    // overlap.
     return Math.imul(sum ^ (sum >>> 16), 0x9e3779b1);
   }
 }

@@ -1,12 +1,12 @@
 import { compareBytes } from "./keys.ts";
 
-/** The part of a key's state that its next change needs. Revisions are Raft indexes; 0 means none. */
+/** The fields of a key's state that are needed to apply its next change. Revisions are Raft indexes; 0 means none. */
 export interface KeyHead {
-  /** The entry that made this state. For a deleted key: the one that deleted it. */
+  /** The index of the entry that last changed or deleted the key. */
   readonly revision: number;
-  /** The entry that put the key when it was last absent; 0 for a deleted key. */
+  /** The index of the entry that created the key; 0 for a deleted key. */
   readonly createRevision: number;
-  /** The number of puts since then, that one included; 0 for a deleted key. */
+  /** The number of puts since the key was created, including the first; 0 for a deleted key. */
   readonly version: number;
 }
 
@@ -18,7 +18,7 @@ export interface KeyState extends KeyHead {
   /** The place of the value in the body of its entry (`valueEntry`). */
   readonly valueOffset: number;
   readonly valueLength: number;
-  /** The client's own number. */
+  /** The client-defined number that is stored with the value. */
   readonly flags: number;
   /** See key-extra.ts. */
   readonly extra: string | null;
@@ -41,8 +41,8 @@ export function isAbsent(state: Pick<KeyHead, "version">): boolean {
 }
 
 /**
- * Merges the present keys of the tables with newer states, of which some may be deletions. Returns the present keys. All
- * are in the order of keys.
+ * Merges the table's present keys with newer states, which may be deletions, and returns the keys that are present
+ * afterwards. Inputs and result are sorted by key.
  */
 export function overlay<State extends KeyState>(
   present: readonly State[],

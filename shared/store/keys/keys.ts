@@ -22,7 +22,7 @@ export function encodeKey(key: string, mayBeEmpty = false): Uint8Array<ArrayBuff
   return encoder.encode(key);
 }
 
-/** Throws like `encodeKey`. */
+/** Validates a key or prefix. Throws like `encodeKey`. */
 export function checkKey(key: string, mayBeEmpty: boolean): void {
   if (key === "" && !mayBeEmpty) throw emptyKey();
   if (!key.isWellFormed()) {
@@ -56,7 +56,7 @@ export function keyAfter(key: Uint8Array): Uint8Array<ArrayBuffer> {
   return longer;
 }
 
-/** The first byte string after all that begin with `prefix`. It has one more in the last byte, which is never FF in UTF-8. */
+/** Returns the exclusive upper bound of the keys under `prefix`, by incrementing its last byte, which is never FF in UTF-8. */
 export function endOfPrefix(prefix: Uint8Array): Uint8Array<ArrayBuffer> {
   if (prefix.length === 0) return AFTER_ALL_KEYS;
   const end = Uint8Array.from(prefix);

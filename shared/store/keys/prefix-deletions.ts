@@ -26,7 +26,7 @@ export class PrefixDeletions {
     else this.#revisions.delete(prefix);
   }
 
-  /** The entry up to `upTo` that deleted the key with this state; 0: there is none. */
+  /** Returns the index of the first range tombstone up to `upTo` that deletes this state, or 0 if there is none. */
   of(state: Pick<KeyState, "key" | "revision" | "version">, upTo: number = Number.MAX_SAFE_INTEGER): number {
     if (this.isEmpty || isAbsent(state)) return 0;
     let first = Number.POSITIVE_INFINITY;

@@ -1,4 +1,4 @@
-/** Values by prefix. Finding the prefixes of a text takes one look-up for each length that the prefixes have. */
+/** A map keyed by prefix. Finding all prefixes of a text takes one lookup for each distinct prefix length in the map. */
 export class PrefixMap<Value> {
   readonly #values = new Map<string, Value>();
   /** The number of prefixes of each length, in code units. */
@@ -29,7 +29,7 @@ export class PrefixMap<Value> {
   /** Calls `visit` with the value of every prefix of `text`. */
   visit(text: string, visit: (value: Value) => void): void {
     for (const length of this.#lengths.keys()) {
-      // The slice may end with half a surrogate pair. No prefix in the map does, so it finds nothing.
+      // A slice that splits a surrogate pair is harmless: no prefix in the map ends that way, so the lookup finds nothing.
       const value = length <= text.length ? this.#values.get(text.slice(0, length)) : undefined;
       if (value !== undefined) visit(value);
     }

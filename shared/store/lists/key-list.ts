@@ -5,21 +5,21 @@ import type { ReadAhead } from "./read-ahead.ts";
 import type { Scan } from "./scan.ts";
 
 /**
- * The keys under a prefix at one moment. Each reading begins after a key or name that an earlier one has yielded, or at the
- * start (null). A reading yields null after a step without results, so that its caller can pause. A caller that
- * stops early calls `return`.
+ * A snapshot of the keys under a prefix. Each iteration starts at the beginning (`after` is null), or after a key or name
+ * that an earlier iteration yielded. An iterator yields null after a step without results, so that its caller can pause. A
+ * caller that stops early must call `return`.
  */
 export interface KeyList {
   rows(after: string | null): Generator<StoredKey | null, void>;
   /** The distinct names of the keys (`nameOf`). */
   names(separator: string, after: string | null): Generator<string | null, void>;
-  /** No reading will need a key or name up to this one again. */
+  /** Declares that keys and names up to `key` will not be read again. */
   releaseUpTo(key: string): void;
-  /** Must be called. Until then the store keeps the earlier state of each key that changes. */
+  /** Closes the list. Must be called, because until then the store keeps the old state of each key that changes. */
   close(): void;
 }
 
-/** A page after a seek has this many rows for each name of the page before. */
+/** After a seek, the next page reads this many rows for each name found on the previous page. */
 const ROWS_PER_NAME = 8;
 
 /** The key up to and including the first separator after the prefix; the whole key if there is none. */
@@ -36,7 +36,10 @@ export function rowsOf(
   return readAhead.rows(scan, after === null ? scan.first : keyAfter(encodeKey(after)));
 }
 
-/** Seeks past the other keys of each name, so the cost follows the number of names. */
+/**
+ * Yields the distinct names under the scan's prefix. Seeks past the remaining keys of each name, so the cost is proportional
+ * to the number of names.
+ */
 export function* namesOf(
   scan: Scan,
   separator: string,

@@ -18,7 +18,7 @@ export class OpenScan {
   readonly revision: number;
   /** The first key whose state or value may still be read. */
   from: Uint8Array;
-  /** The earlier states of keys that have changed since and are still to be read. */
+  /** The old states of unread keys that have changed since the list began. */
   readonly before = new Map<string, SavedState>();
   /** The states that were newer than the key table when the list began. */
   newest: readonly KeyState[] = [];
@@ -31,8 +31,8 @@ export class OpenScan {
   }
 
   /**
-   * Takes rows of the key table in their order. Returns the keys that were present when the list began, with their states
-   * from then. `deletions`: deleted prefixes, which the rows may not show yet.
+   * Given sorted rows of the key table, returns the keys that were present when the list began, with their states at that
+   * time. `deletions` holds the range tombstones, which the rows may not reflect yet.
    */
   statesAtStart(states: readonly KeyState[], deletions: PrefixDeletions): KeyState[] {
     const present: KeyState[] = [];
@@ -79,7 +79,7 @@ export class OpenScans {
     }
   }
 
-  /** The last change when the oldest list began; Infinity: none is open. */
+  /** The revision of the oldest open list, or Infinity if no list is open. */
   get oldest(): number {
     let oldest = Number.POSITIVE_INFINITY;
     for (const { revision, isAborted } of this.#open) {
@@ -94,7 +94,7 @@ export class OpenScans {
     for (const scan of this.#open) {
       if (scan.revision >= before || scan.isAborted) continue;
       const { prefix, revision, from } = scan;
-      // The state is newer than the list, so the right one was kept at an earlier change.
+      // Skip a state that is newer than the list: the state that the list needs was saved at an earlier change.
       if (record.revision > revision || !record.key.startsWith(prefix)) continue;
       if (compareBytes(record.keyBytes, from) < 0) continue;
       // The same state is kept again if an entry was rolled back.

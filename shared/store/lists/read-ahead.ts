@@ -7,9 +7,9 @@ import { hasValue } from "../tables/entry-values.ts";
 import type { Scan } from "./scan.ts";
 
 const DEFAULT_READ_AHEAD_BYTES = 48 << 20;
-/** One list takes at most this share of the memory that the others leave. */
+/** One list may use at most this share of the read-ahead memory that is still free. */
 const LIST_SHARE = 2 / 3;
-/** Every list may have a window of this size. */
+/** The window size that every list is guaranteed. */
 const MIN_WINDOW_BYTES = 64 << 10;
 /** A window is costly if it reads this many times its own size. */
 const COSTLY_FACTOR = 4;
@@ -37,7 +37,7 @@ class Window {
     this.#excessBytes += more;
   }
 
-  /** Whether its entries hold more than its keys and values. Later keys of the list may need the rest. */
+  /** Whether the window's entries hold data beyond its own keys and values. Later keys of the list may need that data. */
   get isWasteful(): boolean {
     return this.#excessBytes > 0;
   }
@@ -84,7 +84,7 @@ export class ReadAhead {
             continue;
           }
           const allowed = Math.max(MIN_WINDOW_BYTES, isLarge ? LIST_SHARE * (this.#freeBytes + reserved) : 0);
-          // The first key does not wait for a large window, so that a response can begin.
+          // Return the first key without filling a large window, so that the response can start early.
           if (!isEmpty && ((isFirst && isLarge) || window.bytes + memoryOf(state) > allowed)) break;
           window.add(state);
           at++;

@@ -16,8 +16,8 @@ interface ScanPart<State> {
 }
 
 /**
- * The keys under a prefix that were present at `revision`. The parts are read one by one while the caller iterates. `newest`:
- * the states that are newer than the table's, in the order of keys. `choose` selects from the table's states.
+ * Lazily yields, part by part, the keys under a prefix that were present at `revision`. `newest` holds the states that are
+ * newer than the table, sorted by key. `choose` filters the table's states.
  */
 export function* readParts<State extends KeyState>(
   tables: KeyTables,
@@ -66,7 +66,10 @@ export class Scan {
     tables.values.countRows(Math.floor(own.newest.length / KEYS_PER_ROW));
   }
 
-  /** The next keys from `from` on, which may be none. Reads about `wantedRows`. null: `from` is past the prefix. */
+  /**
+   * Returns the next page of keys from `from` on, which may be empty, or null if `from` is past the prefix. Reads about
+   * `wantedRows` rows.
+   */
   page(from: Uint8Array, wantedRows: number = SPAN_ROWS): ScanPart<KeyState> | null {
     this.check();
     if (compareBytes(from, this.#end) >= 0) return null;
@@ -84,12 +87,15 @@ export class Scan {
     for (let page = this.page(from); page !== null; page = this.page(page.end)) yield page.states;
   }
 
-  /** Must be called before the values of a page are read in a later turn, because an overtaken scan keeps no entries. */
+  /**
+   * Throws `list-overtaken` if the scan was aborted. Call it before reading a page's values in a later turn, because an
+   * aborted scan no longer protects its entries from compaction.
+   */
   check(): void {
     if (this.#own.isAborted) throw overtakenError();
   }
 
-  /** No key before `from` will be read again, so the changes of those keys cost no memory. */
+  /** Declares that keys before `from` will not be read again, so their old states need not be saved when they change. */
   releaseBefore(from: Uint8Array): void {
     this.#own.from = from;
   }

@@ -11,17 +11,17 @@ const TABLE = `
 const EXISTS = "SELECT name FROM sqlite_master WHERE name = 'key_locks'";
 const PUT = "INSERT OR REPLACE INTO key_locks (name, value, checksum) VALUES (?, ?, ?)";
 const DELETE = "DELETE FROM key_locks WHERE name = ?";
-/** The row with the sum of all other checksums, which shows a missing row. It is always there. */
+/** The name of the row that holds the sum of all other rows' checksums, to detect a missing row. This row always exists. */
 const SUM = "sum";
 
 type LockRow = readonly [name: string, value: string, checksum: number];
 
-/** Keeps sessions and their locks as named texts (lock-sessions.ts). Changes are in memory until `flush`. */
+/** Stores sessions and their locks as rows of name and text (lock-sessions.ts). Changes stay in memory until `flush`. */
 export class LockTable {
   readonly #sql: SqlStorage;
   /** The rows of the table, so that `copy` needs no query. */
   readonly #written = new Map<string, LockRow>();
-  /** null: the row is to be removed. */
+  /** The unflushed changes by row name. null marks a row to delete. */
   readonly #changed = new Map<string, string | null>();
   #sum = 0;
 
@@ -33,7 +33,7 @@ export class LockTable {
     this.#put(SUM, "0");
   }
 
-  /** Verifies all rows in steps, and passes them on. Throws `storage-damaged`. */
+  /** Verifies all rows in steps, and passes them to `each`. Throws `storage-damaged`. */
   *opening(each: (name: string, value: string) => void): Generator<void, void> {
     const pages = readTable(this.#sql, LOCKS);
     for (;;) {
@@ -67,7 +67,7 @@ export class LockTable {
     else this.#changed.set(name, value);
   }
 
-  /** In the caller's transaction. */
+  /** Writes the changed rows, in the caller's transaction. */
   flush(): void {
     if (this.#changed.size === 0) return;
     for (const [name, value] of this.#changed) {

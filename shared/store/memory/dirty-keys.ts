@@ -4,8 +4,8 @@ import type { KeyRecord } from "./key-record.ts";
 const SORT_COST = 8;
 
 /**
- * A set of records that finds those under a prefix. Such searches are rare among thousands of changes, but one entry may make
- * thousands of them. So the records are sorted only after linear scans have cost as much as a sort.
+ * A set of records with prefix search. Searches are usually rare compared with changes, but one entry may run thousands of
+ * them. So the records are sorted only once linear scans have cost as much as a sort.
  */
 export class DirtyKeys {
   #sorted: KeyRecord[] = [];
@@ -21,7 +21,7 @@ export class DirtyKeys {
     this.#recent.push(record);
   }
 
-  /** Removes the last `count` additions. The caller has set `isDirty` of their records to false before. */
+  /** Removes the last `count` added records. The caller must have cleared their `isDirty` first. */
   removeLast(count: number): void {
     const sorted = count - this.#recent.length;
     this.#recent.length = Math.max(0, -sorted);

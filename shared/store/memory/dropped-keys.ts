@@ -6,25 +6,26 @@ import { UNKNOWN_ROW } from "../tables/key-row.ts";
 import { sortedUnder } from "./dirty-keys.ts";
 import { KeyRecord } from "./key-record.ts";
 
-/** The lower bits of a mark are those of a segment's id. The others are from the key's hash. */
+/** A mark (see `DroppedKeys`) has the low 12 bits of a segment's id. Its upper bits come from the key's hash. */
 const SEGMENT_IDS = 1 << 12;
 const MAX_PREFIX_LENGTH = 32;
 
 /**
- * The dirty keys that a quiet store has dropped from memory. Their states are in the change log. Four bytes a key stay: a
- * *mark* with the key's hash and its segment. So a look-up reads one segment, and none for other keys.
+ * The dirty keys that a quiet store has evicted from memory. Their states are in the change log. Only a four-byte *mark* per
+ * key stays in memory, with the key's hash and segment. So looking up an evicted key reads one segment, and looking up
+ * another key reads none.
  */
 export class DroppedKeys {
   readonly #log: ChangeLog;
   readonly #hash: KeyHash;
   /** Sorted. A key that was dropped several times has several marks. */
   #marks = new Uint32Array(0);
-  /** For each segment with a dropped key, a prefix of all those keys. */
+  /** For each segment, the common prefix of its dropped keys. */
   readonly #prefixes = new Map<number, string>();
   #lastSegment = 0;
-  /** The segments that were read since the last drop, by their ids. No record in here is changed. */
+  /** A cache of the segments read since the last drop, by id. Its records are never modified. */
   readonly #read = new Map<number, Map<string, KeyRecord>>();
-  /** The newest of their records for each key, sorted. null: it must be rebuilt. */
+  /** The newest cached record of each key, sorted; null if the list must be rebuilt. */
   #sorted: KeyRecord[] | null = null;
 
   constructor(log: ChangeLog, hash: KeyHash) {

@@ -12,11 +12,11 @@ import { KeyIndex } from "./key-index.ts";
 import type { SavedRecord } from "./key-record.ts";
 import { KeyRecord } from "./key-record.ts";
 
-/** When the key table is written. Memory grows with `dirtyKeys`, by a few hundred bytes a key. */
+/** Limits that decide when the key table is written and how much is cached. Each dirty key takes a few hundred bytes of memory. */
 export interface KeySpaceLimits {
   /** The table is written when this many keys are dirty. */
   readonly dirtyKeys: number;
-  /** The table is written after this many changes, because a start reads all changes that are not in it. */
+  /** The table is written after this many changes, because startup must read all changes that the table lacks. */
   readonly dirtyChanges: number;
   /** The table is written after this many segments, for a host that bills each row read at startup. Default: no limit. */
   readonly dirtySegments?: number;
@@ -35,7 +35,7 @@ export interface KeySpaceLimits {
   readonly prefixesLookedUp: number;
   /** Above this many range tombstones, flushes do extra work to sweep them. */
   readonly deletionsWaiting: number;
-  /** A smaller entry is not trimmed to its live values. Default: 256. */
+  /** Only entries of at least this size are trimmed to their live values. Default: 256. */
   readonly trimmedBytes?: number;
   /** The size of the cache of values (entry-values.ts). Default: 8 MiB. */
   readonly cachedBytes?: number;
@@ -59,7 +59,7 @@ export const DEFAULT_LIMITS: KeySpaceLimits = {
 /** Reading this many changes takes a few milliseconds. */
 const CHANGES_PER_STEP = 1024;
 
-/** The hashes of the keys of `locate`, and the key of `findCached`. No call leaves anything in them, so all caches share them. */
+/** Scratch arrays for `locate` and `findCached`. They hold no state between function calls, so all caches share them. */
 const locatedHashes = new Int32Array(MAX_OPERATIONS);
 const searchedKey = new Uint8Array(MAX_KEY_BYTES);
 
@@ -81,20 +81,20 @@ export interface KeyPlaces {
  * is newer than the table.
  */
 export class KeyCache {
-  /** The newest segment of changes that is in the table with all its keys; 0: none. */
+  /** The newest change log segment whose changes are all in the key table; 0 if there is none. */
   writtenSegment: number;
   readonly #tables: KeyTables;
   readonly #log: ChangeLog;
   readonly #limits: KeySpaceLimits;
   /** The keys that were changed in this generation. */
   #young = new KeyIndex();
-  /** The keys that were changed in the generation before. All dirty keys are in one of the two. */
+  /** The keys that were changed in the previous generation. Every dirty key is in `#young` or `#old`. */
   #old = new KeyIndex();
   readonly #hash = new KeyHash();
   #generation = 1;
   /** The keys that were changed since the last round began. */
   #dirty = new DirtyKeys();
-  /** The number of changes since then. */
+  /** The number of changes since the last round began. */
   #changes = 0;
   /** The keys of the current round, sorted. Those before `#written` are written. Empty: there is no round. */
   #round: KeyRecord[] = [];
@@ -133,9 +133,10 @@ export class KeyCache {
     return this.#young.size + this.#old.size;
   }
 
-  /** Drops all records. No entry may be staged, and the log's table `entries` must have all their values. */
+  /** Drops all records. Requires that no changes are staged, and that all their values are in the log's table `entries`. */
   dropRecords(): void {
-    // A round keeps its written keys too, so that an older change of one is never taken for its newest.
+    // Include the keys that the round has already written, so that an older change of such a key is never mistaken for its
+    // newest.
     const dirty = [...this.#dirty.under(""), ...this.#round.filter(({ isDirty }) => !isDirty)];
     this.#dropped ??= new DroppedKeys(this.#log, this.#hash);
     this.#dropped.add(dirty);
@@ -154,8 +155,8 @@ export class KeyCache {
   }
 
   /**
-   * Brings the dropped records back into memory, for a round. It skips the records that the round has written: a row may show a
-   * deletion by a range tombstone that the change log does not, and the sweep would skip that row.
+   * Loads the dropped records back into memory for a round, except those that the round has already written. Their rows may
+   * reflect a range tombstone that the change log does not, and the sweep would skip such a row.
    */
   #restore(): void {
     const resumesAt = this.#roundResumesAt;
@@ -202,8 +203,8 @@ export class KeyCache {
   }
 
   /**
-   * For each of these keys, in their order, its record if that is in memory, and otherwise its text. The keys have at most
-   * MAX_KEY_BYTES bytes. Throws like `decodeKey` for a key that is not UTF-8.
+   * Returns, for each key in order, its record if cached, or else the decoded key. The keys have at most MAX_KEY_BYTES
+   * bytes. Throws like `decodeKey` for a key that is not UTF-8.
    */
   locate(bytes: Uint8Array, { keyOffsets, keyLengths, length: count }: KeyPlaces): (KeyRecord | string)[] {
     const hashes = locatedHashes;
@@ -231,8 +232,8 @@ export class KeyCache {
   }
 
   /**
-   * Stores the sum of a key's row in the key's record, if that is in memory. Called for each row at startup, because
-   * records that were made from newer changes do not know it, and when a row was removed (NO_ROW).
+   * Sets `rowSum` in the key's record, if the record is cached. Called for each row at startup, because records built from
+   * the change log lack the sum. Also called with NO_ROW when a row is removed.
    */
   noteRow({ keys, keyOffset, keyLength }: KeyPlace, rowSum: number): void {
     const record = this.#inMemory(keys, keyOffset, keyLength);
@@ -244,7 +245,7 @@ export class KeyCache {
     return this.#newestAt(state.keyBytes) ?? KeyRecord.of(state);
   }
 
-  /** Notes that a record becomes newer than the table. */
+  /** Marks a record as dirty, that is, newer than the key table. */
   addDirty(record: KeyRecord): void {
     if (record.generation !== this.#generation) this.#index(record);
     if (record.isDirty) return;
@@ -292,8 +293,8 @@ export class KeyCache {
   }
 
   /**
-   * Writes `rows` keys of the current round, or begins one if it is due. Called in each flush, with the number of changes since
-   * the last. `isForced`: a round is due however few keys are dirty.
+   * Writes `rows` keys of the current round, starting a round if one is due. Called in each flush, with the number of
+   * changes since the previous flush. `isForced` starts a round regardless of the limits.
    */
   writeSome(changes: number, rows: number, isForced = false): void {
     this.#changes += changes;

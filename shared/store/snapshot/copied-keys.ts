@@ -15,8 +15,9 @@ export interface KeyColumns {
 }
 
 /**
- * Counts the keys in a copy of the store's tables (state-copies.ts). First `noteChanges` gets all rows, and then `count` gets
- * what `keysIn` found in them, because the rows of keys come before what may have changed them.
+ * Counts the keys in a copy of the store's tables (state-copies.ts), in two passes. First pass all rows to `noteChanges`,
+ * then pass the results of `keysIn` to `count`. Two passes are needed because a copy has the key rows before the changes
+ * that override them.
  */
 export class CopiedKeys {
   readonly #changed = new Map<string, CopiedState>();

@@ -32,12 +32,12 @@ export const DELETIONS = {
 const WRITTEN = { table: "keys_written", columns: ["id", "segment", "checksum", "forgotten"] };
 
 /**
- * Copies of the store's tables for other nodes.
+ * Copies of the store's tables, for snapshots sent to other nodes.
  *
- * The key table is read while it is written to. Its rows then have at least the changes that the table had at the
- * beginning, and the segments of changes since then bring them up to date, as they do at every start. So a copy keeps no
- * states in memory, however much changes meanwhile. While one is open, no segment is removed, no range tombstone is swept,
- * and no tombstone is removed.
+ * The key table is copied while writes continue. The copied rows are at least as new as the table was when the copy began,
+ * and the change log segments since then bring them up to date, as at every startup. So a copy keeps no states in memory,
+ * however much changes meanwhile. While a copy is open, no segment is removed, no range tombstone is swept, and no tombstone
+ * is removed.
  */
 export class StateCopies {
   readonly #sql: SqlStorage;
@@ -78,9 +78,12 @@ export class StateCopies {
     };
   }
 
-  /** `segment`: the key table had all changes up to there when the copy began. */
+  /**
+   * Yields the rows that bring the copied key table up to date. `segment` is the last segment that the table fully contained
+   * when the copy began.
+   */
   *#late(segment: number, lastSegment: number, lastDeletion: number): Generator<TableRows, void> {
-    // The newest segment is always there, because it holds the last id.
+    // The newest segment is always included, because it holds the last id.
     yield* readTable(this.#sql, SEGMENTS, Math.min(segment, lastSegment - 1), lastSegment);
     yield* readTable(this.#sql, DELETIONS, 0, lastDeletion);
     const forgotten = this.#tombstoneGc.upTo;

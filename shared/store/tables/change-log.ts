@@ -33,7 +33,7 @@ const LAST_ID = "SELECT coalesce(max(id), 0) AS id FROM change_segments";
 const READ = `
   SELECT id, first_revision, last_revision, checksum, changes FROM change_segments WHERE id = ?`;
 
-/** The change log, with those that are not written yet. */
+/** The change log, including the changes that are not written yet. */
 export class ChangeLog {
   readonly #sql: SqlStorage;
   readonly #writer = new SegmentWriter();
@@ -56,7 +56,7 @@ export class ChangeLog {
     return 1;
   }
 
-  /** `lastId`: the newest segment's id, or null if it is not known. Throws `storage-damaged` if the table has another one. */
+  /** `lastId` is the expected id of the newest segment, or null if unknown. Throws `storage-damaged` if the table disagrees. */
   constructor(sql: SqlStorage, lastId: number | null) {
     this.#sql = sql;
     const found = sql.exec<{ id: number }>(LAST_ID).one().id;
@@ -109,7 +109,7 @@ export class ChangeLog {
     return true;
   }
 
-  /** The changes of one segment, written or not. Throws `storage-damaged` if its row is not as it was written. */
+  /** Returns the changes of one segment, written or not. Throws `storage-damaged` if its row is corrupt. */
   changesIn(id: number): KeyChange[] {
     const { bytes } =
       id <= this.#lastId ? this.#read(id) : (this.#full[id - this.#lastId - 1] ?? this.#writer);

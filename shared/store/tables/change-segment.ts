@@ -15,10 +15,10 @@ export interface Segment {
 
 /** A segment with this many bytes is full. That is large enough to make the cost of its row small. */
 const SEGMENT_BYTES = 4096;
-/** Nine numbers of up to 2^53-1. */
+/** The maximum size of a change's nine varints, each up to 2^53-1. */
 const NUMBERS_BYTES = 9 * 8;
 const MAX_CHANGE_BYTES = MAX_KEY_BYTES + MAX_EXTRA_BYTES + NUMBERS_BYTES;
-/** Above every length of a key. */
+/** Added to a key's length if the change has an `extra`. It is larger than any key length. */
 const HAS_EXTRA = 1024;
 const ASCII = /^[ -~]*$/;
 
@@ -33,7 +33,7 @@ const ASCII = /^[ -~]*$/;
  *     extra  = length in bytes, ASCII
  */
 export class SegmentWriter {
-  /** It grows on demand, because thousands of small stores may share a process. */
+  /** The buffer grows on demand, because thousands of small stores may share a process. */
   #bytes = new Uint8Array(0);
   #length = 0;
   #first = 0;

@@ -4,10 +4,16 @@ import type { KeyPlace } from "../keys/keys.ts";
 const BITS_PER_KEY = 16;
 /** How many bits each key sets. */
 const BITS_SET = 4;
-/** The first part may be small, because thousands of small stores may share a process. Each part adds false positives. */
+/**
+ * The minimum capacities of the filter's parts. The first is small, because thousands of small stores may share a process.
+ * Later parts are larger, because each part adds false positives.
+ */
 const MIN_FIRST_KEYS = 256;
 const MIN_LATER_KEYS = 8192;
-/** 64 KiB, which is the full size for 32,768 keys. With 100,000 keys one in twelve is a false positive. */
+/**
+ * The size limit after `shrink`: 64 KiB, the normal size for 32,768 keys. With 100,000 keys, one lookup in twelve is a false
+ * positive.
+ */
 const MAX_SHRUNK_WORDS = 1 << 14;
 
 /**

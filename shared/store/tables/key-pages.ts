@@ -27,7 +27,10 @@ const READ = `
 
 /** Each range has two bindings, of which the storage port allows 100 in a statement. */
 export const RANGES_AT_ONCE = 50;
-/** The first row with a value in each of some ranges. One query for many takes a third of the time of one for each. */
+/**
+ * Queries for the first live row in each of several ranges, indexed by the number of ranges. One combined query is three
+ * times as fast as separate ones.
+ */
 const READ_FIRST = Array.from(
   { length: RANGES_AT_ONCE + 1 },
   (_, ranges) => `
@@ -47,7 +50,7 @@ export const NO_LIMIT = -1;
 /** The maximum number of rows in a page. Reading them takes half a millisecond. */
 const PAGE_ROWS = 512;
 
-/** Reads the rows from `first` to before `end` in their order, page by page. The caller must verify them. */
+/** Reads the rows in [`first`, `end`) in key order, page by page. The caller must verify them. */
 export function* readPages(
   sql: SqlStorage,
   first: Uint8Array,
@@ -63,7 +66,7 @@ export function* readPages(
   }
 }
 
-/** Reads the first `limit` of these rows. The caller must verify them. */
+/** Reads the first `limit` rows in [`from`, `end`). The caller must verify them. */
 export function readRows(
   sql: SqlStorage,
   from: Uint8Array,
@@ -79,8 +82,8 @@ export function readRows(
 }
 
 /**
- * Reads the first row with a value in each range. `ranges` are at most RANGES_AT_ONCE pairs of a range's first key and the
- * first after it. Returns the rows by the position of their range. The caller must verify them.
+ * Reads the first live row in each range. `ranges` holds up to RANGES_AT_ONCE pairs of start key and exclusive end key.
+ * Returns the rows by the position of their range. The caller must verify them.
  */
 export function readFirstRows(sql: SqlStorage, ranges: readonly Uint8Array[]): Map<number, KeyRow> {
   const page = readable("keys", "some row", () =>

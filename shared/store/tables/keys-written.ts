@@ -27,7 +27,7 @@ const TABLE = `
     forgotten INTEGER
   )`;
 const DEFINITION = "SELECT sql FROM sqlite_master WHERE name = 'keys_written'";
-/** The first release made the table without these. */
+/** The columns that were added after release 0.1. */
 const ADDED = ["last_segment", "key_rows", "key_sum", "deletion_rows", "sums_checksum", "forgotten"];
 const READ = `SELECT segment, checksum, ${ADDED} FROM keys_written`;
 const ANY_SEGMENT = "SELECT 1 AS found FROM change_segments LIMIT 1";
@@ -40,9 +40,9 @@ type KeysWrittenRow = Record<"segment" | "checksum", number> &
     number | null
   >;
 
-/** What the key table holds. */
+/** How up to date the key table is. */
 export interface Written {
-  /** The newest segment of changes that is in the table with all its keys; 0: none. */
+  /** The newest change log segment whose changes are all in the key table; 0 if there is none. */
   readonly segment: number;
   /** See `TombstoneGc.upTo`. */
   readonly forgotten: number;
@@ -66,7 +66,10 @@ export class KeysWritten {
     }
   }
 
-  /** `sums`: null unless `isKept`, because an older release has changed the tables without them. Throws `storage-damaged`. */
+  /**
+   * Reads and verifies the row, or throws `storage-damaged`. `isKept` is false if an older release has changed the tables
+   * without updating the sums; `sums` is then null.
+   */
   read(isKept: boolean): Written & { readonly sums: TableSums | null } {
     const [row] = this.#sql.exec<KeysWrittenRow>(READ).toArray();
     if (row === undefined) {
@@ -100,7 +103,10 @@ export class KeysWritten {
   }
 }
 
-/** Older releases know `segment` alone. They cannot open the tables once any tombstone is removed. */
+/**
+ * Returns the row's checksum. Older releases checksum only `segment`, so they cannot open the tables once a tombstone has
+ * been removed.
+ */
 export function writtenChecksum({ segment, forgotten }: Written): number {
   return forgotten === 0 ? rowChecksum(segment) : rowChecksum(segment, forgotten);
 }

@@ -1,27 +1,27 @@
 import { ByteReader, ByteWriter } from "../keys/bytes.ts";
 
-/** The consecutive rows from the key `first` to before the first key of the next block. */
+/** The consecutive rows from the key `first` up to the start of the next block. */
 export interface KeyBlock {
   readonly first: Uint8Array;
   /** The number of these rows, and the sum of their `rowSum`. */
   rows: number;
   sum: number;
-  /** The checksum of all keys, one after the other. null: unknown, because a key was added since they were last read. */
+  /** The checksum of the block's concatenated keys, or null if a key was added since they were last read. */
   keysChecksum: number | null;
-  /** The last change of any of these keys that is in the table. */
+  /** The highest revision among the block's rows. */
   newest: number;
   /** Whether any of these keys is present. null: unknown. */
   hasPresent: boolean | null;
   /**
-   * The entry that deleted a prefix of all these keys: the first one after `newest`, if it is known. 0: there is none. The
-   * rows may still hold the states from before.
+   * The index of a range tombstone that covers the whole block, or 0. It is the first such tombstone after `newest`, if that
+   * is known. The rows may still hold their older states.
    */
   deletedAt: number;
 }
 
 const PRESENCE = [null, false, true] as const;
 
-/** Encodes blocks in a sixth of their memory, for a quiet store. The bytes are never stored. */
+/** Packs blocks into a sixth of their usual memory, for a quiet store. The bytes are never written to disk. */
 export function packBlocks(blocks: readonly KeyBlock[]): Uint8Array {
   const writer = new ByteWriter();
   let before: Uint8Array = new Uint8Array(0);

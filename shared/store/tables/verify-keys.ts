@@ -12,10 +12,11 @@ const COUNT = "SELECT count(*) AS rows FROM keys";
 const SET_CHECKSUM = "UPDATE keys SET checksum = ? WHERE key = ?";
 
 /**
- * Reads and verifies the whole key table, and passes each row on to `tables` and `each`. Throws `storage-damaged` if a
- * row is not as it was written, or if the table does not match `sums`.
+ * Reads and verifies the whole key table, and passes each row to `tables` and `each`. Throws `storage-damaged` if a row is
+ * corrupt, or if the table does not match `sums`.
  *
- * `sums` null: an older release without checksums has written here. Its rows get checksums for what they hold now.
+ * `sums` is null if an older release without checksums has written the table. Its rows then get checksums of their current
+ * contents.
  */
 export function* verifyKeys(
   storage: DurableStorage,

@@ -17,9 +17,9 @@ const MAX_BYTES = 4 << 20;
 const ROWS_PER_PAGE = 256;
 
 /**
- * Reads what a transaction needs before it is executed. That takes steps, because each value may lie in another large
- * entry, and a few keys may lie among thousands of deleted ones. Keys may change meanwhile only if the transaction writes
- * nothing.
+ * Prefetches the data that a transaction needs. This runs in steps, because each value may be in a different large entry,
+ * and a few keys may be hidden among thousands of deleted ones. Keys may change between steps only if the transaction is
+ * read-only.
  */
 export class TransactionReads {
   /** For each step that puts a value, its `sumOfValue`. */
@@ -28,11 +28,14 @@ export class TransactionReads {
   readonly #steps: readonly TransactionStep[];
   /** Values of single keys, by their place in the log. */
   readonly #values = new Map<string, Uint8Array>();
-  /** In a read-only transaction: the single keys, as of the same moment as the trees. */
+  /**
+   * In a read-only transaction, the states of the individually read keys, from the same point in time as the `get-tree`
+   * results.
+   */
   readonly #single = new Map<string, KeyState | null>();
   /** The keys of all trees as they were before the transaction, without those under prefixes that it has deleted. */
   #trees: KeyValue[] = [];
-  /** The keys that the transaction has written so far. null: it reads no tree, and only trees need them. */
+  /** The keys that the transaction has written so far. null if it has no `get-tree`, the only verb that needs them. */
   readonly #written: Set<string> | null;
   #rows = 0;
   #bytes = 0;
@@ -44,7 +47,7 @@ export class TransactionReads {
     this.#written = steps.some(({ verb }) => verb === "get-tree") ? new Set() : null;
   }
 
-  /** Changes nothing. All steps must be done before other methods are called. */
+  /** Prefetches in steps, and changes nothing. Must run to completion before other methods are called. */
   *readAhead(): Generator<void, void> {
     yield* this.#readValues();
     if (this.#steps.every(isRead)) this.#keepSingle();
@@ -109,7 +112,7 @@ export class TransactionReads {
     for (const step of this.#steps.filter((one) => !isOfPrefix(one))) {
       const state = this.present(step.key);
       this.#single.set(step.key, state);
-      // If the key changes, the entry with this value may be gone by the time the trees are read.
+      // Read the value now. If the key changes, its entry may be compacted away before the trees have been read.
       if (state !== null && isGet(step) && this.#reserve(state))
         this.#values.set(placeOf(state), this.value(state));
     }
@@ -153,14 +156,14 @@ export class TransactionReads {
   }
 }
 
-/** Throws `transaction-too-large` 413 unless a transaction may read so much. */
+/** Throws `transaction-too-large` 413 if `rows` or `bytes` exceeds a transaction's read limit. */
 export function checkSize(rows: number, bytes: number): void {
   if (rows <= MAX_ROWS && bytes <= MAX_BYTES) return;
   const message = `the result is too large: a transaction may read ${MAX_ROWS} keys and ${MAX_BYTES >> 20} MiB; GET /v1/kv/PREFIX?recurse has no limit`;
   throw new RaftLiteError("transaction-too-large", message, { status: 413 });
 }
 
-/** The prefixes to read. None lies under another one, or under one that an earlier step deletes. */
+/** Returns the `get-tree` prefixes to read, without those covered by another such prefix or by an earlier `delete-tree`. */
 function treesOf(steps: readonly TransactionStep[]): string[] {
   const earlier: string[] = [];
   let trees: string[] = [];
