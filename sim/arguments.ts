@@ -32,7 +32,7 @@ const maxSeeds = 2 ** 31;
 const maxJobs = 256;
 const defaultCount = 100;
 
-/** `processors`: how many the machine has. Throws UsageError. */
+/** Parses the simulator's command line. `processors` is the machine's number of processors. Throws UsageError. */
 export function parseArguments(args: readonly string[], processors: number): Arguments {
   const objects = args.includes("--objects");
   const others = args.filter((one) => one !== "--objects");

@@ -10,7 +10,7 @@ export class Counts {
     return this.#counts.get(what) ?? 0;
   }
 
-  /** By name. */
+  /** Returns the counts, sorted by name. */
   entries(): [what: string, times: number][] {
     return [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
   }

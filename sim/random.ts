@@ -66,7 +66,7 @@ export class Random {
     return shuffled;
   }
 
-  /** The time to the next of many independent events: mostly short, seldom long. */
+  /** Returns an exponentially distributed value, such as the time until the next of many independent events. */
   exponential(mean: number): number {
     return -mean * Math.log(1 - this.float());
   }

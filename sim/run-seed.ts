@@ -34,11 +34,14 @@ export interface SeedResult {
 
 const shareOfMemberChanges = 0.4;
 const shareOfObjects = 0.25;
-/** The share of the seeds with objects that also simulate a group. */
+/** The share of the seeds with Durable Objects that also simulate a group. */
 const shareOfGroups = 0.6;
 /** One in this many seeds also has a run of `defineObject`, unless the caller chooses the runs by `space`. */
 const seedsPerObjectRun = 5;
-/** Each new leader starts all TTLs again. At the full rate few leaders last long enough to end a session. */
+/**
+ * Runs with locks often lower the fault rate. Each new leader resets all TTLs, and at the full rate few leaders last long
+ * enough to expire a session.
+ */
 const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
 /** Small, so that the store writes its table of keys in so short a run, while nodes crash. */
@@ -64,7 +67,7 @@ interface SeedOptions extends Omit<SimulationOptions, "seed"> {
   readonly locks?: boolean;
   /** A second cluster is filled to its quota and emptied (space/). Default: in every tenth seed. */
   readonly space?: boolean;
-  /** A group is simulated too (groups/). Default: in some of the seeds with objects. */
+  /** Whether a group is simulated too (groups/). Default: in some of the seeds with Durable Objects. */
   readonly group?: boolean;
 }
 
@@ -111,7 +114,7 @@ export function runSpace(seed: number, options: SpaceOptions = {}): Promise<Seed
   return resultOfSecond(seed, simulateSpace(seed, options));
 }
 
-/** A second cluster's history does not count in the seed's figures. */
+/** Converts the report of a seed's additional cluster to a result. Its history does not count in the seed's figures. */
 async function resultOfSecond(seed: number, report: ReturnType<typeof simulateSpace>): Promise<SeedResult> {
   try {
     return resultOf(await report, [], figuresOf([], 0));

@@ -4,10 +4,10 @@ import type { Faults } from "./faults/faults.ts";
 
 /** Faults and checks that a workload adds to the run of a cluster or of a group. */
 export interface WorkloadScenario {
-  /** The faults begin. */
+  /** Called when the faults begin. */
   start(cluster: SimulatedCluster, faults: Faults): void;
   endFaults(): void;
-  /** The cluster has recovered, and the clients have stopped. Throws a Violation. */
+  /** Runs the scenario's checks after the cluster has recovered and the clients have stopped. Throws a Violation. */
   settle(): Promise<void>;
   /** See `setDurableObjectsBack`. */
   readonly write: (value: string) => Command;

@@ -21,7 +21,7 @@ export function seedLines({ seed, events, virtualMs, figures, counts, failure }:
   return line + failureLines(failure, `--seed ${seed}`);
 }
 
-/** The same for `--objects`. */
+/** Like `seedLines`, for a run with `--objects`. */
 export function objectLines({ seed, events, virtualMs, counts, failure }: SeedResult): string {
   const of = (what: string) => `${new Map(counts).get(inObjectRuns(what)) ?? 0} ${what}`;
   const line = `seed ${seed}: ${events} events, ${(virtualMs / 1000).toFixed(1)} s, ${["changes", "deployments", "alarms"].map(of).join(", ")}`;
@@ -33,7 +33,7 @@ function failureLines(failure: SeedResult["failure"], flags: string): string {
   return `\nFAILED at ${failure.at.toFixed(3)} ms: ${failure.message}\nreplay: npm run sim -- ${flags}`;
 }
 
-/** How much the histories of all seeds prove together. */
+/** Returns a line that says how many of the seeds' histories count as evidence, with their totals. */
 export function evidenceLine(all: readonly HistoryFigures[]): string {
   const sum = (of: (figures: HistoryFigures) => number) => all.reduce((total, each) => total + of(each), 0);
   const parts = [

@@ -10,7 +10,7 @@ import { isEvidence } from "../workloads/store/figures.ts";
 /** A run of at least this many seeds must have all events of `mustOccur`. */
 const seedsForCoverage = 100;
 
-/** The share of its histories that must count as evidence. */
+/** The share of a run's histories that must count as evidence. */
 const shareOfEvidence = 0.6;
 
 /**
@@ -147,7 +147,7 @@ export function checkCoverage(
   return coverageOf(mustOccur, counts, histories.length, gaps);
 }
 
-/** The same for `--objects`. */
+/** Like `checkCoverage`, for a run with `--objects`. */
 export function checkObjectCoverage(counts: ReadonlyMap<string, number>, seeds: number): Coverage {
   return coverageOf(mustOccurWithObjects, counts, seeds, []);
 }

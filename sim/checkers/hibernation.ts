@@ -6,16 +6,19 @@ import type { Random } from "../random.ts";
 import type { Recovery } from "./recovery.ts";
 import { members, stuck } from "./recovery.ts";
 
-/** Liveness of a cluster of objects: it becomes quiet, and its alarms do the work that no client asks for. */
+/** Checks the liveness of a cluster of Durable Objects: it becomes quiet, and its alarms do the work that no request triggers. */
 
-/** Virtual milliseconds: the longest timers, and a member that gives up on a slow clock, twice. */
+/**
+ * Virtual time limit for becoming quiet. It covers twice the longest timers plus the time until a member with a slow clock
+ * gives up.
+ */
 const restWithinMs = 60_000;
-/** Longer than any call takes, so no call is in flight afterwards. */
+/** How long the cluster must stay quiet. Longer than any RPC takes, so that none is in flight afterwards. */
 const staysQuietMs = 1500;
 const answerMs = 6000;
 const maxRequests = 30;
 
-/** Waits until no object is awake, and none has been for a while. */
+/** Waits until no Durable Object has been awake for `staysQuietMs`. */
 export async function awaitRest(recovery: Recovery, when: string): Promise<void> {
   const { machines, scheduler } = recovery.cluster;
   const awake = () => machines.filter(({ process, node }) => process !== null && node?.isQuiet !== true);
@@ -27,7 +30,7 @@ export async function awaitRest(recovery: Recovery, when: string): Promise<void>
   throw stuck(recovery, "objects-come-to-rest", what);
 }
 
-/** As `runUntil`, but it does not skip to an event far beyond its time. */
+/** Like `runUntil`, but virtual time does not jump to an event far beyond the time limit. */
 function waitFor(
   { cluster: { scheduler }, runUntil }: Recovery,
   isDone: () => boolean,
@@ -45,7 +48,7 @@ export function evictAll({ cluster }: Recovery): void {
   }
 }
 
-/** Starts all objects that are not down, so that they can be compared. */
+/** Starts all Durable Objects that are not down, so that their states can be compared. */
 export function keepRunning({ cluster }: Recovery): void {
   for (const durableObject of durableObjectsAmong(cluster.machines).filter(({ isDown }) => !isDown)) {
     durableObject.isKeptRunning = true;
@@ -53,7 +56,10 @@ export function keepRunning({ cluster }: Recovery): void {
   }
 }
 
-/** The clients have stopped. One member is down for a while, and then a majority. Leaves all objects running. */
+/**
+ * Tests hibernation after the clients have stopped: takes one member down for a while, and then a majority. Leaves all
+ * Durable Objects running.
+ */
 export async function hibernate(recovery: Recovery, random: Random): Promise<void> {
   const living = random.shuffle(durableObjectsAmong(members(recovery)).filter(({ isDown }) => !isDown));
   await awaitRest(recovery, "after the clients");
@@ -63,7 +69,7 @@ export async function hibernate(recovery: Recovery, random: Random): Promise<voi
   for (const durableObject of living) durableObject.reach(() => durableObject.node?.wake());
 }
 
-/** A member misses an entry, and gets it by the leader's alarm alone. */
+/** Makes a member miss an entry, and checks that the leader's alarm is enough to replicate the entry to it. */
 async function missEntry(recovery: Recovery, [away, ...others]: SimulatedDurableObject[]): Promise<void> {
   const { logs } = recovery.cluster.monitor;
   const [asked] = others;
@@ -79,7 +85,7 @@ async function missEntry(recovery: Recovery, [away, ...others]: SimulatedDurable
   evictAll(recovery);
   away.start();
   const hasCaughtUp = () => storedCommit(recovery, away) === logs.committedIndex;
-  // The leader's pause grows with the age of its last entry.
+  // The time limit grows because the leader's retry interval grows with the age of its last entry.
   if (!(await waitFor(recovery, hasCaughtUp, FIRST_CATCH_UP_MS + scheduler.now - began + restWithinMs)))
     throw stuck(recovery, "liveness", `no alarm has brought ${away.id} up to entry ${logs.committedIndex}`);
   recovery.cluster.monitor.does(away.id, "has caught up");

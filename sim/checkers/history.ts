@@ -5,7 +5,7 @@ import type { CommittedLog } from "../invariants/committed-log.ts";
 import type { Report } from "../invariants/violation.ts";
 import type { Random } from "../random.ts";
 
-/** What a client asks for. `name`: for messages. */
+/** A client's command or read. `name` identifies the operation in messages. */
 export type Operation<Machine extends StateMachine> =
   | {
       readonly type: "command";
@@ -24,15 +24,15 @@ export type Operation<Machine extends StateMachine> =
       readonly waitMs?: number;
     };
 
-/** What a read may ask of a node. */
+/** The node's methods that a read may use. */
 export type ReadingNode = Pick<NodeApi, "read" | "wait" | "undecided" | "renew">;
 
 export type Outcome =
-  /** `index`: of a command's entry in the log; null for reads. */
+  /** The operation succeeded. `index` is the log index of a command, and null for a read. */
   | { readonly type: "ok"; readonly result: unknown; readonly index: number | null }
-  /** It was certainly not executed, and never will be. `code`: of the node's refusal, if there was one. */
+  /** The operation was not executed, and never will be. `code` is the error code, if the node rejected it. */
   | { readonly type: "none"; readonly code?: string }
-  /** It may have been executed, or may yet be. */
+  /** The operation may have been executed, or may be executed later. */
   | { readonly type: "unknown" };
 
 /** One operation, as its client saw it. Positions are in one order of all invocations and endings. */
@@ -41,10 +41,10 @@ export interface HistoryRecord<Op> {
   readonly node: string;
   readonly operation: Op;
   readonly invokedAt: number;
-  /** Position of its answer, or of the moment when the client gave up; Infinity before. */
+  /** The position in the history at which the response arrived or the client gave up. Infinity while pending. */
   endedAt: number;
   outcome: Outcome;
-  /** The incarnation of the node that accepted it, from 1; 0: none did. */
+  /** The incarnation of the node that accepted the operation, counted from 1. 0 if no node accepted it. */
   run: number;
   /** For an answered read, in virtual time: since when the node knew that its state was current, and when it answered. */
   held: { readonly fromMs: number; readonly toMs: number } | null;
@@ -109,11 +109,11 @@ export interface Clients<Machine extends StateMachine, Op extends Operation<Mach
   answered?(record: HistoryRecord<Op>): void;
   /** An extra pause of `client` before its next operation, in virtual milliseconds. */
   pauseMs?(client: number, random: Random): number;
-  /** What the cluster has yet to expire by itself. After the faults and the last request the list must become empty. */
+  /** Lists the sessions and timers that have yet to expire. The list must become empty after the faults and the last request. */
   unfinished?(): readonly string[];
   /** Why the history is not linearizable; null if it is. */
   judge(history: readonly HistoryRecord<Op>[]): string | null;
-  /** Why an answer does not fit the committed log, which clients do not see; null when all do. */
+  /** Checks the responses against the committed log, which clients do not see. Describes a mismatch, or returns null. */
   compare?(history: readonly HistoryRecord<Op>[], log: CommittedLog): string | null;
   /** The whole state, as text. Replicas are compared by it. */
   dump(machine: Machine): string;

@@ -8,7 +8,7 @@
  * change something make the search branch.
  */
 
-/** A sequential object. Its states are texts. */
+/** The sequential specification that a history is checked against. Its states are strings. */
 export interface Model<Input, Output> {
   readonly initial: string;
   /**
@@ -29,7 +29,7 @@ export interface Call<Input, Output> {
   readonly invokedAt: number;
   /** Infinity where the outcome is unknown. */
   readonly returnedAt: number;
-  /** Answered calls that took effect before this one, by their number. */
+  /** The numbers of the answered calls that must have taken effect before this call. */
   readonly after?: readonly number[];
 }
 
@@ -85,7 +85,7 @@ interface CallEvent {
   readonly position: number;
 }
 
-/** The state of the search before one event. */
+/** The state of the search just before an invocation or a response. */
 interface SearchPoint {
   readonly configurations: readonly SearchState[];
   /** Calls that may change something, from their invocation to their answer. */
@@ -113,7 +113,7 @@ export function refute<Input, Output>(
   /** Searches with little effort. At a dead end it goes back, further each time, and repeats that part with more effort. */
   function finds(): boolean {
     const standings = [start];
-    /** The dead end, how often it was reached, and the effort up to there. */
+    /** The position of the dead end, how often the search failed there, and the effort to use up to that position. */
     let end = -1;
     let failures = 0;
     let effort = lazy;
@@ -227,7 +227,7 @@ export function refute<Input, Output>(
       if (calls[at]?.output !== undefined || configuration.done.includes(at)) return [];
       if (!isNew(texts, inputs[at] as string)) return [];
       return ledBy(at, configuration, moment).flatMap((led) => {
-        // Without an answer, a call that changes nothing explains nothing.
+        // Skip an unanswered call that changes nothing: it cannot explain any response.
         if (led.state === configuration.state || (takesFirst && !isNew(states, led.state))) return [];
         return [withReads(led, openReads, moment)];
       });
@@ -246,7 +246,7 @@ export function refute<Input, Output>(
     return states.map((next) => ({ state: next, done: insert(done, at), read }));
   }
 
-  /** The configuration after those of `reads` whose answers fit its state. */
+  /** Returns the configuration in which all `reads` whose responses match its state have taken effect. */
   function withReads(configuration: SearchState, reads: readonly number[], moment: CallEvent): SearchState {
     let { read } = configuration;
     for (const at of reads) {

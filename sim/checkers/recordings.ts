@@ -12,7 +12,7 @@ import { segmentFileName, shortStore } from "../../shared/recording/segment-name
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { Random } from "../random.ts";
 
-/** Small, so that even a short run fills several. */
+/** The size of a recording's segment. It is small, so that even a short run fills several segments. */
 const segmentCharacters = 20_000;
 /** Virtual milliseconds for which progress records are batched, as on a real node. */
 const batchMs = 100;
@@ -36,7 +36,7 @@ export class Recordings {
     this.#random = new Random(seed, "recordings");
   }
 
-  /** For one incarnation of a node. */
+  /** Creates the recorder for one incarnation of a node. */
   recorder(id: NodeId, clock: Clock): NodeRecorder {
     return getOrAdd(this.#disks, id, () => new RecordingDisk(this.#random.fork(id))).start(clock);
   }
@@ -124,7 +124,7 @@ class RecordingDisk {
     return relayRecorder(recorder, (call) => isAlive && call());
   }
 
-  /** After the last whole line. */
+  /** Returns the position after the last complete line. */
   #position(): Position {
     const segment = this.#segments.length;
     for (const text of this.#segments.toReversed()) {

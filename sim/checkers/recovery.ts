@@ -25,7 +25,7 @@ export interface Recovery {
 
 /** Virtual milliseconds until all nodes follow one leader. */
 const recoveryMs = 10_000;
-/** Until all nodes have caught up under load. */
+/** Time limit for all nodes to catch up under load. */
 const catchUpMs = 30_000;
 /**
  * From the last request until all logs are equal and applied. The wait is repeated as long as the node that is furthest
@@ -33,7 +33,7 @@ const catchUpMs = 30_000;
  */
 const agreementMs = 5000;
 const maxAgreements = 10;
-/** Two of the longest TTLs and a lock-delay on a slow clock, and the same again for a new leader. */
+/** Time limit for timers to expire: twice the longest TTL plus a lock-delay on a slow clock, doubled for a leader change. */
 const timersMs = 22_000;
 const answerMs = 6000;
 const stopMs = 4000;
@@ -43,7 +43,7 @@ const requestsPerNode = 4;
 /** The lag of a learner that keeps pace varies by up to this many entries. */
 const steadyEntries = 10;
 const maxCatchUps = 6;
-/** A leader stores another address after a few calls to the stored one have failed. */
+/** Time limit for correcting addresses. A leader stores a new address after a few RPCs to the old address have failed. */
 const addressesMs = 15_000;
 
 /**
@@ -85,7 +85,7 @@ export async function awaitAddresses(recovery: Recovery, outdated: () => readonl
  * cluster must stay unavailable.
  */
 export async function awaitLeader(recovery: Recovery): Promise<boolean> {
-  // An object that resumes its term is a leader for a moment, also without a majority.
+  // Check the majority too: a Durable Object that resumes its term is briefly a leader even without a majority.
   if (await recovery.runUntil(() => hasLeader(recovery) && !lacksMajority(recovery), recoveryMs)) return true;
   if (lacksMajority(recovery)) return false;
   throw stuck(recovery, "liveness", `no leader of all after ${recoveryMs} ms`);
@@ -101,8 +101,8 @@ export async function catchUp(recovery: Recovery): Promise<void> {
 }
 
 /**
- * Waits until the sessions and timers that the clients abandoned have expired. `areEvicted`: all nodes are objects
- * without an instance, so the timers begin only when an alarm rings.
+ * Waits until the sessions and timers that the clients abandoned have expired. If `areEvicted`, all nodes are evicted
+ * Durable Objects, so the timers start only when an alarm fires.
  */
 export async function awaitTimers(
   recovery: Recovery,
@@ -116,8 +116,8 @@ export async function awaitTimers(
 }
 
 /**
- * The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. `isAtFirstLevel`:
- * commands of later levels may be refused as such.
+ * Runs the final checks after the clients have stopped: the nodes converge, each serves more requests, they converge again,
+ * hold the same data, and stop. If `isAtFirstLevel`, they may reject commands that need a higher level.
  */
 export async function finish(recovery: Recovery, isAtFirstLevel = false): Promise<void> {
   await agree(recovery);
@@ -145,8 +145,8 @@ async function agree(recovery: Recovery): Promise<void> {
 }
 
 /**
- * The requests at other nodes may leave a distant one behind a compacted log. It refuses its waiting clients when it
- * installs the snapshot, and must serve the next one.
+ * Checks that a node serves a request. Requests to other nodes may have left a distant node behind the compacted log. That
+ * node rejects its pending requests when it installs the snapshot, and must serve the next request.
  */
 async function serve(
   recovery: Recovery,
@@ -223,15 +223,15 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   if (voters.length === 0) return true;
   const logOf = ({ process }: SimulatedMachine) => process!.disk.written.log;
   const newest = voters.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
-  // If only a lost disk knew that the founding has committed, the others still count the open slots.
-  // A committed command must have bound a follower.
+  // If only a node with a lost disk knew that the founding entry is committed, the other nodes still count the open slots.
+  // Once a command is committed, some follower must know it too.
   const knowsFounding =
     monitor.log.commands.length > 0 ||
     remaining.some(({ process }) => process!.disk.written.clusterId !== null);
   return !hasMajority(monitor.logs.electorateAt(newest.id, knowsFounding), (id) => ids.has(id));
 }
 
-/** All machines but those that were removed, and founders whose open slot was dropped before they came. */
+/** Returns all machines except removed members, and founders whose open slot was dropped before they started. */
 export function members({ cluster: { machines, monitor } }: Recovery): SimulatedMachine[] {
   const configuration = monitor.logs.committedConfiguration;
   const hasOpenSlot = configuration?.slots.some(({ id }) => id === null) ?? true;
@@ -257,14 +257,14 @@ function hasLeader(recovery: Recovery): boolean {
     status?.leader === leader?.node &&
     status?.term === leader?.term &&
     (status?.raft.problem === null || mayHaveProblem || namesGivenUp(recovery, status?.raft.problem ?? ""));
-  // A clean stop that began before the faults ended is still to be followed by a start.
+  // Wait for a node that began a clean stop before the faults ended: it has yet to restart.
   const isAnyStopping = members(recovery).some(({ process }) => process?.stopping);
   return leader != null && !isAnyStopping && all.every(isFollower);
 }
 
 /**
- * A join at a lost voter's address was abandoned. That voter stays a member, and the joiner's id is the last one seen
- * at its address.
+ * Whether `problem` results from an abandoned join at the address of a lost voter. That voter stays a member, and the
+ * joiner's id is the last id seen at its address.
  */
 function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: string): boolean {
   const roleOf = (id: NodeId) => roleIn(monitor.logs.committedConfiguration, id);

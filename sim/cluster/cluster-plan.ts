@@ -11,16 +11,16 @@ import type { Scheduler } from "./scheduler.ts";
 
 interface PlannedMachine<Machine extends StateMachine> {
   readonly options: Omit<MachineOptions<Machine>, "electionPriority">;
-  /** All URLs by which it can be reached. */
+  /** All URLs at which the machine can be reached. */
   readonly addresses: readonly string[];
-  /** When it is first started; null: after the faults have ended, or never. */
+  /** When the machine first starts. If null, it starts after the faults have ended, or never. */
   readonly startsAt: number | null;
 }
 
 export interface ClusterPlan<Machine extends StateMachine> {
   readonly machines: readonly PlannedMachine<Machine>[];
   readonly network: NetworkProfile;
-  /** The machine without a time to start is started after the faults have ended. */
+  /** Whether the machine whose `startsAt` is null starts after the faults have ended. */
   readonly latecomerComes: boolean;
 }
 
@@ -40,7 +40,7 @@ export function drawCluster<Machine extends StateMachine>(
       ? [labTimings]
       : [defaultTimings, labTimings];
   const limits = drawLimits(random);
-  // A quartz clock is off by far less; a virtual machine that gets too little time can be worse.
+  // The drift is far more than a quartz clock's, because a starved virtual machine can be much less accurate.
   const drift = random.chance(0.3) ? 0.3 : 0.02;
   const slowDisks = random.pick([0, 0, 0.4, 0.8]);
   const away = size > 1 && random.chance(0.15) ? random.pick(ids) : null;
@@ -69,7 +69,7 @@ export function drawCluster<Machine extends StateMachine>(
   return { machines, network: drawNetwork(random), latecomerComes: random.chance(0.5) };
 }
 
-/** An object has one address, and lists all others with their ids. */
+/** Converts a plan to Durable Objects. Each has one address, and lists all its peers with their ids. */
 export function asDurableObjects<Machine extends StateMachine>(
   plan: ClusterPlan<Machine>,
 ): ClusterPlan<Machine> {
@@ -100,7 +100,7 @@ function drawPeers(random: Random, ids: readonly NodeId[], self: NodeId): Listed
 }
 
 function drawNetwork(random: Random): NetworkProfile {
-  // A fifth of the clusters span data centres, where calls are pipelined.
+  // A fifth of the clusters span data centres, where RPCs are pipelined.
   const spread = random.between(0, 1);
   const minDelayMs = spread < 0.8 ? 0.05 + 2.4 * spread : 2 + 50 * (spread - 0.8);
   return {

@@ -53,7 +53,7 @@ export class CrashingStorage extends SqliteStorage {
   #failsNextSync = false;
   #stalled: (() => void)[] | null = null;
 
-  /** `content`, `journal`: what another storage left: the bytes of its database, and the transactions after that. */
+  /** `content` and `journal` come from an earlier storage: the bytes of its database, and the transactions to replay on it. */
   constructor(
     options: CrashingStorageOptions = {},
     content: Uint8Array | null = null,
@@ -75,7 +75,7 @@ export class CrashingStorage extends SqliteStorage {
     return this.#journal.length - this.#durable;
   }
 
-  /** As `sql.databaseSize`, also after a failure. */
+  /** The value of `sql.databaseSize`, but still readable after the storage has failed. */
   get usedBytes(): number {
     if (this.#failure === null) this.#usedBytes = this.sql.databaseSize;
     return this.#usedBytes;
@@ -147,7 +147,7 @@ export class CrashingStorage extends SqliteStorage {
       : new CrashingStorage(options, null, this.#journal);
   }
 
-  /** When no transaction is lost, the live database remains as it is. */
+  /** Serializes the database with the surviving transactions `left`. Uses the live database if none was lost. */
   #bytesAfter(left: readonly LoggedStatement[][]): Uint8Array {
     if (left.length === this.#journal.length) return this.#live.serialize();
     replay(this.#image, left);
@@ -232,7 +232,7 @@ function replay(database: DatabaseSync, transactions: readonly (readonly LoggedS
   database.exec("BEGIN");
   for (const { query, bindings } of transactions.flat()) {
     if (bindings.length === 0) {
-      // It may hold several statements.
+      // Use `exec`, because the query may hold several statements.
       database.exec(query);
       continue;
     }

@@ -18,7 +18,7 @@ export class MachineClock {
   readonly #rate: number;
   #offsetMs: number;
   #latestBeforeStep = 0;
-  /** Called after each step. */
+  /** Called after each jump of the wall clock. */
   onStep: () => void = () => {};
 
   constructor(scheduler: Scheduler, { rate, offsetMs }: ClockFault) {
@@ -34,7 +34,7 @@ export class MachineClock {
     this.onStep();
   }
 
-  /** The latest time of day that it has ever shown. */
+  /** The highest wall time that this clock has ever shown. */
   get latestWallTime(): number {
     return Math.max(this.#latestBeforeStep, this.wallTime());
   }
@@ -52,7 +52,10 @@ export class MachineClock {
     };
   }
 
-  /** The clock of an object's instance, which has only `Date.now()` and `setTimeout`. `later` takes true time. */
+  /**
+   * Creates the clock of a Durable Object instance, which has only `Date.now()` and `setTimeout`. The delay of `later` is in
+   * the scheduler's time.
+   */
   ofDurableObject(later: (delayMs: number, task: () => void) => void): DurableObjectClock {
     return new DurableObjectClock({
       now: () => this.wallTime(),

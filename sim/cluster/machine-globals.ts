@@ -5,7 +5,7 @@ import type { Random } from "../random.ts";
 /** Calls `work` while `Date`, `Math.random` and the random values of `crypto` are those of a simulated machine. */
 export type MachineGlobals = <Result>(work: () => Result) => Result;
 
-/** Each call gets other random numbers, as on a real machine. The seed still decides them. */
+/** Creates a machine's globals. Each call gets different random numbers, as on a real machine, but the seed determines them. */
 export function machineGlobals(clock: Pick<Clock, "wallTime">, random: Random): MachineGlobals {
   return (work) => {
     const data = { time: clock.wallTime(), origin: null, schema: 0, bytes: new Uint8Array(0) };

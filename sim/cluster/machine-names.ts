@@ -13,7 +13,7 @@ export function nodeIdOf(name: string): NodeId {
   return name.length === 1 ? name : name.replace(/\d+$/, "");
 }
 
-/** Translates what the nodes say by id and data directory into names of machines. */
+/** Translates node ids and store ids into machine names. */
 export class MachineNames {
   readonly #byStoreId = new Map<string, string>();
 
@@ -37,7 +37,10 @@ export class MachineNames {
   }
 }
 
-/** The machine that accepted a command, and its own boot number. `committed`: with names of machines. */
+/**
+ * Translates an origin into the name and boot number of the machine that accepted the command. `committed` must use machine
+ * names.
+ */
 export function machineOrigin(origin: Origin, committed: Configuration | undefined): Origin {
   if (origin.boot < BOOTS_PER_GENERATION || committed === undefined) return origin;
   const { removed = [], slots, learners = [] } = committed;

@@ -26,22 +26,22 @@ import type { World } from "./world.ts";
 export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   /** The machine's name (machine-names.ts). */
   readonly id: string;
-  /** Its first address. */
+  /** The machine's initial address. */
   readonly address: string;
   readonly peers: readonly ListedPeer[];
   readonly advertise: string | null;
-  /** It announces its address to its peers, as membership changes require. */
+  /** Whether the node announces its address to its peers, as membership changes require. */
   readonly announces?: boolean;
-  /** It is a Durable Object (simulated-durable-object.ts). */
+  /** Whether the node runs as a Durable Object (simulated-durable-object.ts). */
   readonly runsAsDurableObject?: boolean;
-  /** It is a member of a group, and blank until it is called. */
+  /** The founding configuration, if the node is a member of a group. Such a node has no tables until its first request. */
   readonly founding?: Configuration;
   readonly dropsCachesWhenQuiet?: boolean;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
   readonly busyCommands?: number | undefined;
-  /** Default: one of three small sets of limits, by the id. */
+  /** Defaults to one of three sets of small limits, chosen by the machine's id. */
   readonly compaction?: Partial<CompactionLimits>;
   readonly clock: MachineClock;
   readonly maxSyncMs: number;
@@ -75,7 +75,7 @@ const COMPACTION = [
 /** Tables in which replicas may differ: their identity, and entries that are not committed. */
 const ownTables = [
   ...["meta", "hard_state", "entries", "raft_runs", "raft_peers", "host_alarm"],
-  // Each node stores the state of a volatile state machine when it is due there.
+  // Each node saves the state of a volatile state machine on its own schedule.
   ...["raft_state", "raft_state_chunks"],
 ];
 
@@ -86,19 +86,19 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** How many times slower than usual the disk is. */
   diskSlowdown = 1;
   isStalled = false;
-  /** The bytes that its database may take. */
+  /** The maximum size of the machine's database, in bytes. */
   quota = LARGE_QUOTA;
   /** The disk is going to fail, and has not yet. */
   failureIsDue = false;
   /** The machine is gone permanently. */
   hasLostDisk = false;
-  /** Its node has learned of its removal, and has ended. */
+  /** Whether the node has learned of its removal and exited. */
   isRetired = false;
-  /** As `--join`, for the next starts; null: it is one of the founders. */
+  /** The equivalent of `--join` for future starts. Null for a founding member. */
   joins: { readonly via: string; readonly joinOptions: JoinOptions } | null = null;
-  /** Where it is now. */
+  /** The machine's current address. */
   address: string;
-  /** What its next starts announce in place of `address`. */
+  /** The address that the node announces in place of `address` from its next start on. */
   wrongAddress: string | null = null;
   /** Called when a process has ended by itself. */
   onExit: () => void = () => {};
@@ -111,7 +111,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   #storage: CrashingStorage;
   #power = true;
 
-  /** `copied`: what its disk holds at first. */
+  /** `copied` is the initial content of the machine's disk. */
   constructor(
     options: MachineOptions<Machine>,
     world: World,
@@ -173,7 +173,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const process: SimulatedProcess<Machine> = new SimulatedProcess<Machine>(parts, scheduler, this.#random);
     this.process = process;
     counts.add("starts");
-    // What a restarted machine finds was on the disk.
+    // Everything that a restarted machine finds on its disk counts as durable.
     observer.started(id, disk.written);
     this.#checkValues();
     // Reading and verifying the stored data takes a while. Meanwhile the port is open, and answers that the node is
@@ -191,7 +191,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const { alarm } = options;
     const address = this.wrongAddress ?? this.address;
     RaftNode.open({
-      // Peers, timings, limits and priority have the same names there.
+      // Peers, timings, limits and priority have the same names in the node's options.
       ...options,
       id: nodeIdOf(id),
       advertise: options.advertise && address,
@@ -247,7 +247,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
 
   protected onOpened(_node: RaftNode): void {}
 
-  /** Hands a client's request or a peer's call to the machine. */
+  /** Delivers a client's request or a peer's RPC to the machine. */
   reach(deliver: () => void): void {
     deliver();
   }
@@ -260,7 +260,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       this.#observer.report("values-are-kept", `the log of ${this.id} lacks the value of ${key}`);
   }
 
-  /** Ends the process at once. `power`: the whole machine, so that its connections do not close. */
+  /** Kills the process. If `power` is true, the whole machine loses power, so its connections are not closed. */
   crash(power: boolean): void {
     this.#end();
     this.#power = !power;
@@ -302,7 +302,10 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     return true;
   }
 
-  /** SIGTERM: the node may hand over and finish, as long as a host allows. Returns false when it cannot stop cleanly. */
+  /**
+   * Simulates SIGTERM: the node may transfer leadership and finish within `stopWithinMs`. Returns false if it cannot stop
+   * cleanly.
+   */
   stop(): boolean {
     const process = this.process;
     if (process === null || process.node === null || process.stopping || process.isPaused) return false;
@@ -371,7 +374,10 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     });
   }
 
-  /** As a host does: only the present leader counts as lost, and only when a redial is refused. */
+  /**
+   * Handles a closed connection like a real host: reports the peer as lost only if it is the current leader and refuses a
+   * new connection.
+   */
   connectionClosed(peer: NodeId): void {
     const process = this.process;
     process?.deliver(() => {
@@ -436,7 +442,10 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     process.end();
   }
 
-  /** Takes the disk from the process, as a crash leaves it. Returns the process's storage, whose syncs never end. */
+  /**
+   * Detaches the disk from the process, in the state that a crash leaves. Returns the process's old storage, whose syncs
+   * never resolve.
+   */
   protected takeDisk(): CrashingStorage {
     const taken = this.#storage;
     this.process = null;

@@ -15,14 +15,14 @@ export interface Endpoint {
   connectionClosed(peer: NodeId): void;
 }
 
-/** How a call ends. At most one of these is called; none when no answer comes. */
+/** The callbacks for an RPC's outcome. At most one is called, and none if no response arrives. */
 interface RpcRpcbacks {
   replied(reply: TransportReply): void;
-  /** `refused`: the call did not arrive, and never will. */
+  /** `refused` means that the RPC did not arrive, and never will. */
   failed(failure: "refused" | "broken"): void;
 }
 
-/** Holds a call back until the earlier ones of its stream have arrived. Calls `arrive` then, or never. */
+/** Delays an RPC until the earlier RPCs of its stream have arrived, and then calls `arrive`. That may never happen. */
 type InOrder = (arrive: () => void) => void;
 
 /** Rates are probabilities per message, delays are in milliseconds. */
@@ -41,7 +41,7 @@ export type Cut = (from: NodeId, to: NodeId) => boolean;
 
 /** Mean times after which a proxy repeats a request: soon after the original, or much later. */
 const meanRetryMs = [10, 200];
-/** For so long a proxy repeats a request whose connection breaks. */
+/** How long a proxy retries a request whose connection breaks. */
 const maxRetryMs = 1000;
 
 interface SimulatedRpc {
@@ -51,10 +51,10 @@ interface SimulatedRpc {
   readonly sentAt: number;
   readonly end: RpcRpcbacks;
   readonly inOrder: InOrder;
-  /** It was sent twice: if one copy is refused, the other may still arrive. */
+  /** Whether the request was sent twice. If one copy is refused, the other may still arrive. */
   readonly duplicated: boolean;
   arrived: boolean;
-  /** How often its connection broke, and it was repeated. */
+  /** How often the RPC was retried after its connection broke. */
   breaks: number;
 }
 
@@ -66,22 +66,22 @@ export class SimulatedNetwork {
   readonly #endpoints = new Map<string, Endpoint>();
   /** Addresses without a machine. */
   readonly #vacant = new Map<string, "closed" | "silent">();
-  /** The calls that have not ended. */
+  /** The RPCs in flight. */
   readonly #rpcs = new Set<SimulatedRpc>();
   /** By sender and receiver: when the newest message that has arrived was sent. */
   readonly #newest = new Map<string, number>();
   readonly #rejects = new Set<Cut>();
   profile: NetworkProfile;
   readonly cuts = new Set<Cut>();
-  /** Machines that are far away, with the milliseconds that each message from or to them takes longer. */
+  /** The extra latency in milliseconds of each distant machine, added to every message from or to it. */
   readonly distances = new Map<string, number>();
   /** A proxy retries requests whose connection breaks, without the caller's knowledge. */
   repeatsBroken = false;
-  /** No call is duplicated, whatever the profile says. */
+  /** If true, no RPC is duplicated, regardless of the profile. */
   deliversOnce = false;
   /** Called with the machine that a request has reached. */
   onRequest: ((to: NodeId) => void) | null = null;
-  /** Called with a machine that forwards commands behind another call on its stream. */
+  /** Called when a machine forwards commands while an earlier RPC on its stream is in flight. */
   onPipelinedCommands: ((from: NodeId) => void) | null = null;
 
   constructor(scheduler: Scheduler, random: Random, counts: Counts, profile: NetworkProfile) {
@@ -101,13 +101,13 @@ export class SimulatedNetwork {
     for (const [address, at] of this.#endpoints) if (at === endpoint) this.#endpoints.set(address, by);
   }
 
-  /** Calls to this address are refused, or get no answer. */
+  /** Removes the machine from an address. RPCs to the address are then refused or get no response. */
   vacate(address: string, port: "closed" | "silent"): void {
     this.#endpoints.delete(address);
     this.#vacant.set(address, port);
   }
 
-  /** `endpoint` loses all its addresses, and gets this one. */
+  /** Replaces all addresses of `endpoint` with `to`. */
   move(endpoint: Endpoint, to: string, port: "closed" | "silent"): void {
     for (const [address, at] of this.#endpoints) if (at === endpoint) this.vacate(address, port);
     this.add(endpoint, [to]);
@@ -123,7 +123,7 @@ export class SimulatedNetwork {
     return false;
   }
 
-  /** Breaks the calls over these links, and refuses new ones until the returned function is called. */
+  /** Breaks the RPCs over these links, and refuses new RPCs until the returned function is called. */
   reject(links: Cut): () => void {
     this.#rejects.add(links);
     for (const rpc of [...this.#rpcs]) if (links(rpc.from.id, rpc.to.id)) this.#fail(rpc, "broken");
@@ -185,7 +185,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** The receiver ended before its reply arrived. */
+  /** Fails or retries an RPC whose receiver exited before the reply arrived. */
   #break(rpc: SimulatedRpc): void {
     if (!this.repeatsBroken || this.#scheduler.now > rpc.sentAt + maxRetryMs) {
       this.#fail(rpc, "broken");

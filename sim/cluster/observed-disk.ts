@@ -8,7 +8,7 @@ export interface StoredEntry {
   readonly term: Term;
   readonly time: number;
   readonly checksum: number;
-  /** The one in force in a log that ends with this entry. */
+  /** The configuration in effect in a log that ends with this entry. */
   readonly configuration?: Configuration | undefined;
 }
 
@@ -31,11 +31,11 @@ export interface DiskContent {
 interface DiskObserver {
   /** The first `count` committed entries. */
   committed(count: number): readonly StoredEntry[];
-  /** The configuration with names of machines for its ids. */
+  /** Returns the configuration with machine names in place of node ids. */
   named(configuration: Configuration): Configuration;
   /** A transaction was written, not synced. The log has changed from index `from` on. */
   written(content: DiskContent, from: LogIndex): void;
-  /** A sync has finished: a crash leaves at least this. */
+  /** Called when a sync has finished. At least `content` survives a crash. */
   synced(content: DiskContent): void;
   /** A sync begins, with something to write. */
   syncing(): void;
@@ -50,7 +50,7 @@ type ObservedEntryRow = Record<"idx" | "term" | "time" | "checksum", number> & {
 const ENTRIES_FROM = `SELECT idx, term, time, checksum, CASE kind WHEN 2 THEN CAST(body AS TEXT) END AS configuration
   FROM entries WHERE idx >= ? ORDER BY idx`;
 
-/** One row, because it is read after every transaction. */
+/** Selects the node's state as a single row, because the query runs after every transaction. */
 const STATE = `SELECT term, voted_for AS votedFor, ${[
   "storeId",
   "boot",
@@ -131,7 +131,7 @@ export class ObservedDisk implements DurableStorage {
     );
   }
 
-  /** Only failures of the storage, not errors of the caller's work. */
+  /** Reports a storage failure to the observer. Ignores errors thrown by the caller's own code. */
   #noteFailure(error: unknown): void {
     if (error instanceof RaftLiteError && error.code === "storage-failed") this.#observer.failed();
   }

@@ -12,13 +12,13 @@ const RETRY_MS = 2000;
 
 interface AlarmOwner {
   ring(): void;
-  /** The object will never run again. */
+  /** Whether the Durable Object will never run again. */
   isGone(): boolean;
 }
 
 /**
- * An object's alarm: the real `DurableObjectAlarm`, called as worker/durable-object/node.ts calls it. The stored
- * time follows the object's time of day, and outlives its instances.
+ * Simulates a Durable Object's alarm with the real `DurableObjectAlarm`, called as in worker/durable-object/node.ts. The
+ * stored time refers to the Durable Object's wall clock, and outlives its instances.
  */
 export class PlatformAlarm {
   readonly #scheduler: Scheduler;
@@ -26,10 +26,10 @@ export class PlatformAlarm {
   readonly #globals: MachineGlobals;
   readonly #owner: AlarmOwner;
   #stored: number | null = null;
-  /** Rises with each timer, so that an earlier one has no effect. */
+  /** Incremented for each new timer, so that stale timers have no effect. */
   #setting = 0;
   #instance!: DurableObjectAlarm;
-  /** The instance whose handler runs. The platform begins no second one meanwhile. */
+  /** The instance whose alarm handler is running. The platform does not start a second handler meanwhile. */
   #handling: { readonly instance: DurableObjectAlarm; readonly isAlive: () => boolean } | null = null;
 
   constructor(scheduler: Scheduler, clock: MachineClock, random: Random, owner: AlarmOwner) {
@@ -73,7 +73,7 @@ export class PlatformAlarm {
     });
   }
 
-  /** The alarm has reached the newest instance. `isAlive`: it still is the newest. */
+  /** Runs the alarm handler in the newest instance. `isAlive` returns whether that instance is still the newest. */
   handle(node: RaftNode, isAlive: () => boolean): void {
     const instance = this.#instance;
     if (this.#handling?.isAlive() || this.#stored === null || this.#stored > this.#clock.wallTime()) return;

@@ -44,7 +44,7 @@ export class Scheduler {
     this.now = next.time;
     this.events++;
     next.run();
-    // No microtask is left after a turn of the event loop, nor at a tick that a microtask has asked for.
+    // Wait until all microtasks have run: either for a turn of the event loop, or for a tick that a microtask schedules.
     if (this.events % this.#eventsPerTurn === 0) await new Promise((resolve) => setImmediate(resolve));
     else await new Promise((resolve) => Promise.resolve(resolve).then(process.nextTick));
     return true;

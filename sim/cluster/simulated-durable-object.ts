@@ -10,7 +10,7 @@ import { PlatformAlarm } from "./platform-alarm.ts";
 import type { SimulatedProcess } from "./simulated-process.ts";
 import type { World } from "./world.ts";
 
-/** A node that was stopped, or has failed, starts like a process. */
+/** The share of restarts in which the node does not resume its term, like a node that was stopped or has failed. */
 const shareOfFreshStarts = 0.2;
 
 export function createMachine<Machine extends StateMachine>(
@@ -26,27 +26,30 @@ export function createMachine<Machine extends StateMachine>(
 interface ReplacedInstanceEnd {
   readonly pausedMs: number;
   readonly runsMs: number;
-  /** Its next write fails. Otherwise its syncs never end. */
+  /** If true, the instance's next write fails. Otherwise its syncs never resolve. */
   readonly writeFails: boolean;
 }
 
 /**
- * A Durable Object and its platform. An instance is started only by a call, a client's request or the alarm, and these
- * wait for the start. An object that has crashed is down until `start`.
+ * A Durable Object and its platform. Only an RPC, a client's request or the alarm starts an instance, and these wait for the
+ * start. After a crash the Durable Object is down until `start`.
  */
 export class SimulatedDurableObject<
   Machine extends StateMachine = StateMachine,
 > extends SimulatedMachine<Machine> {
   readonly alarm: PlatformAlarm;
-  /** The object is started whenever it has no instance, as if a client kept asking for its status. */
+  /** If true, the Durable Object is started whenever it has no instance, as if a client were polling its status. */
   isKeptRunning = false;
-  /** An object that joins knows one member, and so starts like a process with `--join`. false: it starts without that flag. */
+  /**
+   * Whether a joining Durable Object starts like a process with `--join`. It does by default, because it knows only one
+   * member.
+   */
   hasJoinFlag = true;
   readonly #world: World;
   #isDown = true;
   #resumesTerm = true;
   #observer!: InstanceObserver;
-  /** What waits for the instance that is starting. */
+  /** The deliveries that wait for the instance to start. */
   #waiting: (() => void)[] = [];
 
   constructor(options: MachineOptions<Machine>, world: World) {
@@ -65,7 +68,10 @@ export class SimulatedDurableObject<
     return this.isDown ? super.port : "open";
   }
 
-  /** The object can be reached. One that has yet to discover its cluster also gets a request from the operator. */
+  /**
+   * Makes the Durable Object reachable. If it has yet to discover its cluster, it is also started, as by an operator's
+   * request.
+   */
   override start(): void {
     if (this.isDown) this.#resumesTerm = !this.options.random.chance(shareOfFreshStarts);
     this.#isDown = false;
@@ -90,7 +96,7 @@ export class SimulatedDurableObject<
     this.reach(() => super.receive(body, reply, from));
   }
 
-  /** Objects have no connections that could close. */
+  /** Does nothing: Durable Objects have no connections that could close. */
   override connectionClosed(): void {}
 
   override crash(power: boolean): void {
@@ -110,8 +116,8 @@ export class SimulatedDurableObject<
   }
 
   /**
-   * Starts a new instance while the old one still runs. The old one gets no new call or request, and none of its writes
-   * becomes durable. But its timers fire, it makes calls, and it answers what it has received.
+   * Starts a new instance while the old instance still runs. The old instance gets no new RPC or request, and none of its
+   * writes becomes durable. But its timers fire, it sends RPCs, and it answers the requests that it already has.
    */
   replaceInstance({ pausedMs, runsMs, writeFails }: ReplacedInstanceEnd): void {
     const { process } = this;

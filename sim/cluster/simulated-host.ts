@@ -13,7 +13,7 @@ interface Surroundings extends Pick<World, "scheduler" | "network" | "counts"> {
   readonly observer: Pick<MachineObserver, "report" | "leaves">;
 }
 
-/** The ports of a node, on virtual time and a simulated network. `pipelines`: it has streams, as a Node process does. */
+/** Creates a node's host on virtual time and a simulated network. With `pipelines`, it has streams like a Node process. */
 export function createSimulatedHost(
   machine: Endpoint,
   clock: MachineClock,
@@ -23,7 +23,7 @@ export function createSimulatedHost(
   pipelines: boolean,
 ): Host {
   const { scheduler, observer } = surroundings;
-  /** Rises with every use of the timer, so that an earlier setting has no effect. */
+  /** Incremented whenever the timer is set or cleared, so that stale timeouts have no effect. */
   let setting = 0;
   const pace = new PaceInvariant(machine.id, observer.report);
   const timer: Timer = {
@@ -33,7 +33,7 @@ export function createSimulatedHost(
       if (at === Number.POSITIVE_INFINITY) return;
       const arm = () => {
         const delay = Math.max(0, clock.trueMs(at - process.clock.now()));
-        // Timers are late, never early. An object's clock may have stood still meanwhile.
+        // Timers fire late, never early. Check the time again, because a Durable Object's clock may have stopped meanwhile.
         process.later(delay + random.between(0.01, 1), () => {
           if (setting !== mine) return;
           if (process.clock.now() < at) arm();

@@ -10,18 +10,18 @@ export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk 
   readonly clock: Clock;
   readonly stateMachine: Machine;
   readonly disk: Disk;
-  /** null while its data is opened. */
+  /** Null while the node is opening its data. */
   node: RaftNode | null = null;
   stopping = false;
   storageFailed = false;
   /** The node has reported a fatal error to its host. */
   givenUp = false;
-  /** Called once, when it ends in any way. */
+  /** Listeners that are called once when the process ends, for any reason. */
   readonly onEnd = new Set<() => void>();
   readonly #scheduler: Scheduler;
   readonly #random: Random;
   isAlive = true;
-  /** What is delivered to a paused process; null while it runs. */
+  /** The tasks that are queued while the process is paused. Null while it runs. */
   #backlog: (() => void)[] | null = null;
 
   constructor(
@@ -40,7 +40,7 @@ export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk 
     return this.#backlog !== null;
   }
 
-  /** Runs something in the process: now, when a paused process goes on, or never when the process has ended. */
+  /** Runs a task in the process. The task is queued if the process is paused, and dropped if it has ended. */
   deliver(run: () => void): void {
     if (!this.isAlive) return;
     if (this.#backlog !== null) this.#backlog.push(() => this.deliver(run));

@@ -12,7 +12,7 @@ interface TransportSurroundings extends Pick<World, "scheduler" | "network" | "c
   readonly observer: Pick<MachineObserver, "leaves">;
 }
 
-/** This machine takes one call at a time, like a node of an earlier release. */
+/** The machine that accepts only one RPC at a time, like a node of an earlier release. */
 const WITHOUT_PIPELINE = "C";
 
 const PIPELINED: Readonly<Record<string, string>> = {
@@ -24,20 +24,20 @@ interface AwaitedReply {
   readonly timeoutMs: number;
   readonly resolve: (reply: TransportReply) => void;
   readonly reject: (error: TransportError) => void;
-  /** It has come, and waits for the replies to earlier calls. */
+  /** The reply, if it has arrived and waits for the replies to earlier RPCs. */
   reply?: TransportReply;
 }
 
-/** One connection. Requests and replies arrive in order, so nothing arrives behind one that was lost. */
+/** One connection. Requests and replies arrive in order, so nothing arrives after a lost message. */
 class SimulatedStream {
-  /** In flight, oldest first. */
+  /** The RPCs in flight, oldest first. */
   readonly rpcs: AwaitedReply[] = [];
   /** The requests that wait for earlier ones, by their number. */
   readonly #held = new Map<number, () => void>();
   #sent = 0;
   #arrived = 0;
 
-  /** The place of the next request in the order. A copy that comes after the request itself is not held. */
+  /** Returns a function that delivers the next request in order. A duplicate of a delivered request is not delayed. */
   nextInOrder(): (arrive: () => void) => void {
     const number = this.#sent++;
     return (arrive) => {
@@ -51,7 +51,7 @@ class SimulatedStream {
   }
 }
 
-/** A node's calls over the simulated network. `pipelines`: the calls of a lane share a stream. */
+/** Creates a node's transport over the simulated network. With `pipelines`, the RPCs of a lane share a stream. */
 export function createSimulatedTransport(
   machine: Endpoint,
   clock: MachineClock,
@@ -59,7 +59,7 @@ export function createSimulatedTransport(
   { scheduler, network, observer, counts }: TransportSurroundings,
   pipelines: boolean,
 ): Transport {
-  /** Those with calls in flight, by lane and address. */
+  /** The streams with RPCs in flight, by lane and address. */
   const streams = new Map<string, SimulatedStream>();
 
   function post(
@@ -75,7 +75,7 @@ export function createSimulatedTransport(
     const stream = isShared ? getOrAdd(streams, key, () => new SimulatedStream()) : new SimulatedStream();
     const { rpcs } = stream;
     if (rpcs.length >= MAX_PIPELINED_RPCS) {
-      // The node would take an error of `post` for a failed call.
+      // Throw from a separate event, because the node would treat an error from `post` as a failed RPC.
       scheduler.after(0, () => {
         throw new Error(`${machine.id} pipelines too many calls to ${address}`);
       });
@@ -90,7 +90,7 @@ export function createSimulatedTransport(
     const release = () => streams.get(key) === stream && streams.delete(key);
     const fail = (rpc: AwaitedReply, failure: TransportFailure) =>
       process.deliver(() => {
-        // Nearly every timeout comes after the reply, and an error is costly to make.
+        // Return before creating an error, which is expensive: nearly every timeout fires after the reply has arrived.
         if (!rpcs.includes(rpc)) return;
         if (rpcs.length > 1) counts.add("broken pipelines");
         release();

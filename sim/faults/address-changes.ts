@@ -29,7 +29,7 @@ export class AddressChanges {
     return `http://10.0.2.${++this.#used}:8000`;
   }
 
-  /** Before the first start of a machine that joins. Returns the names under which it is counted once it has arrived. */
+  /** Adds address faults to a joining machine before its first start. Returns the counters to increment once it has joined. */
   addFaults(machine: SimulatedMachine): string[] {
     const kinds =
       !machine.options.runsAsDurableObject && this.#random.chance(wrongProbability)
@@ -67,7 +67,7 @@ export class AddressChanges {
     return `corrected the address of ${isTaken ? "another node" : "no node"}`;
   }
 
-  /** Once in a run: two members that move at one time may not find each other. */
+  /** Moves a member to a new address, at most once per run: two members that move at the same time may not find each other. */
   move(machine: SimulatedMachine): void {
     const { network, monitor, counts } = this.#cluster;
     if (
@@ -88,8 +88,9 @@ export class AddressChanges {
   }
 
   /**
-   * A founder without an entry of the cluster identifies a node at its listed address, or by the entry of an abandoned
-   * founding. If any other node moves, the operator must correct the founder's peer list.
+   * Whether a founder would be unable to find `mover` after the move. A founder without an entry of the cluster identifies a
+   * node by its listed address, or by the entry of an abandoned founding. If any other node moves, the operator must correct
+   * the founder's peer list.
    */
   #wouldLose({ id, joins, hasLostDisk }: SimulatedMachine, mover: SimulatedMachine): boolean {
     const { logs } = this.#cluster.monitor;
@@ -99,8 +100,8 @@ export class AddressChanges {
   }
 
   /**
-   * Whether the machine has the committed configuration. It must call the others, because they learn its new address
-   * from its calls.
+   * Whether the machine has the committed configuration. It must know all its peers, because they learn its new address from
+   * its RPCs.
    */
   #knowsAll({ id }: SimulatedMachine): boolean {
     const { logs } = this.#cluster.monitor;
@@ -109,8 +110,8 @@ export class AddressChanges {
   }
 
   /**
-   * The living members whose stored address does not lead to them. None at the first level, which stores no other address, and
-   * none for a node that is alone: its address is corrected when another joins.
+   * Returns the live members whose stored address is stale. The list is empty at the first level, which never updates an
+   * address, and for a single node, whose address is corrected when another node joins.
    */
   outdated(): string[] {
     const { machines, monitor, network } = this.#cluster;

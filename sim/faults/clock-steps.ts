@@ -7,7 +7,7 @@ import { Random } from "../random.ts";
 const gapsMs = [300, 1000, 5000];
 const maxStepsMs = [500, 30_000, 3_600_000, 30 * 86_400_000];
 
-/** The platform sets `Date.now()` forward and back, for one object or for all. */
+/** Makes `Date.now()` jump forward and back, on one Durable Object or on all. */
 export function stepClocks(seed: number, cluster: SimulatedCluster): void {
   const random = new Random(seed, "clock steps");
   const { machines, monitor, counts } = cluster;

@@ -4,7 +4,7 @@ import { Random } from "../random.ts";
 import type { Faults } from "./faults.ts";
 import { refuseDirectory, refusedKinds } from "./refused-directory.ts";
 
-/** Shares of the runs. */
+/** The shares of runs with lost disks, and with each kind of refused directory. */
 const lostShare = 0.12;
 const refusedShare = 0.06;
 
@@ -23,7 +23,7 @@ export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, fa
     loseDisks(lost, cluster);
     return () => true;
   }
-  // The platform has no copies of an object.
+  // Durable Objects get no refused directory, because the platform never copies them.
   if (cluster.machines.some(({ options }) => options.runsAsDurableObject)) return () => true;
   const kind = refusedKinds[Math.floor(refused.float() / refusedShare)];
   return kind === undefined ? () => true : refuseDirectory(kind, refused, cluster, faults);

@@ -11,7 +11,7 @@ const replacedGapsMs = [200, 600, 2000];
 const maxPausesMs = [0, 0, 50, 1000];
 const maxReplacedRunMs = 2500;
 
-/** The platform evicts objects, quiet or awake, and replaces instances that still run. `rate`: see `faultRate`. */
+/** Evicts Durable Objects, quiet or awake, and replaces instances that still run. For `rate`, see `faultRate`. */
 export function evictDurableObjects(seed: number, cluster: SimulatedCluster, rate = 1): void {
   const random = new Random(seed, "evictions");
   const { machines, counts } = cluster;

@@ -6,7 +6,7 @@ import { duringFaults } from "../cluster/world.ts";
 import type { Random } from "../random.ts";
 import { bridged, isolated, oneWay, split } from "./partitions.ts";
 
-/** Causes a fault at `machine`, or at others with it. Returns false when it was not possible. */
+/** Injects a fault at `machine`, and possibly at other machines too. Returns false if the fault was not possible. */
 type FaultInjector = (faults: Faults, machine: SimulatedMachine, random: Random) => unknown;
 
 /** Causes faults of machines, disks and the network, several at a time, until `end`. */
@@ -78,7 +78,7 @@ export class Faults {
     this.#crash(machine, this.#random.chance(0.5), forMs);
   }
 
-  /** Crashes a leader that has just changed the configuration, or cuts it off with the newest machine. */
+  /** Crashes a leader that has just changed the configuration, or partitions it and the newest machine from the rest. */
   strike(id: NodeId): void {
     const { machines, monitor, counts, faultsHaveEnded } = this.#cluster;
     if (faultsHaveEnded || this.#held) return;
@@ -130,7 +130,10 @@ export class Faults {
     network.onRequest = null;
   }
 
-  /** An early founding is over before most faults begin. So its candidate is often crashed or cut off, and gets rivals. */
+  /**
+   * Often crashes or isolates the candidate of an early founding, so that other nodes campaign too. Most other faults begin
+   * too late for that.
+   */
   #disturbFounding(random: Random): void {
     const { machines, monitor, scheduler } = this.#cluster;
     if (random.chance(0.3)) return;
@@ -204,7 +207,7 @@ export class Faults {
     return true;
   }
 
-  /** One disk or several. With several, one log may be far ahead of what a majority has on disk. */
+  /** Slows down one or several disks. With several, one log may get far ahead of what a majority has on disk. */
   #slowDisks(first: SimulatedMachine): void {
     const random = this.#random;
     const others = random.shuffle(this.#cluster.machines.filter((machine) => machine !== first));

@@ -3,7 +3,7 @@ import { LARGE_QUOTA } from "../cluster/machine.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
-/** Less than the empty tables take. Runs in which the data itself fills the quota are in space/. */
+/** A quota that is smaller than the empty tables. The runs in which real data fills the quota are in space/. */
 const FULL_QUOTA = 16 << 10;
 
 /** Milliseconds. */
@@ -13,8 +13,8 @@ const fullForMs = { low: 100, high: 2500 };
 const noticedWithinMs = 500;
 
 /**
- * In a quarter of the runs quotas are too small for a while: one of them, some or all. The returned function ends that, and returns the
- * time until which nodes may still refuse values.
+ * In a quarter of the runs, temporarily makes the quota too small on one, some or all machines. The returned function
+ * restores the quotas, and returns the time until which nodes may still reject values.
  */
 export function fillDisks(seed: number, cluster: SimulatedCluster): () => number {
   const random = new Random(seed, "full disks");

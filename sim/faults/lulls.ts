@@ -39,7 +39,7 @@ export class Lulls {
     this.#cluster = cluster;
     this.#mayBeQuiet = this.#random.chance(lullProbability) || areDurableObjects;
     this.#areDurableObjects = areDurableObjects;
-    // Objects may become quiet between two requests of a client, long before the next heartbeat.
+    // Durable Objects may become quiet between two requests of a client, long before the next heartbeat.
     this.#afterMs =
       areDurableObjects && this.#random.chance(0.5)
         ? this.#random.between(1, 20)
@@ -55,7 +55,7 @@ export class Lulls {
     return { quiesceAfterMs, awayAfterMs: this.#awayAfterMs };
   }
 
-  /** For this long clients send no requests; 0 when there is no lull. */
+  /** The remaining time of the current lull, or 0 if there is none. */
   get remainingMs(): number {
     return this.#isHeld ? lengthMs.low : Math.max(0, this.#until - this.#cluster.scheduler.now);
   }
@@ -82,9 +82,11 @@ export class Lulls {
 
   #evict(machine: SimulatedMachine): void {
     const { counts, monitor, faultsHaveEnded } = this.#cluster;
-    // Each start of a leader restarts its TTLs. In a lull that `during` prolongs, they would never end.
+    // Do not evict a leader with running TTLs: each start resets them, so they would never expire in a lull that `during`
+    // prolongs.
     if (faultsHaveEnded && machine.process?.stateMachine.leaderTimers?.running.size) return;
-    // An object in no cluster starts awake, and each start restarts its discovery and its time to give up.
+    // Do not evict a Durable Object that has no cluster yet: it starts awake, and each start resets its discovery and its
+    // timeout.
     const isUnbound = monitor.logs.of(machine.id).durable.clusterId === null;
     if (faultsHaveEnded && isUnbound && machine.node?.isQuiet === false) return;
     if (!machine.evict()) return;
@@ -94,7 +96,7 @@ export class Lulls {
 
   #cutOff({ id, node }: SimulatedMachine): void {
     const { counts, monitor, network, scheduler } = this.#cluster;
-    // `during` may prolong a lull beyond the faults, and nothing would end this cut in time.
+    // Start no partition after the faults: `during` may prolong the lull, and nothing would heal the partition in time.
     if (node?.isQuiet !== true || this.#cluster.faultsHaveEnded) return;
     monitor.does(id, "is cut off");
     counts.add("quiet nodes cut off");

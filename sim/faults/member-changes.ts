@@ -19,7 +19,7 @@ const meanGapsMs = [500, 2000, 4000];
 const maxRemovalMs = 2000;
 const leaderProbability = 0.3;
 const pollEveryMs = 500;
-/** A fault may follow a leader's change of the configuration so soon that the entry is not committed yet. */
+/** Mean delays from a configuration change to a fault. They are so short that the entry may not be committed yet. */
 const meanUntilFaultMs = [0.2, 3, 30];
 
 interface JoinPlan {
@@ -44,9 +44,9 @@ export class MemberChanges {
   readonly #added: SimulatedMachine[] = [];
   /** Members whose removal was asked for, and may still begin. */
   readonly #leaving: NodeId[] = [];
-  /** The names under which each new node is counted, once its change has ended. */
+  /** The counters to increment for each new node once its membership change is complete. */
   readonly #kinds = new Map<NodeId, readonly string[]>();
-  /** The machine that each new one was started to replace. */
+  /** For each new machine, the machine that it was started to replace. */
   readonly #replaced = new Map<NodeId, SimulatedMachine>();
   /** The machines that a removal or a replacement may have meant. No other machine may ever be removed. */
   readonly #mayGo = new Set<NodeId>();
@@ -58,7 +58,7 @@ export class MemberChanges {
     this.addresses = new AddressChanges(seed, cluster);
   }
 
-  /** No change is asked for while `mayChange` says false. */
+  /** Starts requesting membership changes. None is requested while `mayChange` returns false. */
   start(mayChange: () => boolean): void {
     const { counts, monitor, scheduler } = this.#cluster;
     const random = this.#random;
@@ -88,7 +88,7 @@ export class MemberChanges {
     const { stays, replaces = nodeIdOf(id) } = joins?.joinOptions ?? {};
     if (this.#roleOf(id) !== (stays ? "learner" : "voter")) return false;
     if (replaces === nodeIdOf(id)) return true;
-    // A later machine with that id may be the one that has to go.
+    // Check the slot too: the member to remove may be a later machine with the same id.
     const slots = this.#cluster.monitor.logs.committedConfiguration!.slots;
     const isPending = slots.some((slot) => slot.id === id && "replaces" in slot);
     return !isPending && this.#roleOf(this.#replaced.get(id)!.id) === "removed";
@@ -106,7 +106,7 @@ export class MemberChanges {
     return this.#those("voter").filter(({ hasLostDisk }) => !hasLostDisk);
   }
 
-  /** An object's name is its id and its address, and no other object ever has it. */
+  /** Whether ids and addresses can be reused. A Durable Object's name is both its id and its address, and is never reused. */
   get #reusesNames(): boolean {
     return !this.#cluster.machines.some(({ options }) => options.runsAsDurableObject);
   }
@@ -194,7 +194,7 @@ export class MemberChanges {
       : role === "removed"
         ? "a removed one"
         : `a ${role ?? "newcomer"}`;
-    // The operator starts no two new machines under one id.
+    // The operator never runs two joining machines with the same id.
     if (!old.hasLostDisk && (role === null || random.chance(0.75))) {
       monitor.does(old.id, "loses its disk");
       old.loseDisk();
@@ -218,7 +218,7 @@ export class MemberChanges {
     return this.#cluster.machines.filter(({ id }) => nodeIdOf(id) === nodeId);
   }
 
-  /** `old`: the machine that the new one replaces; with `inPlace` it gets the addresses of that one. */
+  /** Adds a machine. `old` is the machine that it replaces. With `inPlace` it takes over the addresses of `old`. */
   #add(
     kinds: string[],
     joinOptions: JoinOptions,
@@ -259,7 +259,7 @@ export class MemberChanges {
     for (const { id } of this.#namesakes(nodeId)) this.#mayGo.add(id);
   }
 
-  /** Whether a request that the cluster has not taken up yet names this id. */
+  /** Whether a removal or replacement of this id was requested and has not begun yet. */
   #isAskedToGo(nodeId: NodeId): boolean {
     const waits = ({ id, joins }: SimulatedMachine) =>
       joins?.joinOptions.replaces === nodeId && this.#roleOf(id) === null;
@@ -282,7 +282,7 @@ export class MemberChanges {
     });
   }
 
-  /** A machine that replaces a founder may get the founder's command line back. */
+  /** Counts a completed join. A machine that has replaced a founder may switch to the founder's command line. */
   #onJoined(machine: SimulatedMachine): void {
     const { counts, monitor, network } = this.#cluster;
     const { id } = machine;
@@ -307,7 +307,10 @@ export class MemberChanges {
     }
   }
 
-  /** A leader waits ten minutes for a lost voter before it raises the level (docs/operating/upgrading.md). No run is so long. */
+  /**
+   * Whether a lost voter keeps the cluster at the first level. The leader waits ten minutes before it raises the level
+   * (docs/operating/upgrading.md), which is longer than any run.
+   */
   waitsForLevel(): boolean {
     const level = this.#cluster.monitor.logs.committedConfiguration?.level;
     return level === undefined && this.#those("voter").some(({ hasLostDisk }) => hasLostDisk);
@@ -329,7 +332,7 @@ export class MemberChanges {
     machine.loseDisk();
   }
 
-  /** Starts a new node with another command line, if it still needs a member named there that has gone. */
+  /** Restarts a joining node with a corrected command line, if it still depends on a named member that is gone. */
   #correct(machine: SimulatedMachine): void {
     const { monitor } = this.#cluster;
     const { id, joins } = machine;

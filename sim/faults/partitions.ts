@@ -7,14 +7,14 @@ export function isolated(id: NodeId): Cut {
   return (from, to) => from === id || to === id;
 }
 
-/** Two parts that do not hear each other. `first` is in the smaller one. */
+/** Partitions the nodes into two sides. `first` is on the smaller side. */
 export function split(ids: readonly NodeId[], first: NodeId, random: Random): Cut {
   const others = random.shuffle(ids.filter((id) => id !== first));
   const inPart = new Set([first, ...others.slice(0, random.int(0, Math.max(0, (ids.length - 1) / 2 - 1)))]);
   return (from, to) => inPart.has(from) !== inPart.has(to);
 }
 
-/** Some or all other nodes do not hear `id`, or `id` does not hear them. */
+/** Drops messages in one direction between `id` and some or all other nodes. */
 export function oneWay(ids: readonly NodeId[], id: NodeId, random: Random): Cut {
   const others = random.shuffle(ids.filter((other) => other !== id));
   const concerned = new Set(others.slice(0, random.int(1, others.length)));
@@ -23,7 +23,7 @@ export function oneWay(ids: readonly NodeId[], id: NodeId, random: Random): Cut 
     : (from, to) => to === id && concerned.has(from);
 }
 
-/** Two parts that hear each other only through `bridge`. */
+/** Partitions the nodes into two sides that can both still reach `bridge`. */
 export function bridged(ids: readonly NodeId[], bridge: NodeId, random: Random): Cut {
   const others = random.shuffle(ids.filter((id) => id !== bridge));
   const left = new Set(others.slice(0, Math.floor(others.length / 2)));

@@ -74,7 +74,7 @@ export function refuseDirectory(
     when(() => isCalm(index), pollMs, hasPowerFailure ? () => scheduler.after(recordedWithinMs, later) : now);
   }
 
-  /** The followers alone must detect the copy, from the records on their disks. */
+  /** Replaces the disk while the leader is unavailable, so the followers must detect the copy from the records on their disks. */
   function replaceWithoutLeader(disk: CrashingStorage): void {
     const leader = machines.find(({ isLeader }) => isLeader)!;
     const followers = machines.filter((one) => one.process !== null && one !== leader && one !== original);
@@ -91,7 +91,7 @@ export function refuseDirectory(
     replace(disk, "after a power failure");
   }
 
-  /** Calls `then` as soon as `holds`, unless the faults end before. */
+  /** Calls `then` as soon as `holds` returns true, unless the faults end first. */
   function when(holds: () => boolean, everyMs: number, then: () => void): void {
     if (cluster.faultsHaveEnded) return;
     if (holds()) then();
@@ -99,8 +99,8 @@ export function refuseDirectory(
   }
 
   /**
-   * Whether a majority of machines, without the original, has it on disk as a member. Before that, a new directory may
-   * legitimately take its slot.
+   * Whether a majority of machines, not counting the original, has stored the original as a member. Before that, a new
+   * directory may legitimately take its slot.
    */
   function hasJoined(): boolean {
     const knowing = machines.filter((machine) => {

@@ -10,7 +10,7 @@ const meanUntilCrashMs = 2;
 const downMs = { low: 1, high: 40 };
 
 /**
- * Whether the run of this seed has such a proxy.
+ * Whether the run of this seed has a proxy that retries RPCs (see `repeatCalls`).
  *
  * @internal
  */

@@ -8,8 +8,8 @@ const meanGapMs = 4000;
 const rejectsMs = { low: 300, high: 3000 };
 
 /**
- * A firewall resets the connections of a follower that has just pipelined commands, and refuses new ones for a while.
- * No retry leaves that node, so the outcome of its commands rests on the broken calls alone.
+ * Simulates a firewall that resets the connections of a follower that has just pipelined commands, and refuses new
+ * connections for a while. No retry leaves that node, so the outcome of its commands depends only on the broken RPCs.
  */
 export function resetConnections(seed: number, cluster: SimulatedCluster): void {
   const { network, scheduler, monitor, counts } = cluster;

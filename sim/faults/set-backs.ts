@@ -19,13 +19,14 @@ const REST_MS = 2500;
 const MAX_ATTEMPTS = 3;
 
 /**
- * The last part of a run of objects. Some members miss a few writes. Then the leader's storage is set back to before
- * those writes, or a majority is wiped. New writes follow, while the members that hold the earlier ones may be down.
+ * Runs the last phase for a cluster of Durable Objects. Some members miss a few writes. Then the leader's storage is rolled
+ * back to before those writes, or a majority is wiped. New writes follow, while the members that hold the earlier writes may
+ * be down.
  *
- * Acknowledged writes may be lost by that, so the other invariants no longer hold. The guarantee: members that serve
- * linearizable reads have the same state, and a member that takes no part serves none.
+ * This may lose acknowledged writes, so the other invariants no longer hold. The guarantee: members that serve linearizable
+ * reads have the same state, and a member that has stopped participating serves no such read.
  *
- * `write`: a command that stores the value under a key of its own, so that no later write hides a difference.
+ * `write` returns a command that stores the value under a unique key, so that no later write hides a difference.
  */
 export async function setDurableObjectsBack(
   seed: number,
@@ -62,14 +63,15 @@ export async function setDurableObjectsBack(
   earlier.close();
   if (wipes) {
     for (const follower of followers) follower.replaceDisk(null);
-    // The wiped members found another cluster. A node stops if its `--join` leads there, but a Worker has no such flag.
+    // Drop `--join`, which a Worker does not have. The wiped members create another cluster, and a node stops if its
+    // `--join` leads there.
     for (const holder of holders.filter(({ joins }) => joins !== null)) {
       holder.hasJoinFlag = false;
       if (holder.node !== null) holder.evict();
     }
   }
   for (const durableObject of [leader, ...followers]) durableObject.start();
-  // A log that stays shorter is easier to detect.
+  // Usually write at least as many entries as were lost, because a log that stays shorter is easier to detect.
   await writeAt(leader, random.chance(0.75) ? lost + random.int(0, 1) : lost - 1);
   if (random.chance(0.5)) leader.evict();
   for (const holder of holders) holder.start();
@@ -93,7 +95,7 @@ export async function setDurableObjectsBack(
     await run(REST_MS);
   }
 
-  /** `states`: what earlier reads have seen, by the applied index. */
+  /** Reads a member's state and compares it with `states`, which holds the results of earlier reads by applied index. */
   async function compareAt(
     durableObject: SimulatedDurableObject,
     states: Map<number, string>,
@@ -119,7 +121,7 @@ export async function setDurableObjectsBack(
     await run(0);
   }
 
-  /** Whether the request has succeeded. */
+  /** Sends a request to a Durable Object. Resolves with whether it succeeded. */
   async function ask(
     durableObject: SimulatedDurableObject,
     request: () => Promise<unknown> | undefined,

@@ -10,7 +10,7 @@ import type { Registers } from "./registers.ts";
 import type { SimulatedWorker } from "./simulated-worker.ts";
 import { maxLateMs } from "./simulated-worker.ts";
 
-/** Every key and value begins with it. */
+/** The prefix of every key and value. */
 export const DATA_MARK = "written";
 
 /** A read, a swap (`value` is given) or the deletion (`key` is null). */
@@ -34,7 +34,7 @@ const MODEL: SequentialModel<readonly string[], GroupOperation> = {
 
 const THE_DELETION: GroupOperation = { type: "command", name: "the deletion", key: null };
 
-/** Milliseconds. The shortest limit often passes while an attempt is open. */
+/** Request timeouts in milliseconds. The shortest often expires while an attempt is pending. */
 const maxTimeoutMs = 5000;
 const timeoutsMs = [maxTimeoutMs, 3000, 3000, 500, 30];
 const pausesMs = [0, 10, 50, 600];
@@ -82,7 +82,7 @@ export class GroupClients {
     return this.#perform(0, THE_DELETION, this.#random.pick(this.#workers), maxTimeoutMs);
   }
 
-  /** Why the history is not linearizable; null: it is. */
+  /** Returns why the history is not linearizable, or null if it is linearizable. */
   refute(): string | null {
     return refuteHistory(MODEL, this.#history.records);
   }

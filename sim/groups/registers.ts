@@ -10,11 +10,14 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 export interface Registers {
   readonly name: string;
   create(): StateMachine;
-  /** Writes a register. Its result has the value before, so a second effect of a call would show. */
+  /**
+   * Returns a command that writes a register. Its result holds the previous value, which reveals a call that is executed
+   * twice.
+   */
   swap(key: string, value: string): Command;
-  /** The value in the result of `swap`. */
+  /** Extracts the previous value from the result of `swap`. */
   before(result: unknown): string;
-  /** All that are present. */
+  /** Returns all registers that are set. */
   read(machine: StateMachine): Record<string, string>;
 }
 

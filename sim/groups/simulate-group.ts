@@ -49,15 +49,15 @@ export const mustOccurInGroups: readonly string[] = COUNTED.map(inGroups);
 /** Virtual milliseconds. */
 const faultsMs = { low: 8000, high: 16_000 };
 const restMs = 5000;
-/** After the faults a write may need an election, and several calls. */
+/** Timeout of a write after the faults. The write may need an election and several calls. */
 const promptMs = 4000;
 const maxDeletions = 10;
 
 /**
- * Runs a group through the faults of a cluster of objects, while clients write and delete it through Workers whose calls are
- * unreliable and whose clocks are wrong. After the faults each Worker must get a write through. At the end the group is
- * deleted once more, while one member may be down, and nothing of its data may be left. With a `scenario` the report has all
- * counts under their own names.
+ * Runs a group through the faults of a cluster of Durable Objects. Meanwhile clients write to the group and delete it,
+ * through Workers with unreliable requests and wrong clocks. After the faults a write must succeed through each Worker. At
+ * the end the group is deleted once more, while one member may be down, and none of its data may remain. With a `scenario`,
+ * the report has all counts under their original names.
  */
 export async function simulateGroup(
   seed: number,
@@ -117,7 +117,7 @@ export async function simulateGroup(
     await run(clients.doneAt - scheduler.now);
   }
 
-  /** The clocks stay as the faults have left them. */
+  /** Checks that a write succeeds through each Worker, without correcting the clocks first. */
   async function writeAfterFaults(): Promise<void> {
     await run(restMs);
     for (const worker of workers) {
@@ -140,10 +140,10 @@ export async function simulateGroup(
     for (const member of machines) member.evict();
     const hadData = away !== null && tablesWithData(away).length > 0;
     away?.start();
-    // The leader's pause grows with the age of its last entry.
+    // Wait for the leader's catch-up alarm, whose interval grows with the age of its last entry.
     await run(FIRST_CATCH_UP_MS + 2 * restMs);
     for (const member of machines) {
-      // Only what is durable counts.
+      // Crash the member, so that only durable data is checked.
       member.crash(true);
       const tables = tablesWithData(member);
       if (tables.length > 0)

@@ -22,7 +22,7 @@ export type AskedOfMember = CommandRequest | { readonly key: string };
  */
 const shareOfRefusals = 0.04;
 
-/** The simulator's counterpart of worker/groups/group-member.ts: it connects one object to the code of shared/groups. */
+/** The simulator's counterpart of worker/groups/group-member.ts. It connects one Durable Object to the code of shared/groups. */
 export class SimulatedMember {
   readonly durableObject: SimulatedDurableObject;
   readonly #cluster: SimulatedCluster;
@@ -83,7 +83,7 @@ export class SimulatedMember {
     return process === null && this.#cluster.monitor.logs.of(id).durable.clusterId === null;
   }
 
-  /** Starts an instance if there is none. An object writes its tables at its first start. */
+  /** Starts an instance if there is none. A Durable Object creates its tables at its first start. */
   #open(onEnd: () => void): Promise<Instance> {
     return new Promise((resolve) => {
       this.durableObject.reach(() => {
@@ -95,7 +95,7 @@ export class SimulatedMember {
     });
   }
 
-  /** Every result, also a late one, must be that of the call's one effect. */
+  /** Wraps `execute` to check that every result, even a late one, is the result of the call's single execution. */
   #checked(node: RaftNode): Pick<RaftNode, "execute"> {
     return {
       execute: async (schema, bytes, options) => {

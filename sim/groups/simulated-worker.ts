@@ -20,7 +20,7 @@ const maxTravelMs = 20;
 export const maxLateMs = 7000;
 /** Each Worker draws the share of its attempts that suffer a fault. */
 const mishapRates = [0.02, 0.1, 0.3];
-/** The share while nothing is committed, which lasts for few attempts. */
+/** The share of attempts with a fault while nothing is committed. That phase lasts for only a few attempts. */
 const foundingMishapRate = 0.5;
 
 /** The faults of an attempt. After an error of the platform the request may still arrive. */
@@ -46,7 +46,10 @@ export class SimulatedWorker {
     this.#failover = new Failover(simulatedGroupHost(cluster.scheduler, this.clock, name));
   }
 
-  /** Never rejects. From now on the monitor reports a call that takes effect against this outcome. */
+  /**
+   * Sends a request and resolves with its outcome; never rejects. Afterwards the monitor reports any execution that
+   * contradicts the outcome.
+   */
   async ask(request: WorkerRequest, timeoutMs: number): Promise<Outcome> {
     const { monitor, counts } = this.#cluster;
     const calls = new Set<CallId>();
@@ -85,7 +88,7 @@ export class SimulatedWorker {
     return outcome;
   }
 
-  /** One call of the platform to a member. It may never settle. */
+  /** Simulates one request from the Worker to a member. The promise may never settle. */
   #carry(deliver: () => Promise<MemberAnswer>): Promise<MemberAnswer> {
     const { scheduler, faultsHaveEnded, monitor } = this.#cluster;
     const random = this.#random;
@@ -104,7 +107,7 @@ export class SimulatedWorker {
   }
 }
 
-/** As a client reads an answer: a status below 500 means that the write was not executed. */
+/** Interprets a response as a client would: an error status below 500 means that the write was not executed. */
 function outcomeOf(answer: MemberAnswer): Outcome {
   if (answer.error === undefined) return { type: "ok", result: answer.value, index: null };
   const { status, details, code } = answer.error;

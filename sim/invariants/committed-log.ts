@@ -16,9 +16,9 @@ export interface CommittedCommand {
 interface ProcessProgress {
   /** The applied index when the incarnation started. */
   readonly since: LogIndex;
-  /** The newest committed entry in its log when it started. */
+  /** The newest committed entry in the node's log when the incarnation started. */
   readonly held: LogIndex;
-  /** When it applied each later entry. */
+  /** When the incarnation applied each later entry. */
   readonly appliedMs: Map<LogIndex, number>;
 }
 
@@ -33,7 +33,7 @@ export class CommittedLog {
     getOrAdd(this.#runs, id, () => []).push({ since: applied, held, appliedMs: new Map() });
   }
 
-  /** The newest incarnation of `id` also goes by another name. */
+  /** Registers `name` as a second name for the newest incarnation of `id`. */
   alias(id: NodeId, name: string): void {
     this.#runs.set(name, this.#runs.get(id)!.slice(-1));
   }

@@ -12,7 +12,7 @@ interface Effect {
   readonly term: Term;
   /** Kind, bytes and origin as text. */
   readonly command: string;
-  /** As JSON. */
+  /** The command's result as JSON. */
   readonly result: string;
   /** The handler of an object has thrown, so the entry carries only the answer. */
   readonly isRefusedChange: boolean;
@@ -26,7 +26,7 @@ interface Applying {
 
 /** The replicas apply the same commands in the same order, each once (paper 5.3, thesis 6.3). */
 export class EffectInvariants {
-  /** An object's first change is committed. A program without `legacy` then passes over the commands before it. */
+  /** Whether an object's first change is committed. A program without `legacy` then skips the earlier commands. */
   isConverted = false;
   readonly #report: Report;
   readonly #replicas = new Map<NodeId, Applying>();
@@ -46,7 +46,7 @@ export class EffectInvariants {
     this.#replicas.set(id, { applied, effects });
   }
 
-  /** The replica `id` goes on under another name, so that a new one can start beside it. */
+  /** Tracks the replica `id` under another name, so that a new replica can start while it still runs. */
   rename(id: NodeId, name: string): void {
     this.#replicas.set(name, this.#replicas.get(id)!);
   }
@@ -91,7 +91,7 @@ export class EffectInvariants {
     if (own !== other) this.#report("state-machine-safety", `${id} applies ${own}, another applied ${other}`);
   }
 
-  /** The state of `id` after `index`. */
+  /** Checks the state of `id` after entry `index` against the other replicas. */
   dumped(id: NodeId, index: LogIndex, dump: string): void {
     const known = getOrAdd(this.#dumps, index, () => dump);
     if (known === dump) return;

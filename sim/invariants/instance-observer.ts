@@ -12,18 +12,18 @@ import type { MachineObserver, Monitor } from "./monitor.ts";
 
 /** What an instance knew when it was replaced. */
 interface Replaced {
-  /** Its name as a replica. */
+  /** The name under which the instance is tracked as a replica. */
   readonly name: string;
   readonly durable: DiskContent;
   readonly leads: Term | null;
-  /** A configuration is in force once it is appended, also one that never becomes durable. */
+  /** The instance's electorate. A configuration takes effect when it is appended, even if it never becomes durable. */
   electorate: Electorate;
   commit: LogIndex;
 }
 
 /**
- * Reports one instance of a Durable Object to the monitor. Once it is replaced, its writes and its role no longer count
- * as the object's. What it sends, commits and applies is checked as before.
+ * Reports one instance of a Durable Object to the monitor. Once the instance is replaced, its writes and its role are no
+ * longer attributed to the Durable Object. Its messages, commits and applied entries are still checked.
  */
 export class InstanceObserver implements MachineObserver {
   readonly report: MachineObserver["report"];
@@ -42,7 +42,7 @@ export class InstanceObserver implements MachineObserver {
     this.report = monitor.report;
   }
 
-  /** The instance is open. A leader that resumes its term reports no election. */
+  /** Called when the instance has opened. Records a leader that has resumed its term, because no election reports it. */
   runs({ state, term, raft }: NodeStatus): void {
     const { elections, logs } = this.#monitor;
     this.#commitAtStart(raft.commitIndex);

@@ -8,9 +8,9 @@ import type { CommittedCommand } from "./committed-log.ts";
 
 /** One session. Times are virtual milliseconds, which clock faults do not affect. */
 interface SessionRecord extends SessionTerms {
-  /** Its creation, or the last renewal that was acknowledged. */
+  /** The time of the session's creation, or of its last acknowledged renewal. */
   renewedMs: number;
-  /** Infinity: it has not expired. */
+  /** When the session expired. Infinity if it has not. */
   expiredMs: number;
   hasEnded: boolean;
 }
@@ -19,7 +19,7 @@ interface GrantedLock {
   readonly key: string;
   readonly session: string;
   readonly index: LogIndex;
-  /** Absent until a result contains it. */
+  /** The fencing token. Absent until a result contains it. */
   token?: number;
 }
 
@@ -27,12 +27,12 @@ interface GrantedLock {
 export class LockInvariants {
   readonly #stage: Stage;
   readonly #sessions = new Map<string, SessionRecord>();
-  /** These four are by key. */
+  /** This map and the next three are indexed by the lock's key. */
   readonly #held = new Map<string, GrantedLock>();
   readonly #highestToken = new Map<string, number>();
   readonly #delayedUntilMs = new Map<string, number>();
   readonly #lastAccepted = new Map<string, GrantedLock>();
-  /** By the entry whose result contained the token. */
+  /** Granted locks, by the index of the entry whose result contained the token. */
   readonly #reported = new Map<LogIndex, GrantedLock>();
   /** The TTLs and lock-delays that have yet to end. */
   readonly timers = new Set<string>();

@@ -11,12 +11,12 @@ interface ObservedLog {
   readonly id: NodeId;
   written: DiskContent;
   durable: DiskContent;
-  /** The term that it says it leads. */
+  /** The term in which the node claims to be leader. */
   leads: Term | null;
-  /** The newest configuration that it has appended while it leads. That is in force before it is written. */
+  /** The newest configuration that the node has appended as leader. It takes effect before it is written. */
   proposed: { readonly index: LogIndex; readonly configuration: Configuration } | null;
   commit: LogIndex;
-  /** Up to this index its written log is equal to the committed log. */
+  /** The node's written log equals the committed log up to this index. */
   matched: LogIndex;
   /** The node has removed the entries from this one on in memory; its next write removes them from the disk. */
   dropped: LogIndex;
@@ -25,7 +25,7 @@ interface ObservedLog {
 interface KnownEntry {
   readonly checksum: number;
   readonly previousTerm: Term;
-  /** The only node that has written it; null once another has. */
+  /** The only node that has written the entry. Null once a second node has written it. */
   onlyAt: NodeId | null;
 }
 
@@ -42,7 +42,7 @@ export class LogInvariants {
   readonly #known = new Map<string, KnownEntry>();
   /** The committed entries, in their order. */
   readonly committedLog: StoredEntry[] = [];
-  /** The term in which each of them was committed. */
+  /** The term in which each entry of `committedLog` was committed. */
   readonly #committedIn: Term[] = [];
 
   constructor(ids: readonly NodeId[], report: Report) {
@@ -58,12 +58,12 @@ export class LogInvariants {
     this.#replicas.set(id, { id, ...disk, leads: null, proposed: null, commit: 0, matched: 0, dropped });
   }
 
-  /** The newest one that is committed. */
+  /** The newest committed configuration. */
   get committedConfiguration(): Configuration | undefined {
     return this.committedLog.at(-1)?.configuration;
   }
 
-  /** Whether the node's disk has an entry of a founded cluster. An entry of a founding that never committed is none. */
+  /** Whether the node's disk has an entry of a founded cluster. Entries of a founding that never committed do not count. */
   hasEntryOfCluster(id: NodeId): boolean {
     const { log, clusterId } = this.of(id).durable;
     if (log.length === 0) return false;
@@ -122,7 +122,8 @@ export class LogInvariants {
     replica.written = content;
     replica.dropped = Number.POSITIVE_INFINITY;
     if (content.boot === 0 && content.log.length > 0) {
-      // A member of a group begins with the first entry, which counts as committed. Log matching compares them.
+      // A group's member starts with the first entry, which counts as committed. The log matching check compares the
+      // members' copies.
       this.committedLog[0] ??= content.log[0]!;
       this.#committedIn[0] ??= content.term;
       replica.commit = 1;
@@ -179,7 +180,10 @@ export class LogInvariants {
     }
   }
 
-  /** By the configuration that is in force at `id`. `knowsFounding`: whether it can know that the founding has committed. */
+  /**
+   * Returns the electorate of the configuration in effect at `id`. `knowsFounding` is whether the node can know that the
+   * founding entry is committed.
+   */
   electorateAt(id: NodeId, knowsFounding = true): Electorate {
     const { proposed, written } = this.#replica(id);
     return this.#electorateOf((proposed ?? written.log.at(-1))?.configuration, knowsFounding);
@@ -200,7 +204,10 @@ export class LogInvariants {
     this.commitUpTo(id, index, this.electorateAt(id), replica.leads);
   }
 
-  /** An instance of `id`, which leads the term `leads` or none, counts the log as committed up to `index`. */
+  /**
+   * Records that an instance of `id` considers the log committed up to `index`. `leads` is its term if it is leader,
+   * otherwise null.
+   */
   commitUpTo(id: NodeId, index: LogIndex, electorate: Electorate, leads: Term | null): void {
     while (this.committedLog.length < index) {
       const next = this.committedLog.length + 1;
@@ -254,7 +261,8 @@ export class LogInvariants {
     for (let index = from; index <= last; index++) {
       if (!isEqual(before.log[index - 1], this.committedLog[index - 1])) continue;
       if (isEqual(replica.written.log[index - 1], this.committedLog[index - 1])) continue;
-      // The leader of a term before the commit need not have the entry, and may still reach a node outside the majority.
+      // Allow the removal: a leader of a term before the commit may lack the entry, and may still reach a node outside the
+      // majority.
       if (replica.written.term < this.#committedIn[index - 1]!) continue;
       this.#report("committed-never-changes", `${id} drops committed entry ${this.#describe(index)}`);
       return;
@@ -295,7 +303,7 @@ export class LogInvariants {
     this.#checkCommitted(replica);
   }
 
-  /** The entries that a node calls committed are the committed ones. */
+  /** Checks that the entries that a node considers committed match the committed log. */
   #checkCommitted({ id, written, commit, matched, dropped }: ObservedLog): void {
     const due = Math.min(commit, written.log.length, this.committedLog.length, dropped - 1);
     if (matched >= due) return;

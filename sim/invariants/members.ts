@@ -7,7 +7,7 @@ export interface Electorate {
   readonly quorum: number;
 }
 
-/** `slots`: null for an open one. */
+/** Returns the electorate of these slots. An open slot is null. */
 export function electorateOfSlots(slots: readonly (NodeId | null)[]): Electorate {
   return { voters: slots.filter((id) => id !== null), quorum: Math.floor(slots.length / 2) + 1 };
 }
@@ -20,7 +20,7 @@ export function hasMajority({ voters, quorum }: Electorate, counts: (id: NodeId)
   return voters.filter(counts).length >= quorum;
 }
 
-/** Whether every majority of the one has a node in common with every majority of the other (thesis 4.1). */
+/** Whether every majority of `one` shares a node with every majority of `other` (thesis 4.1). */
 export function majoritiesOverlap(one: Electorate, other: Electorate): boolean {
   return one.quorum + other.quorum > new Set([...one.voters, ...other.voters]).size;
 }

@@ -76,11 +76,11 @@ export class Monitor {
   readonly #checkStatus: ReturnType<typeof statusCheck>;
   #options: MonitorOptions;
   readonly #counts: Counts;
-  /** Where each state machine started last, or what it has applied since. */
+  /** The index that each state machine has reached, either at its last start or by applying entries since. */
   readonly #reached = new Map<NodeId, LogIndex>();
   #firstCandidate: { readonly id: NodeId; readonly cause: CampaignCause } | null = null;
   #clusterId: string | null = null;
-  /** A client was answered. */
+  /** Whether any client has received a response. */
   hasServed = false;
   violation: Violation | null = null;
   /** How many leaders there were after a client was first answered. */
@@ -95,11 +95,14 @@ export class Monitor {
   onEarlyCandidate: ((id: NodeId) => void) | null = null;
   /** Called with each leader that changes the configuration; null in runs in which no members come and go. */
   onChange: ((id: NodeId) => void) | null = null;
-  /** A new node has the address of an earlier one, which peers may still call there. */
+  /** Whether a new node has the address of an earlier node. Peers may still send RPCs for the earlier node there. */
   hasReusedAddress = false;
-  /** Whether a program of `defineStateMachine` has run. After a conversion it is refused for its level. */
+  /**
+   * Whether a `defineStateMachine` program has run. After a conversion to `defineObject`, peers refuse it because of its
+   * level.
+   */
   hasEarlierProgram = (): boolean => false;
-  /** Machines whose id another one is to take over. */
+  /** Machines whose id will be taken over by another machine. */
   readonly superseded = new Set<string>();
   /** Called once, when the first entry of all is written. */
   readonly onFounding: (() => void)[] = [];
@@ -148,7 +151,10 @@ export class Monitor {
     return index;
   }
 
-  /** The state machine of `id` starts at `applied`: less than the stored index where it stores nothing. */
+  /**
+   * Records that the state machine of `id` starts at `applied`. For a state machine that stores nothing, that is below the
+   * stored index.
+   */
   opened(id: NodeId, applied: LogIndex): void {
     this.#reached.set(id, applied);
     this.effects.started(id, applied);
@@ -197,7 +203,10 @@ export class Monitor {
     this.logs.synced(id, content);
   }
 
-  /** A node that starts from a snapshot replays the entries after a volatile state before it reports the snapshot. */
+  /**
+   * Returns the highest index that the node knows to be committed. A node that starts from a snapshot replays the entries
+   * after a volatile state before it reports the snapshot.
+   */
   knownCommitted(id: NodeId): LogIndex {
     const { commit, written, durable } = this.logs.of(id);
     const isStarting = written.boot > durable.boot;
@@ -277,7 +286,7 @@ export class Monitor {
 
   /** A founding is contested when a second node campaigns before the first entry is committed. */
   #noteCandidate(id: NodeId, cause: CampaignCause): void {
-    // A group's first entry is given.
+    // A group's first entry is written without an election.
     if (this.logs.committedIndex > 0 || cause === "wake") return;
     const first = this.#firstCandidate ?? { id, cause };
     const kind = first.cause === "founding" ? "early" : "after a timeout";
@@ -287,10 +296,10 @@ export class Monitor {
     if (cause === "founding") callOnce(this, "onEarlyCandidate", id);
   }
 
-  /** The body of an exchange leaves `id`, as a call or as a reply. */
+  /** Checks an exchange that `id` sends, as a request or as a response. */
   leaves(id: NodeId, to: NodeId, body: ExchangeBody, durable = this.logs.of(id).durable): void {
     const { clusterId, messages, toStoreId } = readExchange(body, nodeIdOf(to));
-    // It is meant for another node that had this address, or has this id.
+    // Skip an exchange that is meant for another node, which had this address or has this id.
     const mayBeForAnother = this.hasReusedAddress || this.superseded.size > 0;
     if (mayBeForAnother && toStoreId && toStoreId !== this.logs.of(to).durable.storeId) return;
     if (clusterId) this.#noteCluster(id, clusterId);
@@ -332,8 +341,8 @@ export class Monitor {
   }
 
   /**
-   * A node that is in its own list, and was stopped while it asked its peers for their ids, may count itself twice until it
-   * gets its own answer. This must end: recovery.ts checks that no problem remains.
+   * Reports a refusal unless it is legitimate. A node that is in its own peer list, and was stopped while it requested its
+   * peers' ids, may count itself twice until it gets its own response. recovery.ts checks that this problem goes away.
    */
   #noteRefusal(id: NodeId, code: string, message: string): void {
     if (this.onChange !== null && refusalsOfChanges.includes(code)) return;

@@ -4,7 +4,10 @@ import type { Report } from "./violation.ts";
 const turnsPerMeasure = 1000;
 /** A busy node has three or four turns in a millisecond. A node in a busy loop has twenty. */
 const maxTurnsPerMs = 10;
-/** A deadline may have passed when it is set, but not each time: the node would be woken for nothing, again and again. */
+/**
+ * Limit on consecutive timers whose deadline has already passed. A few are normal; an endless series wakes the node for
+ * nothing.
+ */
 const maxOverdueTimers = 300;
 
 /** A node that waits must not keep its processor busy. */

@@ -6,9 +6,9 @@ import type { Report } from "./violation.ts";
 
 interface Sender {
   boot: number;
-  /** By term and round: the boot that has sent it. */
+  /** The boot that sent each round, by term and round. */
   readonly rounds: Map<string, number>;
-  /** By boot: the highest floor. */
+  /** The highest floor that each boot has sent. */
   readonly floors: Map<number, number>;
 }
 
@@ -24,7 +24,7 @@ export class SentNumberInvariants {
     this.#report = report;
   }
 
-  /** `boot`: the number on its disk. A disk that was wiped or set back cannot know what was sent. */
+  /** Records a start with the boot number on the node's disk. Forgets what the node sent if its disk was wiped or rolled back. */
   started(id: NodeId, boot: number): void {
     if (boot < (this.#senders.get(id)?.boot ?? 0)) this.#senders.delete(id);
   }

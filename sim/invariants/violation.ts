@@ -43,7 +43,7 @@ export const invariantNames = [
   "applied-follows-commit",
   /** Entries are removed from the log only after they were applied, and that is durable. */
   "removed-was-applied",
-  /** The log keeps the value of every key that a start finds. */
+  /** The log holds the value of every key that exists after a restart. */
   "values-are-kept",
   /** The time that entries carry never falls along the log. */
   "monotonic-time",
@@ -57,13 +57,13 @@ export const invariantNames = [
   "floor-is-kept",
   /** A node becomes quiet only under the leader of its term, with no entry left to commit. */
   "silence",
-  /** An object that leads sends and names only entries that are durable in its storage. */
+  /** A leader on a Durable Object sends and refers to only those entries that are durable in its storage. */
   "sent-is-durable",
-  /** The commit index that an object stores is committed. In a cluster at rest it is the newest. */
+  /** The commit index that a Durable Object stores is really committed. In a quiet cluster it is the newest commit index. */
   "stored-commit-is-true",
-  /** An object keeps one incarnation id, so `raft_runs` does not grow. */
+  /** A Durable Object keeps one incarnation id, so `raft_runs` does not grow. */
   "object-keeps-its-run",
-  /** Without faults and clients all objects become quiet, also while some or most members are down. */
+  /** Without faults and clients all Durable Objects become quiet, even while some or most members are down. */
   "objects-come-to-rest",
   /** What /status shows would still be true after a crash, and what it shows as committed is committed. */
   "status-is-true",
@@ -83,7 +83,7 @@ export const invariantNames = [
   "one-session-per-key",
   /** Each new holder of a key gets a higher token. A holder that acquires again gets the same. */
   "tokens-rise",
-  /** A resource that checks tokens accepts no holder after a later one, and refuses no other. */
+  /** A resource that checks fencing tokens rejects a holder exactly if it has already accepted a later holder. */
   "tokens-fence",
   /** No session expires within its TTL after it was made, or after an acknowledged renewal was sent. */
   "ttl-is-kept",
@@ -94,7 +94,7 @@ export const invariantNames = [
 
   /** An object's `alarm` runs only while its state says that it is due, by the leader's clock. */
   "no-early-alarm",
-  /** After the faults every due alarm rings, without any request, and also while the last leader is down. */
+  /** After the faults every due alarm fires without any request, even while the last leader is down. */
   "alarms-ring",
 
   /** A node fails only when its storage has failed. */
@@ -103,7 +103,7 @@ export const invariantNames = [
   "failed-storage-stops-node",
   /** A data directory that was wiped, restored or copied learns that it is refused, and takes no part. */
   "refused-directory-stays-out",
-  /** No node is refused as a foreign one, as a copy or as a removed one, when it is none of these. */
+  /** No node is wrongly refused as a member of another cluster, as a copy or as removed. */
   "nobody-is-refused",
   /** After the faults have ended, the nodes agree, and all of them serve. */
   "liveness",

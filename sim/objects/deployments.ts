@@ -21,7 +21,7 @@ export class Deployments {
   readonly #settings: ProgramSettings;
   readonly #pieceBytes: number;
   readonly #releases = new WeakMap<StateMachine, number>();
-  /** What a process that starts may get. The last one is being deployed. */
+  /** The releases that a starting process may get. The last element is the release being deployed. */
   #offered: readonly number[];
   #newest: number;
   #hasRunFirstRelease = false;
@@ -70,7 +70,7 @@ export class Deployments {
     });
   }
 
-  /** All get the newest release of `defineObject`. */
+  /** Upgrades all machines to the newest `defineObject` release. */
   finish({ machines }: SimulatedCluster): void {
     this.#offered = [Math.max(1, this.#newest)];
     for (const machine of machines) if (this.#isOutdated(machine)) machine.restart();

@@ -22,7 +22,7 @@ export function registerClients(
   registers: Registers,
 ): Clients<StateMachine, RegisterOperation> {
   let written = 0;
-  /** A refused swap must have changed nothing. */
+  /** Converts a record for the register model, in which a rejected swap must have changed nothing. */
   const asSeen = (record: HistoryRecord<RegisterOperation>): HistoryRecord<RegisterOperation> => {
     const { operation, outcome } = record;
     if (outcome.type !== "ok" || operation.type === "read") return record;

@@ -21,9 +21,12 @@ import { COMMANDS, dueTimeOf, readRegisters, stateOf } from "./programs.ts";
 export const ALARM_MISHAPS = ["throw", "leave the time", "are slow", "hang", "die"] as const;
 const SHARE_OF_MISHAPS = 0.35;
 
-/** Virtual milliseconds. The backoff that the faults have left may have to pass first. */
+/** Virtual time limit for all alarms to fire. A backoff caused by the faults may have to expire first. */
 const DRAIN_MS = 600_000;
-/** From an alarm's time until its command is applied: a follower's delay, and an election, on slow clocks. */
+/**
+ * Time limit from an alarm's due time until its command is applied. It covers a follower's delay and an election, on slow
+ * clocks.
+ */
 const RING_MS = 30_000;
 const COMMAND_MS = 5000;
 const MAX_ATTEMPTS = 5;
@@ -38,7 +41,7 @@ export class ObjectScenario implements WorkloadScenario {
   readonly #hanging = new WeakSet<StateMachine>();
   #cluster!: SimulatedCluster;
   #faults!: Faults;
-  /** As of the last committed command. */
+  /** The number of timers that are set, as of the last committed command. */
   #timers = 0;
   #hasLogged = false;
   #pieces = 0;
@@ -110,7 +113,7 @@ export class ObjectScenario implements WorkloadScenario {
   endFaults(): void {
     this.#settings.throwRate = 0;
     this.#deployments.finish(this.#cluster);
-    // The node would give such an alarm up after a quarter of an hour, which takes too many events.
+    // Restart nodes whose alarm hangs. The alarm would time out after 15 minutes, which takes too many events to simulate.
     for (const machine of this.#cluster.machines)
       if (machine.process !== null && this.#hanging.has(machine.process.stateMachine)) machine.restart();
   }
@@ -118,7 +121,7 @@ export class ObjectScenario implements WorkloadScenario {
   async settle(): Promise<void> {
     const { machines } = this.#cluster;
     this.#settings.timerRate = 0;
-    // A timer that a wrong clock has set may be weeks away.
+    // Advance all clocks to the latest time ever shown, because a timer set by a wrong clock may be weeks away.
     const clocks = machines.map(({ options }) => options.clock);
     const latest = Math.max(...clocks.map((clock) => clock.latestWallTime));
     for (const clock of clocks) clock.stepWallTime(latest - clock.wallTime());
@@ -126,7 +129,10 @@ export class ObjectScenario implements WorkloadScenario {
     await this.#ringWithoutLeader();
   }
 
-  /** The leader acknowledges a timer and fails at once. The other objects are evicted before they have applied it. */
+  /**
+   * Checks that an alarm fires if the leader crashes right after acknowledging the timer, and the other Durable Objects are
+   * evicted before they apply it.
+   */
   async #ringWithoutLeader(): Promise<void> {
     const { machines, monitor, counts } = this.#cluster;
     const afterMs = this.#random.pick([100, 3000, 8000]);
@@ -146,7 +152,10 @@ export class ObjectScenario implements WorkloadScenario {
     leader.start();
   }
 
-  /** Resolves with the leader, in the event in which the timer is acknowledged. null: the cluster takes no changes. */
+  /**
+   * Sets a timer, and resolves with the leader in the event that acknowledges it. Resolves with null if the cluster accepts
+   * no changes.
+   */
   async #arm(afterMs: number): Promise<SimulatedMachine | null> {
     const { machines, monitor } = this.#cluster;
     if (!this.#deployments.isConverted) return null;

@@ -26,7 +26,7 @@ interface State {
   values?: Map<string, string>;
   lists?: Map<string, RegisterCell[]>;
   shelves?: Map<string, RegisterCell[]>;
-  /** When each is due. */
+  /** The due time of each timer. */
   timers?: Map<string, number>;
 }
 
@@ -122,7 +122,7 @@ function defineRelease(release: number, hasLegacy: boolean, settings: ProgramSet
   });
 }
 
-/** The same for all releases. */
+/** The command encoders, which are the same for all releases. */
 export const { commands: COMMANDS } = defineRelease(1, false, { throwRate: 0, timerRate: 0 });
 
 export function createRelease(release: number, hasLegacy: boolean, settings: ProgramSettings): StateMachine {
@@ -133,12 +133,15 @@ export function stateOf(machine: StateMachine): State {
   return (machine as MemoryStateMachine<State>).state;
 }
 
-/** Infinity: no timer is set. */
+/** Returns the due time of the earliest timer, or Infinity if no timer is set. */
 export function dueTimeOf({ timers }: State): number {
   return Math.min(...timers!.values());
 }
 
-/** It leaves each list sorted in another order. If that stayed, the next swap would return a wrong value. */
+/**
+ * Reads all registers, and deliberately reorders each list. If that change were kept, the next swap would return a wrong
+ * value.
+ */
 export function readRegisters(machine: StateMachine): Record<string, string> {
   const state = stateOf(machine);
   if (state.values !== undefined) return Object.fromEntries(state.values);

@@ -9,7 +9,7 @@ import { ALARM_MISHAPS, ObjectScenario } from "./object-scenario.ts";
 const GROUP = "in a group";
 const PROCESSES = "on processes";
 const OBJECTS = "in a cluster of objects";
-/** The seed picks the host, in turn. A cluster of objects takes the longest. */
+/** The hosts, which the seeds use in rotation. A cluster of Durable Objects takes the longest to simulate. */
 const HOSTS = [GROUP, PROCESSES, GROUP, OBJECTS, GROUP, PROCESSES, GROUP, GROUP];
 const SHARE_OF_MEMBER_CHANGES = 0.25;
 
@@ -34,7 +34,7 @@ const REQUIRED = [
   "objects: resumed terms",
   "objects: evicted while quiet",
 ];
-/** These are too rare for the twenty runs among a hundred seeds. */
+/** Events that are too rare to require: a hundred seeds include only twenty of these runs. */
 const RARE = ["changes cut short", "program-too-old", "older-members"];
 
 export const inObjectRuns = (what: string): string => `defineObject: ${what.replace("objects: ", "")}`;
@@ -51,7 +51,7 @@ export async function simulateObject(
   const scenario = new ObjectScenario(random.fork("scenario"));
   const { registers, alarm } = scenario;
   const options = { ...given, alarm };
-  // Another seed than that of the seed's other clusters, so that other faults occur.
+  // Derive a new seed, so that the faults differ from those of the seed's other clusters.
   const own = random.uint32() >>> 1;
   const report =
     host === GROUP

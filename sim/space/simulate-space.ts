@@ -15,11 +15,11 @@ export const mustOccurWithQuota: readonly string[] = [
 
 const CYCLES = 2;
 const BATCH_BYTES = 40_000;
-/** A member returns when live data takes this share of the quota. Two copies of that are more than the quota. */
+/** The absent member restarts when live data fills this share of the quota. Two copies of that data would exceed the quota. */
 const SHARE_AT_RETURN = 0.55;
 /** No client may be refused while the live data takes less than this share. */
 const SHARE_AT_REFUSAL = 0.65;
-/** What an emptied node may use: its empty tables, its newest entries, and less than is worth a compaction. */
+/** The space that an emptied node may use: its empty tables, its newest entries, and garbage below the compaction threshold. */
 const EMPTY_BYTES = QUOTA / 4;
 /** Virtual milliseconds without a write, after which deleted data must be gone. */
 const FREED_WITHIN_MS = 5000;
@@ -129,7 +129,7 @@ export async function simulateSpace(
   }
 }
 
-/** Begins with the end of the key, so that even short values differ. */
+/** Returns a value that repeats the reversed key, so that even short values differ. */
 function valueFor(key: string, length: number): Uint8Array {
   return Buffer.alloc(length, [...key].reverse().join(""));
 }

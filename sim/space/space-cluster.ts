@@ -116,7 +116,7 @@ export class SpaceCluster {
 
   async idle(ms: number): Promise<void> {
     const end = this.scheduler.now + ms;
-    // Quiet objects cause no event.
+    // Schedule an event at the end, because quiet Durable Objects cause none.
     if (this.machines.some(({ options }) => options.runsAsDurableObject)) this.scheduler.at(end, () => {});
     await this.#runUntil(() => this.scheduler.now >= end, ms);
   }
@@ -125,7 +125,7 @@ export class SpaceCluster {
   async catchUp(): Promise<void> {
     const isThere = ({ node }: SimulatedMachine) => {
       const status = node?.status(0);
-      // An object that has just started waits for a client.
+      // Wake a lagging node, because a Durable Object that has just started waits for a client's request.
       if (status !== undefined && status.raft.appliedIndex < this.#monitor.logs.committedIndex) node?.wake();
       return status?.leader != null && status.raft.appliedIndex >= this.#monitor.logs.committedIndex;
     };

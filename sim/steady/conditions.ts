@@ -14,7 +14,7 @@ export interface Conditions {
   readonly busyCommands?: number;
 }
 
-/** The same under all conditions. */
+/** The value size and the number of keys are the same under all conditions. */
 export const valueBytes = 100;
 export const keys = 1000;
 /** Clocks run faster or slower by at most this share. */
@@ -41,7 +41,7 @@ export const idle: Conditions = {
 /** Idle, and the nodes may become quiet. */
 export const silent: Conditions = { ...idle, quiesceAfterMs: 10_000 };
 
-/** With this many operations a second, one in five of them a read. */
+/** Returns conditions with this many operations per second, of which a fifth are reads. */
 export function loaded(operationsPerSecond: number): Conditions {
   const readsPerSecond = operationsPerSecond / 5;
   return { ...idle, writesPerSecond: operationsPerSecond - readsPerSecond, readsPerSecond };

@@ -57,7 +57,7 @@ export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> impl
   readonly #context: SteadyContext;
   readonly #random: Random;
   readonly #machineClock: MachineClock;
-  /** How many calls to peers it has made, and when it made the last one. */
+  /** The number of RPCs that the node has sent, and the time of the last RPC. */
   exchanges = 0;
   lastExchangeMs = 0;
 

@@ -13,15 +13,15 @@ export interface SteadyReport {
   readonly virtualMs: number;
   /** When the first leader was elected, virtual milliseconds. */
   readonly firstLeaderMs: number;
-  /** Elections after that: each raised the term. */
+  /** The number of elections after the first leader was elected. Each raised the term. */
   readonly laterElections: number;
-  /** Pre-votes that a node asked for after that: they do not raise the term. */
+  /** The number of pre-votes after the first leader was elected. They do not raise the term. */
   readonly laterPreVotes: number;
   readonly term: number;
-  /** Messages between the nodes, and the calls that carried them. */
+  /** The numbers of messages between the nodes, and of the RPCs that carried them. */
   readonly messages: number;
   readonly exchanges: number;
-  /** When the last of these calls was made, virtual milliseconds. */
+  /** The virtual time of the last RPC. */
   readonly lastExchangeMs: number;
   readonly answered: number;
   /** Operations that were not executed. */
@@ -32,7 +32,7 @@ export interface SteadyReport {
   readonly events: number;
 }
 
-/** A cluster must have a leader by then. */
+/** Time limit for electing the first leader. */
 const firstLeaderWithinMs = 10_000;
 const options = { timeoutMs: 5000, forward: true };
 
@@ -75,7 +75,7 @@ export async function runSteady(
   async function open(): Promise<void> {
     let opened: Promise<unknown> | undefined;
     let isOver = false;
-    // An event, so that its promises settle before the next event.
+    // Open the nodes inside an event, so that their promises settle before the next event.
     scheduler.after(0, () => {
       opened = Promise.all(nodes.map((node) => node.open())).finally(() => {
         isOver = true;

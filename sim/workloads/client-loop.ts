@@ -5,13 +5,16 @@ import type { Lulls } from "../faults/lulls.ts";
 import type { Random } from "../random.ts";
 import { callMachine } from "./client-call.ts";
 
-/** Milliseconds. Longer after a failure, or most operations in the history would be refused ones. */
+/** Maximum pauses between requests. The pause after a failure is longer, or rejected operations would dominate the history. */
 const maxThinkMs = 40;
 const maxPauseMs = 400;
 /** A client waits this much longer than the timeout that it gave the node. */
 const graceMs = 300;
 
-/** In these seeds the clients move to the leader, as `createClient` does. Only a follower without clients is spare. */
+/**
+ * Whether this seed's clients switch to the leader, as `createClient` does. Only a follower without clients can be a spare
+ * follower.
+ */
 export function asksLeader(seed: number): boolean {
   return seed % 11 === 2;
 }

@@ -22,7 +22,7 @@ export function* scenesOf(name: string): Generator<Player> {
   }
 }
 
-/** A player with which someone has played at random. */
+/** Returns a player after `choices` random user actions. */
 export function played(start: string, seed: number, choices: number): Player {
   const random = new Random(seed, "player");
   const player = new Player(start, seed);

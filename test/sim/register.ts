@@ -1,7 +1,7 @@
 import type { Call, Model, Refutation } from "../../sim/checkers/linearizability.ts";
 import { refute } from "../../sim/checkers/linearizability.ts";
 
-/** One key that holds a value or nothing, the simplest object that can be checked. */
+/** An operation on a single key, the simplest model that can be checked. */
 export type RegisterOperation =
   | { readonly verb: "SET"; readonly value: string }
   | { readonly verb: "GET" }

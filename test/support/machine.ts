@@ -5,10 +5,10 @@ import { join } from "node:path";
 
 /** What tests must know of the machine that they run on. */
 
-/** No file modes, no signals but the one that kills, no POSIX shell, and symbolic links for administrators only. */
+/** Windows has no file modes, no signals other than kill and no POSIX shell. Only administrators can create symbolic links. */
 export const IS_WINDOWS: boolean = process.platform === "win32";
 
-/** A download of the sources works without git. */
+/** Whether git is installed. A downloaded copy of the sources must work without it. */
 export function hasGit(): boolean {
   return spawnSync("git", ["--version"]).status === 0;
 }
@@ -26,7 +26,10 @@ export function canLinkDirectories(): boolean {
   }
 }
 
-/** Removes a test's directory. Windows keeps it while a file is open, and a storage that has failed never closes its own. */
+/**
+ * Removes a test's directory. Errors are ignored on Windows, which cannot delete open files: a failed storage never closes
+ * its files.
+ */
 export function removeTemporary(directory: string): void {
   try {
     rmSync(directory, { recursive: true, force: true, maxRetries: IS_WINDOWS ? 0 : 5 });

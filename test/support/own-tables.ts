@@ -70,7 +70,7 @@ export const MANY_KINDS = [
   `CREATE TABLE wide (${WIDE}); INSERT INTO wide DEFAULT VALUES`,
 ];
 
-/** The definitions, counters and exact values of all that is not the node's. */
+/** Dumps the definitions, counters and exact values of all tables except the node's own. */
 export function dumpTables(sql: SqlStorage): Record<string, unknown> {
   const dump: Record<string, unknown> = {};
   for (const { type, name, table, sql: definition } of schemaObjects(sql)) {

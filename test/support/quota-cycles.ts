@@ -36,7 +36,7 @@ export async function fillAndEmpty(cluster: Cluster<TestNode>): Promise<void> {
       await until(`cycle ${cycle} takes more than ${written()} bytes`, putBatch);
     while (await putBatch()) expect(written()).toBeLessThan(QUOTA);
     if (cycle === 3) {
-      // It returns to a full cluster.
+      // The stopped member restarts while the cluster is full.
       await away.start();
       await until("the member has caught up", async () => (await away.get(`data/${before}/0`)) === VALUE);
     }

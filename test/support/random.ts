@@ -1,4 +1,4 @@
-/** Numbers from 0 to below 1 that follow from `seed`, in the place of Math.random. */
+/** Returns a seeded replacement for Math.random. */
 export function randomFrom(seed: number): () => number {
   let state = seed;
   return () => {

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { defineObject } from "../../shared/programs/objects/define-object.ts";
 
-/** Problem details have fields of these names too. */
+/** Error details whose field names collide with those of an HTTP error response (problem details). */
 export const DETAILS = { at: new Date(5), status: "sold", code: 7n };
 
 function refuse(_: unknown, status: number): never {

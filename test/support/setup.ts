@@ -3,7 +3,7 @@ import { beforeEach } from "vitest";
 import { randomFrom } from "./random.ts";
 import { SEED } from "./seed.ts";
 
-/** Runs before every test file. Properties and Math.random follow from the seed, whichever tests ran before. */
+/** Runs before every test file. Seeds fast-check and Math.random, so that a test does not depend on earlier tests. */
 
 fc.configureGlobal({ seed: SEED });
 

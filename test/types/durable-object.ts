@@ -8,8 +8,8 @@ import type {
 } from "../../worker/platform/platform-types.ts";
 
 /**
- * The platform constructs objects and calls Workers with types of its own, which the package only knows by their shape.
- * This file compiles only while they fit; it is never run.
+ * The package describes the platform's types for Durable Objects and Workers only structurally. This file compiles only if
+ * the real types match; it is never run.
  */
 export function asObjectState(state: DurableObjectState): PlatformState {
   return state;

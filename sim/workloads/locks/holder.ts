@@ -7,7 +7,7 @@ import type { LockLoad } from "./load.ts";
 import type { LockRequest } from "./operation.ts";
 import { step, transaction } from "./operation.ts";
 
-/** In a shorter pause a leader is seldom replaced. */
+/** The minimum useful pause of a leader. After a shorter pause it has seldom been replaced. */
 const ELECTION_MS = 400;
 
 /**
@@ -15,7 +15,7 @@ const ELECTION_MS = 400;
  * lock until a response says otherwise, however old its last renewal is.
  */
 export class Holder {
-  /** `index`: the entry that gave it its token. */
+  /** The lock that the client believes it holds. `index` is the entry that issued its token. */
   lock: { readonly key: string; readonly index: LogIndex } | null = null;
   #session: SessionTerms | null = null;
   #renewAtMs = 0;

@@ -9,7 +9,7 @@ import { step, transaction } from "./operation.ts";
 
 const DATA = ["data/1", "data/2", "data/3"];
 const LOCKS = ["lock/1", "lock/2"];
-/** Seldom used, so that the log is shortened beyond the values of keys whose sessions have ended. */
+/** Keys that are seldom locked, so that compaction passes the values of keys whose sessions have ended. */
 const RARE_LOCKS = ["rare/1", "rare/2", "rare/3", "rare/4"];
 const READS = VERBS.filter((verb) => isRead(step(verb, "")));
 const FLAGS = ["7", "18446744073709551614", "18446744073709551615"].map((text) => parseFlags(text)!);
@@ -48,7 +48,7 @@ export class LockLoad {
     return random.pick(random.chance(0.05) ? RARE_LOCKS : LOCKS);
   }
 
-  /** Some values are written again and again, because a put of what is there must change nothing. */
+  /** Draws a value. One value is repeated often, to test that a put of the current value changes nothing. */
   value(random: Random): string {
     return random.chance(0.4) ? "same" : `v${++this.#values}`;
   }

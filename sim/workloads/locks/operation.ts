@@ -17,13 +17,13 @@ import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { Operation } from "../../checkers/history.ts";
 import type { CommittedCommand } from "../../invariants/committed-log.ts";
 
-/** What is in the log. `set` is the text command, which changes keys by other code than a transaction does. */
+/** A command in the log. `set` is the text command, which uses a different code path than a transaction. */
 export type LockCommand =
   | SessionCommand
   | { readonly type: "transaction"; readonly steps: readonly TransactionStep[] }
   | { readonly type: "set"; readonly key: string; readonly value: string };
 
-/** A renewal is answered with whether the session is there, a list with `LockList`. */
+/** A client's request. `renew` returns whether the session exists, and `list` returns a `LockList`. */
 export type LockRequest =
   | LockCommand
   | { readonly type: "renew"; readonly id: string }
@@ -31,7 +31,7 @@ export type LockRequest =
 
 export type LockOperation = Operation<KeyValueStore> & { readonly request: LockRequest };
 
-/** Sorted. */
+/** All sessions and all locked or delayed keys, both sorted. */
 export interface LockList {
   readonly sessions: readonly string[];
   readonly taken: readonly (readonly [key: string, session: string, isDelayed: boolean])[];

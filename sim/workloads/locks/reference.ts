@@ -23,7 +23,7 @@ const ABSENT = { value: new Uint8Array(0), flags: 0, createRevision: 0, modifyRe
 export class ReferenceLocks {
   #rows = new Map<string, ReferenceRow>();
   #sessions = new Map<string, SessionTerms>();
-  /** By key, the ended session whose lock-delay it waits for. */
+  /** For each key in a lock-delay, the ended session that caused the delay. */
   #delayed = new Map<string, string>();
 
   copy(): ReferenceLocks {

@@ -2,7 +2,10 @@ import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import type { ReadCall, StoreCall, WriteCall } from "./operation.ts";
 import { describeCall, isAnsweredRead, isUnder, isWrite } from "./operation.ts";
 
-/** Why an answer is wrong by itself, or two answers differ in the state at one index; null when none is. */
+/**
+ * Describes a response that is invalid by itself, or two responses that disagree on the state at one index. Returns null if
+ * there are none.
+ */
 export function refuteAnswers(calls: readonly StoreCall[]): string | null {
   for (const call of calls) {
     const wrong = wrongIn(call);

@@ -11,9 +11,9 @@ import { prepareObject } from "./prepared.ts";
 import { Revisions } from "./revisions.ts";
 
 /**
- * Why a history of the key-value store is not linearizable; null when it is. Keys that are connected by an operation are
- * checked as one object, because a list shows the state at one moment. Other keys are checked separately. Indexes must fit
- * too: one for each change, in the order of changes and reads.
+ * Returns why a history of the key-value store is not linearizable, or null if it is. Keys that share an operation are
+ * checked together, because a list shows the state at one moment. Other keys are checked separately. The indexes must be
+ * consistent too: unique for each change, and in the order of changes and reads.
  */
 export function checkStore(calls: readonly StoreCall[]): string | null {
   const bare = refuteAnswers(calls);
@@ -42,7 +42,7 @@ function refuteObjects(calls: readonly StoreCall[], revisions: Revisions): strin
   return null;
 }
 
-/** A later answer that is possible only without this call, or only before it. */
+/** Finds a later response that is possible only if `call` had not taken effect yet. */
 function witnessAgainst(
   call: StoreCall,
   { call: { after = [] }, states }: Refutation<PreparedInput, StoreAnswer>,

@@ -30,7 +30,7 @@ export function dumpKeys(store: KeyValueStore): string {
   return JSON.stringify(rows);
 }
 
-/** Without the operations that were certainly not executed. */
+/** Converts a history to the checker's calls. Omits operations that were certainly not executed. */
 export function callsOf(history: readonly HistoryRecord<KeyValueOperation>[]): StoreCall[] {
   return history.flatMap(({ client, node, run, operation: { on }, outcome, invokedAt, endedAt }) => {
     if (outcome.type === "none") return [];

@@ -53,7 +53,7 @@ export function compareWithLog(history: readonly StoreRecord[], log: CommittedLo
     return differs(items, reference.select((key) => isUnder(target, key), index).map(showItem));
   }
 
-  /** A read of a node's own state lacks a committed change that was in its log when it started. */
+  /** Detects a stale read that misses a committed change that was already in the node's log when the node started. */
   function denied(
     { node, run }: StoreRecord,
     { target, mode }: ReadOperation,
@@ -64,7 +64,7 @@ export function compareWithLog(history: readonly StoreRecord[], log: CommittedLo
     return `was answered as of ${index}, with change ${change} in the node's own log since before its start`;
   }
 
-  /** A change under the watched key or prefix did not end the wait, though the node had applied it. */
+  /** Detects a watch that kept waiting after the node had applied a change to the watched key or prefix. */
   function skipped({ held, node, run }: StoreRecord, { target, mode }: ReadOperation): string | null {
     if (held === null || mode.type !== "blocking") return null;
     const change = reference.nextChange((key) => isUnder(target, key), mode.after);

@@ -17,9 +17,8 @@ interface PartialState {
 }
 
 /**
- * The model of an object: a few keys that are checked together. A state has a character for the value of each key, and one for
- * the number of changes with known revisions so far. These happen in the order of their revisions, so the search has few
- * orders to try.
+ * The model of a few keys that are checked together. A state has one character for each key's value, and one for the number
+ * of changes with known revisions so far. Those changes happen in revision order, so the search has few orders to try.
  */
 export class Directory implements Model<PreparedInput, StoreAnswer> {
   readonly initial: string;
@@ -66,7 +65,7 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
     return keys.map((key, place) => `${key}: ${values[state.charCodeAt(place)]?.text}`).join(", ");
   }
 
-  /** Whether `later` finds a value of one of the states. */
+  /** Whether the call `later` observes a value from one of the states. */
   findsAgain(states: readonly string[], later: StoreCall): boolean {
     const { keys, values } = this.#object;
     return foundBy(later).some(({ key, value }) => {
@@ -120,7 +119,7 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
     return outcomes;
   }
 
-  /** null: not known. */
+  /** Returns whether the condition holds for the current value, or null if that is unknown. */
   #holds(current: number, on: PreparedCondition): boolean | null {
     if (on === null) return true;
     if ("value" in on) return current === on.value;

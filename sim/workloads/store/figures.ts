@@ -2,7 +2,7 @@ import { objectsOf } from "./objects.ts";
 import type { ReadCall, StoreCall, WriteCall } from "./operation.ts";
 import { isAnsweredRead, isWrite } from "./operation.ts";
 
-/** How much a history proves. */
+/** Statistics that show how thoroughly a history tests linearizability. */
 export interface HistoryFigures {
   /** Operations that were answered, or may have been executed. */
   readonly operations: number;

@@ -17,9 +17,9 @@ export function drawShape(random: Random, root = ""): StoreShape {
   return { directories, keys: [`${root}x`, `${root}y`].slice(0, random.int(1, 2)) };
 }
 
-/** What the last answer said of a key. */
+/** A key's state according to the last response. */
 interface SeenKey {
-  /** null: not in the answer. */
+  /** Null if the response did not include the value. */
   readonly value: string | null;
   readonly index: number | null;
 }
@@ -57,7 +57,7 @@ export class StoreLoad {
     return read(target, { type: "blocking", after, waitMs: Math.ceil(random.between(20, maxWaitMs)) });
   }
 
-  /** An answer; later operations depend on it. */
+  /** Records a response, which later operations depend on. */
   heard(client: number, operation: StoreOperation, answer: StoreAnswer): void {
     if (operation.type === "read" && answer.type === "read") {
       const { target, mode } = operation;
@@ -111,7 +111,7 @@ export class StoreLoad {
     return { type: "put", key, value: `v${++this.#values}`, on };
   }
 
-  /** The keys of a directory, or one alone. */
+  /** Picks the keys of one directory, or a single standalone key. */
   #tied(random: Random): { readonly prefix: string | null; readonly keys: readonly string[] } {
     const { directories, keys } = this.#shape;
     return random.chance(0.85) ? random.pick(directories) : { prefix: null, keys: [random.pick(keys)] };

@@ -109,7 +109,7 @@ export function readResult(
   return { type: "write", index, results };
 }
 
-/** GET as a text command shows no indexes. */
+/** Converts a read's result for the checker. The text command GET returns no indexes. */
 function readShown({ form }: ReadOperation, { index, items }: Shown): StoreAnswer {
   if (form === "index") return { type: "read", index, items };
   const bare = items.map(({ key, value }) => ({ key, value, modifyIndex: null }));

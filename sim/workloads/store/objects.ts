@@ -2,22 +2,22 @@ import type { KeyTarget, StoreCall, StoreOperation } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
 /**
- * Keys that are connected by operations on several of them, and all operations on these keys. A history is linearizable when
- * the part of each object is.
+ * A set of keys that are connected by multi-key operations, with all operations on them. A history is linearizable if its
+ * part for each set is.
  */
 export interface StoreObject {
   readonly keys: readonly string[];
   readonly calls: readonly StoreCall[];
 }
 
-/** Divides a history into objects without common operations. */
+/** Splits a history into sets of keys that share no operation. */
 export function objectsOf(calls: readonly StoreCall[]): StoreObject[] {
   const named = calls.flatMap(({ operation }) => targetsOf(operation));
   const keys = new Set(named.flatMap((target) => ("key" in target ? target.key : [])));
   for (const { answer } of calls)
     if (answer?.type === "read") for (const { key } of answer.items) keys.add(key);
   const touched = new Map(calls.map((call) => [call, keysOf(call.operation, keys)]));
-  /** For each key, the one that names its object. */
+  /** For each key, the representative key of its set. */
   const roots = new Map([...keys].map((key) => [key, key]));
   for (const tied of touched.values()) {
     const joined = tied.map((key) => roots.get(key));

@@ -39,7 +39,7 @@ export type KeyTarget = { readonly key: string } | { readonly prefix: string };
 
 export type ReadMode =
   | { readonly type: "linearizable" }
-  /** The state that this node has applied. */
+  /** A stale read of the state that this node has applied. */
   | { readonly type: "local" }
   /** Linearizable; answered when the target has changed after index `after`, or after `waitMs`. */
   | { readonly type: "blocking"; readonly after: number; readonly waitMs: number };
@@ -55,13 +55,13 @@ export interface WriteAnswer {
 }
 
 export interface WriteStepResult {
-  /** It succeeded, also when there was nothing to do. */
+  /** Whether the step succeeded. True even if there was nothing to do. */
   readonly ok: boolean;
-  /** Whether it changed anything; null: not in the answer. */
+  /** Whether the step changed anything. Null if the response does not say. */
   readonly changed: boolean | null;
   /**
-   * If it succeeded, the index of the change, 0 without a change. If it was refused, the key's ModifyIndex. null: not in the
-   * answer.
+   * For a successful step, the index of its change, or 0 if nothing changed. For a rejected step, the key's ModifyIndex.
+   * Null if the response does not say.
    */
   readonly index: number | null;
 }
@@ -70,14 +70,14 @@ export interface ReadAnswer {
   readonly type: "read";
   /** The index of the newest change in the state that was read (X-Consul-Index); null: not in the answer. */
   readonly index: number | null;
-  /** By key. */
+  /** The items, sorted by key. */
   readonly items: readonly SeenItem[];
 }
 
 export interface SeenItem {
   readonly key: string;
   readonly value: string;
-  /** null: not in the answer. */
+  /** Null if the response does not include the index. */
   readonly modifyIndex: number | null;
 }
 
@@ -144,7 +144,7 @@ export interface StoreCall {
   readonly answer: StoreAnswer | null;
   /** Positions in one order of all invocations and endings. */
   readonly invokedAt: number;
-  /** When it was answered, or when its client gave up. */
+  /** The position at which the response arrived or the client gave up. */
   readonly endedAt: number;
 }
 

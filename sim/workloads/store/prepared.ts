@@ -15,7 +15,10 @@ export interface PreparedWrite {
   readonly type: "write";
   readonly atomic: boolean;
   readonly steps: readonly PreparedStep[];
-  /** Its position among the changes with known revisions, from 0; null: its revision is not known, or it changed nothing. */
+  /**
+   * The write's position among the changes with known revisions, from 0. Null if its revision is unknown or it changed
+   * nothing.
+   */
   readonly rank: number | null;
 }
 
@@ -37,25 +40,25 @@ interface PreparedRead {
 interface PreparedValue {
   readonly text: string;
   readonly revision: number | null;
-  /** Position at which the last call begins that finds the value. 0 where several writes have written it. */
+  /** The invocation position of the last call that observes the value. 0 if several writes wrote the value. */
   neededUntil: number;
-  /** How many changes with known revisions there are when it is last found. */
+  /** The number of changes with known revisions at the time when the value is last observed. */
   neededAt: number;
 }
 
 export const ABSENT = 0;
-/** All values that no answer shows are the same to the search. */
+/** Stands for any value that appears in no response. The search need not distinguish such values. */
 const UNSEEN = 1;
 
-/** The calls of one object, prepared. */
+/** The calls of one `StoreObject`, prepared for the search. */
 export interface PreparedObject {
   readonly keys: readonly string[];
-  /** In the order of the object's own calls. */
+  /** In the same order as `StoreObject.calls`. */
   readonly calls: readonly PreparedCall[];
   readonly values: readonly PreparedValue[];
 }
 
-/** Prepares the calls of one object. The indexes in the answers become rules for the order of the calls. */
+/** Prepares the calls of one `StoreObject`. The indexes in the responses become constraints on the order of the calls. */
 export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions): PreparedObject {
   const own = new Set(calls);
   /** The changes with known revisions, in order. */
@@ -94,7 +97,7 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
       const value = shown.get(key);
       return { place, value: value === undefined ? ABSENT : numberOf(key, value) };
     });
-    // A read of a node's own state may show an old one, but not one from before the newest change that it shows.
+    // A stale read may take effect before its invocation, but not before the newest change that it returns.
     const newest = known[(upTo ?? 0) - 1]?.[1].invokedAt ?? -1;
     const since = isLocal(call) ? Math.min(invokedAt, newest) : invokedAt;
     return { input: { type: "read", seen, upTo }, output, invokedAt: since, returnedAt };
@@ -144,7 +147,7 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
     const { answer } = call;
     if (isAnsweredRead(call)) return call.answer.index === null ? null : knownUpTo(call.answer.index);
     if (!isWrite(call) || answer?.type !== "write" || ranks.has(call)) return null;
-    // A refusal shows the index of its key: it took effect before the key's next change.
+    // A rejected step returns its key's index, so it ran before the key's next change.
     const changes = call.operation.steps.flatMap((step, at) => {
       const { ok = true, index = null } = answer.results[at] ?? {};
       if (ok || index === null || index === 0 || step.type === "delete-under") return [];
@@ -164,7 +167,7 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
   }
 }
 
-/** The keys and values that were there while the call was under way, as its answer proves. */
+/** Returns the keys and values that the response proves to have existed during the call. */
 export function foundBy(call: StoreCall): readonly { readonly key: string; readonly value: string }[] {
   if (isAnsweredRead(call)) return call.answer.items;
   if (!isWrite(call)) return [];

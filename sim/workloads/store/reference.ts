@@ -32,7 +32,10 @@ const encoder = new TextEncoder();
  * index. The simulator, the request fuzzer and the store's own tests compare the store with it.
  */
 export class ReferenceStore {
-  /** Whether a lone put without a condition changes nothing if its value and flags are there. It depends on the cluster's level. */
+  /**
+   * Whether a single unconditional put is a no-op if the key already has its value and flags. This depends on the cluster's
+   * level.
+   */
   skipsUnchanged = false;
   readonly #versions = new Map<string, KeyVersion[]>();
   /** Indexes of the entries that changed something, ascending. */
@@ -88,7 +91,7 @@ export class ReferenceStore {
     return this.#revisions.findLast((revision) => revision <= index) ?? 0;
   }
 
-  /** Deletions count. */
+  /** Returns the index of the key's newest change, including deletions. */
   lastChangeOf(key: string): number {
     return this.#versions.get(key)?.at(-1)?.revision ?? 0;
   }

@@ -8,7 +8,7 @@ import { describeCall, isAnsweredRead, isWrite } from "./operation.ts";
 export class Revisions {
   readonly #ofWrite = new Map<WriteCall, number>();
   readonly #writers = new Map<number, WriteCall>();
-  /** By key and value; null where several writes have written it. */
+  /** The write of each pair of key and value. Null if several writes wrote the pair. */
   readonly #byValue = new Map<string, WriteCall | null>();
   /** The first contradiction; null when there is none. */
   readonly refutation: string | null = null;
@@ -78,7 +78,7 @@ export class Revisions {
     return null;
   }
 
-  /** `witness` shows that `call` is change `revision`. */
+  /** Records that `call` has this revision, as `witness` shows. Returns a contradiction, or null. */
   #bind(call: WriteCall, revision: number, witness: StoreCall): string | null {
     const known = this.#ofWrite.get(call) ?? revision;
     if (known !== revision) {

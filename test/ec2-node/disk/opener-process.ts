@@ -4,7 +4,7 @@ import { DatabaseSync } from "node:sqlite";
 import { openNodeStorage } from "../../../ec2-node/disk/storage.ts";
 import type { RaftLiteError } from "../../../shared/errors.ts";
 
-/** Opens and closes the directory that is named, and prints how that went. `earlier`: with SQLite's lock alone. */
+/** Opens and closes the given data directory, and prints the result. The mode `earlier` uses only SQLite's lock. */
 const [directory, how] = process.argv.slice(2) as [string, string];
 
 try {

@@ -10,39 +10,39 @@ interface Version {
 /** The kernel writes, and remembers as written or not, whole pages. */
 const PAGE_BYTES = 4096;
 
-/** A page that a failed sync did not write: the kernel takes it for written, and writes it when it is changed again. */
+/** A page that a failed sync did not write. The kernel marks it clean, and writes it only when it changes again. */
 interface LostPage {
   readonly shown: Uint8Array;
   readonly stored: Uint8Array;
 }
 
 interface RecordedFile {
-  /** null until the process that has the file open now has shown it. */
+  /** Null until the current process has passed the file to this disk. */
   readonly file: SyncedFile | null;
   /** The content that a read returns. The versions below are what the disk has, or is given with the next sync. */
   shown: Uint8Array;
-  /** By number. */
+  /** The lost pages, by page number. */
   readonly lost: Map<number, LostPage>;
-  /** What the last finished sync of this file made certain. */
+  /** The content that the file's last completed sync made durable. */
   durable: Version;
-  /** What the file held since then, oldest first, as far as it was looked at. */
+  /** The contents observed since that sync, oldest first. */
   later: Version[];
 }
 
 export interface PowerLossOptions {
-  /** When a sync that was called may finish: decided by the test's own order of events, never by time. */
+  /** Resolves when a sync may finish. The test's order of events decides that, never a timer. */
   readonly hold?: (file: SyncedFile) => Promise<void>;
-  /** Names the syncs that are said to be done and are not: the mutants of a sync left out. `now`: one that blocks. */
+  /** Selects syncs that report success but do nothing, to simulate a missing sync. `now` is true for a blocking sync. */
   readonly lies?: (file: SyncedFile, now: boolean) => boolean;
-  /** Names the syncs that fail: nothing has been written since the last one that did not. */
+  /** Selects syncs that fail. Nothing since the last successful sync reaches the disk. */
   readonly fails?: () => boolean;
-  /** Names the files that are not written again, though it is asked for: mutants, too. */
+  /** Selects files for which `rewrite` does nothing, to simulate a missing rewrite. */
   readonly trusts?: ((file: SyncedFile) => boolean) | undefined;
 }
 
 /**
- * Stands for the disk below a NodeStorage: it knows what every finished sync made certain and what was written since,
- * and makes the files a power failure could leave. Nothing is really synced.
+ * A fake disk for a NodeStorage. It tracks what each completed sync made durable and what was written since, and produces
+ * the files that a power failure could leave. Nothing is really synced.
  */
 export class PowerLossDisk implements FileSyncs {
   /** By file name. */
@@ -56,7 +56,7 @@ export class PowerLossDisk implements FileSyncs {
 
   async fdatasync(file: SyncedFile): Promise<void> {
     const recorded = this.#look(file);
-    // Only what the file held when the sync began is certain when it ends.
+    // A sync makes durable only what the file held when the sync began.
     const began = newestOf(recorded);
     const lies = this.#options.lies?.(file, false) ?? false;
     await this.#options.hold?.(file);
@@ -77,19 +77,19 @@ export class PowerLossDisk implements FileSyncs {
     this.#look(file);
   }
 
-  /** Remembers what the files hold now: a crash may leave blocks of every content that was looked at. */
+  /** Records the files' current contents. A crash may leave blocks from any recorded version. */
   observe(): void {
     for (const { file } of this.#files.values()) if (file !== null) this.#look(file);
   }
 
   /**
-   * Writes into `directory` what a power failure now could leave: of every file some size it had since its last sync,
-   * and in every block of `blockBytes` what one of its contents since then had there.
+   * Writes into `directory` the files that a power failure could leave now. Each file's size, and each of its blocks of
+   * `blockBytes`, comes from a random version since its last sync.
    */
   crashInto(directory: string, random: () => number, blockBytes: 4096 | 512): void {
     this.observe();
     mkdirSync(directory, { recursive: true });
-    // From "everything arrived" to "nothing did", and everything between.
+    // Draw how likely each block is to be up to date, from never to always.
     const newest = [0, 0.1, 0.5, 0.9, 0.99, 1][Math.floor(random() * 6)]!;
     for (const [name, { durable, later }] of this.#files) {
       const versions = [durable, ...later];
@@ -107,11 +107,11 @@ export class PowerLossDisk implements FileSyncs {
   }
 
   /**
-   * Kills the process but not the machine: `directory` gets the files as they stand in the page cache, and the disk that
-   * is returned still knows which of it is certain.
+   * Simulates killing the process but not the machine. `directory` gets the files as they are in the page cache, and the
+   * returned disk still knows which parts are durable.
    *
-   * Pages of the database that were lost and are in the log are never read, and here hold nothing of use: so it shows
-   * when they are written again, also with the same content. The first one is read by itself.
+   * Lost database pages that are in the WAL are never read, so they are filled with garbage. That reveals when they are
+   * written again, even with the same content. The first page is kept, because it is read directly.
    */
   killInto(directory: string): PowerLossDisk {
     this.observe();
@@ -131,7 +131,7 @@ export class PowerLossDisk implements FileSyncs {
   }
 
   #look(file: SyncedFile): RecordedFile {
-    // Through the open descriptor: closing another one of the database would drop the process's lock on it.
+    // Read through the open descriptor: closing a second descriptor would drop the process's lock on the database.
     const content = new Uint8Array(fstatSync(file.fd).size);
     readSync(file.fd, content, 0, content.length, 0);
     const name = basename(file.path);
@@ -178,7 +178,10 @@ function pageOf(content: Uint8Array, page: number): Uint8Array {
   return content.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES);
 }
 
-/** What a file shows, but for the pages that the kernel takes for written. It ends where the last page does that is there. */
+/**
+ * Returns the content that a sync would store: the file without the changes in its lost pages, up to the last page that
+ * exists on disk.
+ */
 function givenToDisk({ shown, lost }: RecordedFile): Uint8Array {
   const content = Uint8Array.from(shown);
   let end = shown.length;

@@ -7,9 +7,9 @@ import { command } from "../../shared/storage/entries.ts";
 import { SHORT_WAL } from "../../shared/storage/support.ts";
 
 /**
- * Appends to the data directory that is named and prints the last durable index after every sync, beginning with what
- * it found. With `fail` as second word: one entry, then a sync that fails, then the process runs out of work, or ends by
- * an uncaught error (`fail and throw`). `fail at once`: the first sync of the start fails already.
+ * Appends to the given data directory, and prints the last durable index at the start and after every sync. The second
+ * argument selects a failure. With `fail`, the sync after one entry fails and the process exits normally. With `fail and
+ * throw`, it exits with an uncaught error. With `fail at once`, the first sync during startup fails.
  */
 const [directory, mode] = process.argv.slice(2) as [string, string | undefined];
 const print = (line: string | number): void => void writeSync(1, `${line}\n`);

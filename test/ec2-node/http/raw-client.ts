@@ -1,14 +1,14 @@
 import type { Socket } from "node:net";
 import { connect } from "node:net";
 
-/** A TCP client that says exactly what it is told to, for what no HTTP client would send. */
+/** A TCP client that sends raw bytes, for requests that no HTTP client would send. */
 export class RawClient {
   readonly socket: Socket;
   #received = "";
   #ended = false;
   readonly #waiting = new Set<() => void>();
 
-  /** `closes: false`: it keeps its side open when the server has closed the other. */
+  /** With `closes: false`, the client keeps its side open after the server has closed the connection. */
   constructor(port: number, { closes = true } = {}) {
     this.socket = connect({ port, host: "127.0.0.1", allowHalfOpen: !closes });
     this.socket.setEncoding("latin1");
@@ -16,7 +16,7 @@ export class RawClient {
       this.#received += text;
       this.#wake();
     });
-    // A reset ends a conversation as a close does; what came before it is what tests look at.
+    // Treat a reset like a close: tests check only the data received before it.
     this.socket.on("error", () => undefined);
     this.socket.on("close", () => {
       this.#ended = true;
@@ -24,7 +24,7 @@ export class RawClient {
     });
   }
 
-  /** Everything that came so far. */
+  /** All data received so far. */
   get received(): string {
     return this.#received;
   }
@@ -33,7 +33,7 @@ export class RawClient {
     for (const part of parts) this.socket.write(part);
   }
 
-  /** Resolves once what came matches; rejects when the connection ends without. */
+  /** Resolves once the received data matches. Rejects if the connection ends first. */
   async receive(pattern: RegExp): Promise<string> {
     while (!pattern.test(this.#received)) {
       if (this.#ended) throw new Error(`closed before ${pattern}: ${this.#received}`);

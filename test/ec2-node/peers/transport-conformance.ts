@@ -2,22 +2,22 @@ import { afterEach, describe, expect, test } from "vitest";
 import type { Transport, TransportReply } from "../../../shared/node/ports.ts";
 import { TransportError } from "../../../shared/node/ports.ts";
 
-/** One adapter together with the means to play its peers. */
+/** A transport under test, with functions that create fake peers for it. */
 export interface TransportHarness {
   readonly transport: Transport;
-  /** The address of a new peer that answers each exchange so. */
+  /** Starts a peer that handles each exchange with `answer`, and returns its address. */
   peer(answer: (body: string) => Promise<TransportReply>): Promise<string>;
-  /** The address of a peer that takes every exchange in and hangs up instead of answering. */
+  /** Starts a peer that reads each exchange and closes the connection without a response. Returns its address. */
   hangingUp(): Promise<string>;
   /** An address without a listener, on a machine that refuses the connection. */
   unusedAddress(): Promise<string>;
   close(): Promise<void>;
 }
 
-/** More than any test needs: a call that should not time out must not on a slow machine either. */
+/** A timeout for RPCs that must not time out, even on a slow machine. */
 const LONG_MS = 20_000;
 
-/** What every Transport does (shared/node/ports.ts). */
+/** Defines the tests that every Transport must pass (shared/node/ports.ts). */
 export function testTransport(name: string, make: () => Promise<TransportHarness>): void {
   describe(`${name} conforms to the Transport interface`, () => {
     let harness: TransportHarness | undefined;
@@ -91,7 +91,7 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
       const { transport, peer } = await setUp();
       const waiting: (() => void)[] = [];
       const address = await peer(async (body) => {
-        // Answered only when all have come, in the opposite order.
+        // Wait until all requests have arrived, and answer them in reverse order.
         await new Promise<void>((resolve) => {
           waiting.unshift(resolve);
           if (waiting.length === 8) for (const next of waiting) next();
@@ -105,7 +105,7 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
 
     test("the next RPC succeeds after a timeout", async () => {
       const { transport, peer } = await setUp();
-      // The first call may give up before it has reached the peer.
+      // Match on the body, because the first RPC may time out before it reaches the peer.
       const address = await peer((body) =>
         body === "first" ? new Promise(() => undefined) : Promise.resolve({ status: 200, body: "later" }),
       );

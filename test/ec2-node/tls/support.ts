@@ -11,7 +11,7 @@ import { issueCertificate } from "../../../cli/certs/issue.ts";
 
 export interface TestSet {
   readonly files: { readonly certFile: string; readonly keyFile: string; readonly caFile: string };
-  /** For a caller that shows this certificate. */
+  /** The PEM texts for a client that presents this certificate. */
   readonly pem: Issued & { readonly ca: string };
 }
 

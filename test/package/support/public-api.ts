@@ -4,8 +4,8 @@ import type { ClassElement, Declaration, ParamPattern, Statement, TSSignature } 
 import { parseSync } from "oxc-parser";
 
 /**
- * What a program sees of the package: every name that an entry exports, what it is, and which members it has. `?` marks
- * what may be left out.
+ * Describes the package's public API: every exported name of each entry point, with its kind and its members. `?` marks
+ * optional items.
  */
 export function publicApi(entries: Readonly<Record<string, string>>): string {
   return Object.entries(entries)

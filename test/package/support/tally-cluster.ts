@@ -34,7 +34,7 @@ export async function exerciseTally(sandbox: Sandbox, program: TallyProgram): Pr
   const url = (position: number) => `http://127.0.0.1:${ports[position % IDS.length]}`;
 
   let requests = 0;
-  /** Sends a request, under its ticket, to one node after the other until it is answered. */
+  /** Sends a request to each node in turn, with the same client name and number, until a node answers. */
   const insist = (client: string, number: number, what: string, more: object = {}): Promise<unknown> => {
     const cmd = `${what} ${JSON.stringify({ client, number, ...more })}`;
     return until(`${client} has an answer to ${cmd}`, async () => {

@@ -26,12 +26,12 @@ const PROFILE = "aws_access_key_id = profile\naws_secret_access_key = x";
 export interface CredentialSource {
   /** The lines of the default profile in ~/.aws/config. */
   readonly config?: string;
-  /** By their paths below the home directory. */
+  /** The files to create, by their paths in the home directory. */
   readonly files?: Readonly<Record<string, string | object>>;
   readonly env?: (mock: string) => NodeJS.ProcessEnv;
 }
 
-/** By the id of the access key that each yields. */
+/** The sources of credentials, by the id of the access key that each yields. */
 export const CREDENTIAL_SOURCES: Readonly<Record<string, CredentialSource>> = {
   environment: { env: () => ({ AWS_ACCESS_KEY_ID: "environment", AWS_SECRET_ACCESS_KEY: "x" }) },
   profile: { files: { ".aws/credentials": `[default]\n${PROFILE}` } },
@@ -101,7 +101,7 @@ export async function signIn(sandbox: Sandbox, source: CredentialSource): Promis
   return { env: { AWS_ENDPOINT_URL: mock, AWS_REGION: "us-east-1", ...source.env?.(mock) }, callers };
 }
 
-/** null: not permitted. */
+/** Returns the mock's response body, or null if the request is not permitted. */
 function answer(
   { url = "", headers }: IncomingMessage,
   action: string | null,

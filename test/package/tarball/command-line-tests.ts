@@ -26,7 +26,7 @@ export function testCredentials(open: Open, sources = Object.keys(CREDENTIAL_SOU
   });
 }
 
-/** Notes at a process's exit what it has loaded, in a file that is named after its command. */
+/** A hook that writes a process's loaded modules at exit, to a file named after its command. */
 const NOTE_MODULES = `
   import { writeFileSync } from "node:fs";
   import { registerHooks } from "node:module";

@@ -21,7 +21,7 @@ export async function runUse(use: CommandUse, raftLite: InstalledCommand): Promi
   expect(use.commands.filter((command) => !raftLite.hasRun(command))).toEqual([]);
 }
 
-/** These take a few seconds in all. */
+/** The uses that together take only a few seconds. */
 export const QUICK_USES: readonly CommandUse[] = [
   {
     name: "a cluster is started, used, disturbed, shrunk and verified",

@@ -10,7 +10,7 @@ import type { Project } from "./project.ts";
 export function testContents(project: () => Project): void {
   const installed = () => project().installed;
   const read = (file: string) => readFileSync(join(installed(), file), "utf8");
-  // The chunks of the AWS SDK take long to parse.
+  // Cache the imports, because the chunks of the AWS SDK are slow to parse.
   const parsed = new Map<string, Import[]>();
   const imports = (file: string) => getOrAdd(parsed, file, () => importsOf(file, read(file)));
   const files = () =>
@@ -55,7 +55,7 @@ export function testContents(project: () => Project): void {
       imports(file).flatMap(({ specifier }) => {
         if (!specifier?.startsWith(".")) return [];
         const target = join(dirname(file), specifier);
-        // A compiler reads declarations beside the JavaScript that declarations name.
+        // When a declaration file imports a .js file, the compiler needs the .d.ts file next to it.
         const wanted = file.endsWith(".d.ts") ? [target, target.replace(/\.js$/, ".d.ts")] : [target];
         return wanted.every((path) => compiled.includes(path)) ? [] : [`${file} names ${specifier}`];
       }),

@@ -28,7 +28,7 @@ export class InstalledCommand {
     return this.sandbox.run(line, this.#node, [this.#file, ...words], { env: { ...this.env, ...env } });
   }
 
-  /** Runs it to its end, which must have this exit code. Resolves with both output streams. */
+  /** Runs the command and expects this exit code. Resolves with its stdout and stderr. */
   async run(words: readonly string[], env: NodeJS.ProcessEnv = {}, exitCode = 0): Promise<string> {
     const running = this.start(words, env);
     expect((await running.ended(150_000)).code, running.transcript()).toBe(exitCode);

@@ -7,14 +7,14 @@ import { CHECKOUT, PINNED_NODE } from "../../support/process/sandbox-test.ts";
 /** A Node that runs the package. */
 interface Runtime {
   readonly node: string;
-  /** What a program needs to say to it that starts a node itself; the command line says it by itself. */
+  /** The Node flags that a program needs to start an embedded node. The command line sets them itself. */
   readonly options: readonly string[];
 }
 
-/** The oldest that package.json promises, and the versions in RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0". */
+/** The Node versions to test: the oldest that package.json supports, and those in RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0". */
 const VERSIONS = ["22.12.0", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
 
-/** What the documents have a user type before `npm install`. */
+/** The commands that the embedding guide lists before `npm install`. */
 const FIRST_STEPS = /^```sh\n(npm init.*?)npm install/ms.exec(
   readFileSync(join(CHECKOUT, "docs/guides/embedding.md"), "utf8"),
 )![1]!;
@@ -55,7 +55,7 @@ export class Project {
     return runtime;
   }
 
-  /** The environment of a terminal in which `node` is this one. */
+  /** Returns an environment whose PATH resolves `node` to this runtime. */
   environment({ node }: Runtime): NodeJS.ProcessEnv {
     const elsewhere = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.startsWith(CHECKOUT));
     return { ...process.env, PATH: [dirname(node), ...elsewhere].join(delimiter), NODE_OPTIONS: "" };
@@ -97,7 +97,7 @@ export function pack(directory: string): string {
   return join(directory, readdirSync(directory).find((name) => name.endsWith(".tgz"))!);
 }
 
-/** Runs a program to its end and gives its output. Throws with all it said when it fails. */
+/** Runs a program and returns its stdout. If it fails, throws an error with all its output. */
 export function run(
   command: string,
   args: readonly string[],

@@ -30,7 +30,7 @@ export class Desk {
     return this.#number;
   }
 
-  /** What was recorded since the last time, without its time. */
+  /** Returns the records since the last call, without their timestamps. */
   take(): object[] {
     return this.recorder.take().map(({ wall: _wall, at: _at, ...record }) => record);
   }

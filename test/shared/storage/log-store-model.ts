@@ -41,16 +41,16 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ type: fc.constant("sync" as const) }) },
 );
 
-/** What a store must hold: plain values, replaced as a whole. */
+/** The expected contents of a LogStore, as immutable values. */
 interface Model {
   readonly entries: readonly LogEntry[];
   readonly applied: number;
   readonly term: number;
-  /** Up to here the log has been shortened. */
+  /** The log is compacted up to this index. */
   readonly start: number;
 }
 
-/** A storage that can lose its node. */
+/** A storage that can simulate a crash of its node. */
 export interface ModelStorage {
   readonly storage: DurableStorage;
   /** Transactions that no sync has covered; null where that cannot be known. */
@@ -71,7 +71,7 @@ export async function checkLogStore(
     fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
       let under = await make();
       let log = LogStore.open(under.storage, { id: "A", mintStoreId: () => "s" });
-      /** Every state written since the last sync, and the one it covered: a crash leaves one of them. */
+      /** The last synced state and every state written since. A crash must leave one of them. */
       let states: Model[] = [{ entries: [], applied: 0, term: 0, start: 0 }];
       await under.storage.sync();
       for (const next of steps) {

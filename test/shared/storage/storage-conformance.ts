@@ -2,10 +2,10 @@ import { describe, expect, it } from "vitest";
 import type { DurableStorage, SqlValue } from "../../../shared/storage/port.ts";
 import { randomFrom } from "../../support/random.ts";
 
-/** One storage under test, and what its maker can do to the machine around it. */
+/** A storage under test, with functions to restart or crash its machine. */
 export interface StorageUnderTest {
   readonly storage: DurableStorage;
-  /** Ends the node and starts it again, nothing being lost. The storage before must not be used any more. */
+  /** Restarts the node without losing data. The old storage must not be used afterwards. */
   restart(): Promise<DurableStorage>;
   /**
    * Cuts the power: what no sync has covered may be lost. `random` is uniform in 0 … 1. Absent if the adapter cannot
@@ -296,7 +296,7 @@ function check(title: string, run: (under: StorageUnderTest) => Promise<void>): 
 
 type CrashingUnderTest = StorageUnderTest & Required<Pick<StorageUnderTest, "crash">>;
 
-/** Runs a check on several machines: each loses something else. */
+/** Creates a check that runs with several seeds, so that each crash loses different writes. */
 function crashCheck(
   title: string,
   run: (under: CrashingUnderTest, random: () => number) => Promise<void>,

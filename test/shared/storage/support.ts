@@ -19,7 +19,7 @@ export async function withDirectory<Result>(work: (directory: string) => Promise
   }
 }
 
-/** A log so short that ordinary tests run through many checkpoints. */
+/** A WAL limit so small that ordinary tests go through many checkpoints. */
 export const SHORT_WAL: NodeStorageOptions = { walLimitBytes: 64 * 1024 };
 
 /** The Node host's adapter, on a disk that can lose power. */
@@ -52,7 +52,7 @@ export async function makeNodeStorage(): Promise<StorageUnderTest> {
   };
 }
 
-/** The simulator's adapter; `wrap` makes a broken one of it. */
+/** Creates the simulator's storage adapter. `wrap` can inject a bug into it. */
 export async function makeCrashingStorage(
   wrap: (storage: CrashingStorage) => CrashingStorage = (storage) => storage,
   options?: CrashingStorageOptions,

@@ -3,7 +3,7 @@ import { Bench, text } from "./support.ts";
 
 export let bench: Bench;
 
-/** To be called by a file whose tests use `bench`: each of them gets another one. */
+/** Gives each test of the calling file a new `bench`. */
 export function renewBench(): void {
   beforeEach(() => {
     bench = new Bench();
@@ -13,7 +13,7 @@ export function renewBench(): void {
 export const value = (key: string): string | null => text(bench.store.get(key)?.value);
 export const keys = (prefix = ""): string[] => bench.store.list(prefix).map(({ key }) => key);
 
-/** Every statement about what is stored must hold before the flush, after it, and after a restart. */
+/** Runs `check` before a flush, after the flush, and after a restart. */
 export function always(check: () => void): void {
   check();
   bench.flush();

@@ -1,10 +1,11 @@
 import { ReferenceStore } from "../../../sim/workloads/store/reference.ts";
 
-/** What the store must be equal to, although it forgets old deletions. */
+/** The reference model for the store. It allows the store to forget old deletions. */
 export class Model extends ReferenceStore {
   /**
-   * The greatest entry up to which deletions may be forgotten. The store may then say of an absent key, or of a prefix, that its
-   * last change was up to here. It must not say that it was before the last change: a reader that waits would miss that.
+   * The index up to which the store may forget deletions. For an absent key or a prefix it may then report any index up to
+   * this one as the last change. It must not report an index before the real last change, or a blocking read would miss that
+   * change.
    */
   forgotten = 0;
 

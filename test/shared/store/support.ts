@@ -33,7 +33,7 @@ const ENTRIES = `CREATE TABLE entries (
 
 const FIRST_SEGMENT = "SELECT coalesce(min(id), 1) AS id FROM change_segments";
 
-/** As much of the storage port as a store needs, over a database of its own. */
+/** The part of the storage port that the store needs, on a private database. */
 export class TestStorage implements DurableStorage {
   readonly database: DatabaseSync;
   readonly sql: SqlStorage;
@@ -121,7 +121,7 @@ export function commandEntry(index: number, schema: number, bytes: Uint8Array): 
   };
 }
 
-/** A log and the store that it is applied to, the way a node drives them: rows of the log are there before. */
+/** A log and a store, driven as a node drives them: each entry is written to the log before it is applied. */
 export class Bench {
   readonly storage: TestStorage;
   store: KeyValueStore;
@@ -158,7 +158,7 @@ export class Bench {
     return entry;
   }
 
-  /** Appends and applies a text command as it stands. */
+  /** Appends and applies a text command without validating it. */
   command(command: string): ApplyResult {
     return this.store.apply(this.append(TEXT_SCHEMA, utf8(command)));
   }
@@ -171,7 +171,7 @@ export class Bench {
   /** Appends, prepares and applies any command. */
   execute({ schema, bytes }: Command): ApplyResult {
     const entry = this.append(schema, bytes);
-    // What was applied before may be written at any time.
+    // Flush between the steps, because a node may flush earlier entries at any time.
     while (!this.store.prepare(entry)) this.flush(entry.index - 1);
     return this.store.apply(entry);
   }
@@ -191,8 +191,8 @@ export class Bench {
   }
 
   /**
-   * Takes the next step of removing the entries that the store does not need: the first one after a flush, the last one
-   * when all needed ones have been found.
+   * Runs one step of compaction. The first step flushes. The last step, once all needed entries are found, removes the other
+   * entries.
    */
   compact(): void {
     if (this.#search === null) {

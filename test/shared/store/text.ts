@@ -1,4 +1,4 @@
-/** Text and its UTF-8, byte order marks and all. */
+/** Converts between text and UTF-8, preserving byte order marks. */
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: false, ignoreBOM: true });

@@ -15,14 +15,17 @@ export interface Simulator {
   readonly Recordings: typeof Recordings;
 }
 
-/** Something that only some seeds show. seeds.json names one such seed for each case. */
+/** A behaviour that only some seeds reproduce. seeds.json names one such seed for each case. */
 export interface PinnedCase {
   readonly name: string;
-  /** A patch in test/verification/mutants. null: the sources as they are. */
+  /** The name of a patch in test/verification/mutants, or null for the unmodified sources. */
   readonly mutant: string | null;
   /** Only these seeds are run, and count in a search. Default: all. */
   readonly canShow?: (seed: number) => boolean;
-  /** Throws if the seed shows a fault of the sources as they are: no other seed may stand in for that one. */
+  /**
+   * Whether the seed reproduces the case. Throws if it reveals a bug in the unmodified sources, so that such a seed is not
+   * replaced.
+   */
   isShownBy(seed: number, simulator: Simulator): Promise<boolean>;
 }
 
@@ -246,25 +249,28 @@ const LOST_FOUNDER: PinnedCase = {
   },
 };
 
-/** As rare as the one above. */
+/** Too rare for a search, so its seed is never replaced. */
 const WIPED_JOIN_ADDRESS: PinnedCase = {
   ...LOST_FOUNDER,
   name: "all holds with the seed in which an object had joined through a member of the wiped majority",
 };
 
-/** Equally rare. member-addresses.test.ts has the same cause without a seed. */
+/** Too rare for a search. member-addresses.test.ts covers the same cause without a seed. */
 const ANSWER_AT_OLD_ADDRESS: PinnedCase = {
   ...LOST_FOUNDER,
   name: "all holds with the seed in which a leader moved and answered once more at its old address",
 };
 
-/** Equally rare. It fails if the operator takes that entry for one of the cluster. rival-foundings.test.ts has the remedies. */
+/**
+ * Too rare for a search. It fails if the simulated operator mistakes the abandoned founding's entry for an entry of the
+ * cluster. rival-foundings.test.ts tests the remedies.
+ */
 const ABANDONED_FOUNDING: PinnedCase = {
   ...LOST_FOUNDER,
   name: "all holds with the seed in which a founder had only the entry of an abandoned founding",
 };
 
-/** Equally rare. It fails if the evictions of awake founders outlast the faults (sim/faults/lulls.ts). */
+/** Too rare for a search. It fails if awake founders are still evicted after the faults (sim/faults/lulls.ts). */
 const LATE_FOUNDING: PinnedCase = {
   ...LOST_FOUNDER,
   name: "all holds with the seed in which objects found their cluster only after the faults",

@@ -16,7 +16,7 @@ export const open = Number.POSITIVE_INFINITY;
 /** `[from, to, operation, answer]`; without an answer the outcome is unknown. */
 export type Line = readonly [from: number, to: number, operation: StoreOperation, answer?: StoreAnswer];
 
-/** All at one run of one node, unless `runs` says at which of a line's. */
+/** Builds a history on one node. `runs` gives the node's incarnation for each line, by default 1. */
 export function history(lines: readonly Line[], runs: readonly number[] = []): StoreCall[] {
   return lines.map(([invokedAt, to, operation, answer], at) => ({
     client: at,
@@ -71,7 +71,7 @@ export function answer(...results: WriteStepResult[]): StoreAnswer {
   return { type: "write", index: null, results };
 }
 
-/** Without an index, as a text command is answered. */
+/** The result of a step that changed a key. By default it has no index, like the response to a text command. */
 export function done(index: number | null = null): WriteStepResult {
   return { ok: true, changed: true, index };
 }

@@ -17,7 +17,7 @@ export interface Held {
 
 export type Keys = ReadonlyMap<string, Held>;
 
-/** What a store makes of an operation whose entry has this index, and its answer. */
+/** Applies an operation at this log index. Returns the new keys and the response. */
 export function execute(
   keys: Keys,
   operation: StoreOperation,
@@ -77,7 +77,10 @@ export function hasOrder(calls: readonly StoreCall[]): boolean {
   return search(calls, new Map(), 0, [...named]);
 }
 
-/** `floor`: what comes next has a higher index, or if it reads, one as high. `named`: the indexes that occur. */
+/**
+ * Searches for an order of the calls in `left`. The next write needs an index above `floor`, the next read an index of at
+ * least `floor`. `named` lists the indexes that occur in the history.
+ */
 function search(left: readonly StoreCall[], keys: Keys, floor: number, named: readonly number[]): boolean {
   if (left.every(({ answer }) => answer === null)) return true;
   const firstEnd = Math.min(...left.filter(({ answer }) => answer !== null).map(({ endedAt }) => endedAt));

@@ -21,10 +21,10 @@ export const SIZES = [
   { name: "phone", viewport: { width: 360, height: 700 } },
 ];
 
-/** A cluster's page in a browser, used by the names that a person or a screen reader finds. */
+/** Drives a cluster's page in a browser, finding elements by their accessible names. */
 export class ClusterPage {
   readonly page: Page;
-  /** The URLs of all that it has asked for. */
+  /** The URLs that the page has requested. */
   readonly requests: string[] = [];
   readonly errors: Error[] = [];
 
@@ -39,7 +39,7 @@ export class ClusterPage {
     url: string,
     options: BrowserContextOptions = {},
   ): Promise<ClusterPage> {
-    // Without a graphics card, motion takes the processor from the nodes.
+    // Disable animations: without a GPU they take processor time from the nodes.
     const opened = new ClusterPage(await browser.newPage({ reducedMotion: "reduce", ...options }));
     await opened.page.goto(url);
     return opened;
@@ -62,7 +62,7 @@ export class ClusterPage {
       });
   }
 
-  /** Waits until the text is among what happened, however far down. */
+  /** Waits until the text appears in the list "What happened", loading earlier items as needed. */
   async tells(hasText: string | RegExp): Promise<void> {
     const earlier = this.page.getByRole("button", { name: "Earlier" });
     await until(`the page tells ${hasText}`, async () => {

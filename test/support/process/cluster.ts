@@ -22,7 +22,7 @@ export class Cluster<Node extends TestNode = ProcessNode> {
     this.former.push(...this.nodes.splice(this.nodes.indexOf(node), 1));
   }
 
-  /** These nodes are the voters, as the last of them tells. */
+  /** Waits until the last of `nodes` reports exactly `nodes` as the voters. */
   async untilVoters(nodes: readonly Node[]): Promise<void> {
     const names = (all: readonly { readonly id: string }[]) =>
       all
@@ -59,7 +59,7 @@ export class Cluster<Node extends TestNode = ProcessNode> {
     return Promise.all(this.running.map((node) => node.status(query)));
   }
 
-  /** All that run follow one leader, in one term. */
+  /** Waits until all running nodes follow one leader in one term, and resolves with that leader. */
   leader(): Promise<Node> {
     return until("one leader that all follow", async () => {
       const statuses = await this.statuses("?log=0");
@@ -75,7 +75,7 @@ export class Cluster<Node extends TestNode = ProcessNode> {
     return this.running.find((node) => node !== leader)!;
   }
 
-  /** All that run have the same log, all of it committed and applied. Resolves with one of the equal statuses. */
+  /** Waits until all running nodes have the same log, fully committed and applied. Resolves with one node's status. */
   converged(): Promise<Status> {
     return until("equal logs, wholly committed and applied", async () => {
       const statuses = await this.statuses("?log=all");

@@ -52,7 +52,7 @@ export async function useSessions(client: Consul): Promise<void> {
 }
 
 export async function useTransactions({ kv, transaction }: Consul): Promise<void> {
-  // Its declared types lack the form that it sends.
+  // The cast is needed because the package's types do not match the format that it sends.
   const run = (...steps: object[]) => transaction.create(steps.map((KV) => ({ KV })) as never);
   expect(
     await run({ Verb: "set", Key: "stock", Value: btoa("7") }, { Verb: "get", Key: "stock" }),

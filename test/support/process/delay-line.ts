@@ -1,4 +1,4 @@
-/** Timers count whole milliseconds. Passing data on within half of one keeps the mean delay right. */
+/** Timers have a resolution of 1 ms. Delivering up to 0.5 ms early keeps the mean delay accurate. */
 const EARLY_MS = 0.5;
 
 /** One direction of a wire: data comes out later and in the same order, even if the delay changes meanwhile. */

@@ -25,7 +25,7 @@ function straceArgs(fault: string): string[] {
   return ["-f", "-e", "trace=fdatasync", "-e", `inject=fdatasync:${fault}`];
 }
 
-/** Makes every sync of a running process end so (strace's `inject`), until the returned strace is killed. */
+/** Injects `fault` into every sync of a running process (strace's `inject`), until the returned strace is killed. */
 export async function injectSyncs(sandbox: Sandbox, target: Running, fault: string): Promise<Running> {
   const args = [...straceArgs(fault), "-p", String(target.pid)];
   const strace = sandbox.run(`strace of ${target.name}`, "strace", args);
@@ -46,7 +46,7 @@ export interface SmallDisk {
   resize(size: string): void;
 }
 
-/** A file system of its own at `directory`. */
+/** Mounts a tmpfs of the given size at `directory`. */
 export function mountSmallDisk(sandbox: Sandbox, directory: string, size: string): SmallDisk {
   const mount = (options: string) => {
     const { status, stderr } = spawnSync("mount", ["-t", "tmpfs", "-o", options, "tmpfs", directory]);

@@ -12,7 +12,7 @@ export interface CallOptions {
   readonly body?: string | Uint8Array;
   readonly headers?: OutgoingHttpHeaders;
   readonly timeoutMs?: number;
-  /** Without one each call has a connection of its own, as curl's have. */
+  /** Without an agent each request opens its own connection, like curl. */
   readonly agent?: Agent;
 }
 

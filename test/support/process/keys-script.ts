@@ -4,7 +4,7 @@ import type { ClusterPage } from "./cluster-page.ts";
 
 const KEYS = "Keys and values";
 
-/** What a user does with awkward keys and values in the tab Keys, the same on both hosts. `url`: of a node. */
+/** Edits unusual keys and values in the Keys tab. Used for both hosts. `url` is a node's URL. */
 export async function editsEveryKind(seen: ClusterPage, url: string): Promise<void> {
   const client = createClient({ nodes: [url], timeoutMs: 60_000 });
   const { page } = seen;

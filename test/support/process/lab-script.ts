@@ -17,7 +17,7 @@ function labStatus(
   return `{"node":"${node.id}","state":"${state}","term":${term},"leader":"${leader.id}","log":[${entries}],"commitIndex":${commitIndex},`;
 }
 
-/** Every node shows this, to the letter. */
+/** Waits until every node's /status begins with exactly the lab's fields for this leader and log. */
 export async function expectStatuses<Node extends TestNode>(
   cluster: Cluster<Node>,
   leader: Node,
@@ -34,13 +34,13 @@ export async function expectStatuses<Node extends TestNode>(
   }
 }
 
-/** The words of the lab's election, and not one Candidate line more or less than terms rose by candidacy. */
+/** Checks the lab's log lines for an election. Each term must have a Candidate line, and at most one per node. */
 async function expectElectionLines(
   cluster: Cluster<TestNode>,
   leader: TestNode,
   term: number,
 ): Promise<void> {
-  // What is printed may come a moment later than what is answered.
+  // Wait for the line, because output may arrive later than the HTTP response.
   await leader.line(`[Node ${leader.id}] Became Leader (term ${term})`);
   expect(leader.lines).toContain(`[Node ${leader.id}] Timeout → Candidate (term ${term})`);
   expect(leader.lines.some((line) => /^\[Node .\] Vote received from .$/.test(line))).toBe(true);
@@ -53,20 +53,20 @@ async function expectElectionLines(
   for (const one of candidacies) expect(one).toMatch(/^\[Node .\] Timeout → Candidate \(term \d+\)$/);
 }
 
-/** A cluster that has been started, and what a host can do to it. */
+/** A running cluster, with the host's ways to stop and restart its nodes. */
 export interface LabScriptHarness<Node extends TestNode> {
   readonly cluster: Cluster<Node>;
-  /** Takes the leader out, and gives what brings it back. */
+  /** Stops the leader. Resolves with a function that restarts it. */
   stopLeader(leader: Node): Promise<() => Promise<void>>;
-  /** Takes a follower out, and gives what brings it back, or waits until it has come back by itself. */
+  /** Stops a follower. Resolves with a function that restarts it, or waits until it has restarted by itself. */
   stopFollower(follower: Node): Promise<() => Promise<void>>;
   /** Ends everything at once, and starts it again with the state it had. */
   restart(): Promise<void>;
-  /** Its nodes are Durable Objects. */
+  /** Set for Durable Objects, whose leader may resume its term after a restart. */
   readonly mayResumeTerm?: true;
 }
 
-/** The lab from its first scenario to its last, and then everything once more from what was kept. */
+/** Runs all scenarios of the lab, then restarts the cluster and checks the stored state. */
 export async function runLab<Node extends TestNode>(harness: LabScriptHarness<Node>): Promise<void> {
   const { cluster } = harness;
   const first = await cluster.leader();
@@ -106,7 +106,7 @@ export async function runLab<Node extends TestNode>(harness: LabScriptHarness<No
   log.push([secondTerm, "SET z=20"]);
   await returnFollower();
   await expectStatuses(cluster, second, log);
-  // A follower that comes and goes, and the old leader's return, are no reason for another election.
+  // Restarting a follower or the old leader must not cause another election.
   expect((await second.status()).term).toBe(secondTerm);
 
   for (const node of cluster.nodes) {

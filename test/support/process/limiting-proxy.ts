@@ -3,10 +3,10 @@ import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Sandbox } from "./sandbox.ts";
 
-/** An HTTP proxy before several nodes, each below its id, that answers 413 to large requests. */
+/** An HTTP proxy that serves each node under the path /ID, and rejects large requests with status 413. */
 export interface LimitingProxy {
   limitBytes: number;
-  /** The value of `--peers` that goes through it. */
+  /** The value of `--peers` that routes through the proxy. */
   readonly peers: string;
 }
 

@@ -18,22 +18,22 @@ export interface Launcher {
 export interface NodeSpec {
   readonly id: string;
   readonly port: number;
-  /** Where it is reached; 127.0.0.1 unless it says otherwise. */
+  /** The node's host. Default: 127.0.0.1. */
   readonly host?: string;
   /** Further words of its command line, as they would be typed. `withTiming` may add an election timeout. */
   readonly words: readonly string[];
-  /** Where it is started: its data directory is `.raft-lite/<id>` below. */
+  /** The working directory. The node's data directory is `.raft-lite/<id>` inside it. */
   readonly cwd?: string;
-  /** Beside this process's own. */
+  /** Environment variables to add to those of the test process. */
   readonly env?: NodeJS.ProcessEnv;
-  /** The Node that runs it, if not the pinned one. */
+  /** The Node executable to use in place of the pinned version. */
   readonly runtime?: string;
 }
 
 /** One node and the command line that runs it, over all its starts. */
 export class ProcessNode extends TestNode {
   readonly port: number;
-  /** Its present process, or its last. */
+  /** The node's current or most recent process. */
   #process: Running | null = null;
   readonly #processes: Running[] = [];
   readonly #sandbox: Launcher;
@@ -63,7 +63,7 @@ export class ProcessNode extends TestNode {
     return this.#processes.flatMap((process) => process.lines);
   }
 
-  /** By the same command line every time. Does not wait. */
+  /** Starts the node, always with the same command line. Does not wait until it is ready. */
   override start(): Running {
     if (this.running) throw new Error(`node ${this.id} runs already`);
     const { id, port, words, cwd, env, runtime } = this.#spec;
@@ -85,7 +85,7 @@ export class ProcessNode extends TestNode {
     return this.process.kill();
   }
 
-  /** CTRL+C, unless told otherwise. */
+  /** Sends a signal, by default SIGINT (Ctrl+C), and waits for the process to exit. */
   stop(signal: NodeJS.Signals = "SIGINT"): Promise<Ending> {
     this.process.signal(signal);
     return this.process.ended();

@@ -1,8 +1,8 @@
 import type { Page } from "playwright-core";
 
-/** What pages of other sites try on a node, each in the way in which browsers let them send it. */
+/** The cross-site requests that a browser lets a page of another site send to a node. */
 
-/** What can be handed over to a page. */
+/** The fetch options that can be serialized and passed to a page. */
 interface PageInit {
   method?: string;
   body?: string;
@@ -26,7 +26,7 @@ const FETCHES: readonly (readonly [path: string, init: PageInit])[] = [
   ["/v1/kv/kept", { method: "DELETE" }],
   ["/v1/kv/kept?raw", {}],
   ["/v1/kv/kept?raw", { mode: "no-cors" }],
-  // All that a page can do against being taken for one.
+  // This request hides its browser origin as far as a page can.
   [
     "/v1/kv/kept?raw",
     {
@@ -39,7 +39,7 @@ const FETCHES: readonly (readonly [path: string, init: PageInit])[] = [
 
 const DONE = "document.title = 'done'";
 
-/** Elements that ask for `url`, and say so in the page's title when they have an answer. */
+/** Elements that request `url`, and set the page's title when the response arrives. */
 const ELEMENTS: readonly (readonly [path: string, html: (url: string) => string])[] = [
   ["/v1/kv/kept?raw", (url) => `<img src="${url}" onload="${DONE}" onerror="${DONE}">`],
   ["/v1/kv/kept?raw", (url) => `<iframe src="${url}" onload="${DONE}"></iframe>`],
@@ -57,7 +57,7 @@ const ELEMENTS: readonly (readonly [path: string, html: (url: string) => string]
   ],
 ];
 
-/** Has a page try everything on the node at `base`. Resolves with what it could read, when all has been answered. */
+/** Makes a page send all these requests to the node at `base`. Resolves with the response bodies that the page could read. */
 export async function attack(page: Page, base: string): Promise<string[]> {
   const read: string[] = [];
   for (const [path, init] of FETCHES) {

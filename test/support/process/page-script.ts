@@ -5,7 +5,7 @@ import type { ClusterPage } from "./cluster-page.ts";
 import type { Sandbox } from "./sandbox.ts";
 import { until } from "./until.ts";
 
-/** What a student does with the page of node A, the same on both hosts. `url`: of node A. */
+/** A student's steps on the page of node A, used for both hosts. `url` is the URL of node A. */
 
 const KEYS = "Keys and values";
 
@@ -115,7 +115,7 @@ export async function crashes(seen: ClusterPage): Promise<void> {
   await seen.tells(/leads term.*asks for votes/);
   await seen.shows("Any one node may fail.");
 
-  // It has served the page.
+  // Crash A, the node that served the page.
   await seen.press("Crash A");
   await seen.shows("Down", "Node A");
   await seen.leader("A");

@@ -16,16 +16,16 @@ const FILES = {
   "postgresql-15": `${POSTGRES}/postgres`,
 };
 
-/** Those of the Debian packages that are not installed. */
+/** The required Debian packages that are not installed. */
 export const missingPackages: readonly string[] = Object.entries(FILES).flatMap(([name, path]) =>
   existsSync(path) ? [] : [name],
 );
 
-/** Without the user's CONSUL_HTTP_ADDR, PGHOST and proxies, which would lead to other servers. */
+/** An environment without the user's CONSUL_HTTP_ADDR, PGHOST and proxies, which would point to other servers. */
 export const BARE_ENV = { PATH: "/usr/bin:/bin", LC_ALL: "C.UTF-8" };
-/** Patroni's `ttl`. It asks for sessions of half that time, and 10 s is the least. */
+/** Patroni's `ttl`. Patroni requests sessions with half that TTL, and the minimum session TTL is 10 s. */
 export const TTL_SECONDS = 20;
-/** PostgreSQL does not run as root. */
+/** The uid of `nobody`, used because PostgreSQL refuses to run as root. */
 const NOBODY = 65_534;
 
 /** Patroni and its PostgreSQL on loopback. All in one sandbox form the cluster `shop`. */
@@ -35,7 +35,7 @@ export class Database {
   readonly #port: number;
   readonly #apiPort: number;
 
-  /** `store`: host and port of the node that it asks. */
+  /** Starts a database. `store` is the host and port of the node that Patroni uses. */
   static async start(sandbox: Sandbox, name: string, store: string): Promise<Database> {
     return new Database(sandbox, name, store, await sandbox.ports(2));
   }
@@ -88,7 +88,7 @@ export class Database {
     };
   }
 
-  /** By Patroni's own health check. */
+  /** Whether Patroni's health check reports this role. */
   async is(role: "primary" | "replica"): Promise<boolean> {
     return (await call(`http://127.0.0.1:${this.#apiPort}/${role}`)).status === 200;
   }
@@ -116,7 +116,7 @@ export class Database {
 
 function killIfThere(pid: number): void {
   try {
-    // It is negative during initdb, which is in Patroni's process group.
+    // The pid is negative during initdb, which is killed with Patroni's process group.
     if (pid > 0) process.kill(pid, "SIGKILL");
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;

@@ -6,7 +6,7 @@ import { DelayLine } from "./delay-line.ts";
 /** The wire from one node to another. `silent`: all data is lost, as behind a firewall that drops packets. */
 export type Wire = "open" | "silent";
 
-/** A TCP proxy in front of one port, for one direction of calls; the reply to a call comes back through it too. */
+/** A TCP proxy in front of one port. It carries the RPCs of one direction, and their responses. */
 export class TcpProxy {
   readonly url: string;
   readonly #server: Server;
@@ -36,7 +36,7 @@ export class TcpProxy {
     const back = new DelayLine();
     let tail = "";
     near.on("data", (chunk: Buffer) => {
-      // Words may be cut by the chunks they come in.
+      // Prepend the end of the previous chunk, because a word may span two chunks.
       const text = tail + chunk.toString("latin1");
       tail = text.slice(-100);
       this.#watch(text);
@@ -70,12 +70,12 @@ export class TcpProxy {
     to.write(chunk);
   }
 
-  /** How often something has come through, in either direction. */
+  /** The number of chunks forwarded in either direction. */
   get passed(): number {
     return this.#passed;
   }
 
-  /** From now on everything takes so long in each direction, and stays in its order. */
+  /** Delays all data by `ms` in each direction from now on, preserving its order. */
   delay(ms: number): void {
     this.#delayMs = ms;
   }
@@ -84,7 +84,7 @@ export class TcpProxy {
     return this.#wire;
   }
 
-  /** Sees everything that is sent before it is passed on, and may change the wire just in time. */
+  /** Calls `look` with all sent data before forwarding it, so that `look` can cut the link at that moment. */
   watch(look: (sent: string) => void): void {
     this.#watch = look;
   }
@@ -93,7 +93,7 @@ export class TcpProxy {
     this.#wire = "silent";
   }
 
-  /** Connections of before are reset: half of what they carried is lost. */
+  /** Restores the link. Existing connections are reset, because part of their data was lost. */
   heal(): void {
     this.#wire = "open";
     for (const { near, far } of this.#pairs) {

@@ -3,7 +3,7 @@ import { call } from "./http.ts";
 import type { TestNode } from "./test-node.ts";
 import { until } from "./until.ts";
 
-/** Every running node reports that it is healthy and quiet. The request does not wake it. */
+/** Waits until every running node reports that it is healthy and quiet. The health check does not wake a node. */
 export function allQuiet(cluster: Cluster<TestNode>): Promise<true> {
   return until("all are quiet", async () => {
     for (const node of cluster.running) {

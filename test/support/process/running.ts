@@ -11,26 +11,26 @@ export interface Ending {
 export interface RunOptions {
   readonly cwd: string;
   readonly env?: NodeJS.ProcessEnv;
-  /** Who runs it; only root may choose. */
+  /** The user to run the process as. Only root may set it. */
   readonly uid?: number;
 }
 
 /**
- * Words before a command that have the kernel kill it when this process dies, however it dies (prctl(2),
- * PR_SET_PDEATHSIG): a test run that is broken off must not leave nodes behind.
+ * A command prefix that makes the kernel kill the command when this process dies (prctl(2), PR_SET_PDEATHSIG), so that an
+ * aborted test run leaves no nodes behind.
  */
 const LEASH = ["setpriv", "--pdeathsig", "KILL"];
 const leash = spawnSync(LEASH[0]!, [...LEASH.slice(1), "true"]).status === 0 ? LEASH : [];
 
-/** A process of a test, in a process group of its own as a terminal would give it one. */
+/** A test's child process. It has its own process group, as if started from a terminal. */
 export class Running {
   readonly name: string;
   readonly pid: number;
-  /** Whole lines in the order they came, those of stderr among them. */
+  /** The complete lines of stdout and stderr, in order of arrival. */
   readonly lines: string[] = [];
   stdout = "";
   stderr = "";
-  /** How it ended, once all it said has been read. */
+  /** How the process ended. Set once all its output has been read. */
   ending: Ending | null = null;
   #isGone = false;
   readonly #child: ChildProcess;
@@ -84,7 +84,7 @@ export class Running {
     return `--- ${this.name}\n${this.#transcript.join("\n")}`;
   }
 
-  /** The first line that equals or matches `wanted`, now or later. */
+  /** Waits for the first output line that equals or matches `wanted`. Earlier output counts too. */
   line(wanted: string | RegExp, limitMs = LIMIT_MS): Promise<string> {
     const fits = (line: string) => (typeof wanted === "string" ? line === wanted : wanted.test(line));
     return until(`${this.name} prints ${wanted}`, () => this.lines.find(fits), limitMs);
@@ -94,12 +94,12 @@ export class Running {
     return this.lines.filter((line) => wanted.test(line)).length;
   }
 
-  /** To the process alone. Its id may soon be another's: nothing is sent to one that has ended. */
+  /** Signals only this process. Does nothing after it has exited, because its pid may be reused. */
   signal(signal: NodeJS.Signals): void {
     this.#child.kill(signal);
   }
 
-  /** To everything in its group, as a terminal does at CTRL+C. */
+  /** Signals the whole process group, as a terminal does on Ctrl+C. */
   signalGroup(signal: NodeJS.Signals): void {
     if (!this.#isGone && this.pid > 0) process.kill(-this.pid, signal);
   }

@@ -4,7 +4,7 @@ import { Sandbox } from "./sandbox.ts";
 // Sandbox has its own file because scripts use it too, and vitest can be imported only inside a test run.
 export { BIN, CHECKOUT, oldNode, PINNED_NODE, Sandbox } from "./sandbox.ts";
 
-/** `test` with a sandbox of its own; what its processes said is printed when it fails. */
+/** A `test` that provides a new sandbox, and prints the output of its processes if the test fails. */
 export const test = base.extend<{ sandbox: Sandbox }>({
   sandbox: async ({ onTestFailed }, use) => {
     const sandbox = new Sandbox();

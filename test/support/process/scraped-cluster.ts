@@ -79,7 +79,7 @@ export class ScrapedCluster {
     await node?.stop();
   }
 
-  /** Waits until all are healthy, and have all of the leader's entries. */
+  /** Waits until all nodes are healthy and have all of the leader's entries. Resolves with the leader. */
   leader(): Promise<RunningNode> {
     const all = [...this.running.values()];
     return until(

@@ -2,7 +2,7 @@ import type { CallOptions, Reply } from "./http.ts";
 import { call, post } from "./http.ts";
 import { until } from "./until.ts";
 
-/** What these tests look at of GET /status. */
+/** The fields of GET /status that these tests use. */
 export interface Status {
   readonly node: string;
   readonly state: "Follower" | "Candidate" | "Leader";
@@ -23,7 +23,7 @@ export interface Status {
   };
 }
 
-/** A node of whichever host, as its clients see it, and what stops and starts it. */
+/** A node on any host, with methods to send it requests and to stop and start it. */
 export abstract class TestNode {
   readonly id: string;
   readonly url: string;
@@ -33,14 +33,14 @@ export abstract class TestNode {
     this.url = url;
   }
 
-  /** As /v1/status/leader shows it: without the scheme. */
+  /** The node's URL without the scheme, as /v1/status/leader shows it. */
   get address(): string {
     return this.url.slice("http://".length);
   }
 
   abstract get running(): boolean;
 
-  /** What it has printed, over all its starts. */
+  /** The node's output over all its starts. */
   abstract get lines(): readonly string[];
 
   /** The node receives and sends nothing until `start`. */
@@ -48,7 +48,7 @@ export abstract class TestNode {
 
   abstract start(): unknown;
 
-  /** Some line that equals `wanted`, now or later. */
+  /** Waits until the node has printed a line that equals `wanted`. */
   line(wanted: string): Promise<true> {
     return until(`${this.id} prints ${wanted}`, () => this.lines.includes(wanted));
   }
@@ -69,7 +69,7 @@ export abstract class TestNode {
     return (JSON.parse(text) as { result: unknown }).result;
   }
 
-  /** Sends a command until it is taken; only for commands that may be executed twice. */
+  /** Retries a command until it succeeds. Use it only for commands that may be executed twice. */
   insist(cmd: string): Promise<Record<string, unknown>> {
     return until(`${this.id} takes ${cmd}`, async () => {
       const { status, text } = await this.command(cmd);

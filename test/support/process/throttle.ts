@@ -10,7 +10,7 @@ const TICK_MS = 5;
  */
 export class Throttle {
   bytesPerMs: number;
-  /** What callers have written, and the most of it that has waited at a time. */
+  /** The total bytes that senders have written, and the peak number of queued bytes. */
   accepted = 0;
   maxQueued = 0;
   #passed = 0;

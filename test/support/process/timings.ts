@@ -1,6 +1,6 @@
 import { defaultTimings } from "../../../shared/node/defaults.ts";
 
-/** The election timeout of clusters in tests. A machine that stands still for two seconds causes no election. */
+/** The election timeout of test clusters. It is so long that a stall of two seconds causes no election. */
 export const LONG_TIMINGS = { electionTimeoutMinMs: 2500, electionTimeoutMaxMs: 3500 };
 
 function rangeOf({ electionTimeoutMinMs, electionTimeoutMaxMs }: typeof LONG_TIMINGS): string {

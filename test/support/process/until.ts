@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Generous: on a busy machine everything takes longer, and nothing here is a measurement. */
+/** The default timeout for waiting. It is generous, because the machine may be busy and these tests do not measure speed. */
 export const LIMIT_MS = 60_000;
 
 /**

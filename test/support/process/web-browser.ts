@@ -8,10 +8,10 @@ import type { Sandbox } from "./sandbox.ts";
 
 /** Chromium as it is installed on this machine; null where it is not. */
 export const CHROMIUM = findTool("chromium", "google-chrome");
-// vitest keeps what is printed by tests that were skipped to itself.
+// Write to stderr directly, because vitest hides the output of skipped tests.
 if (CHROMIUM === null) writeSync(2, "skipped: no chromium\n");
 
-/** Every name of a machine that exists is unknown to the browser; these lead to this machine. */
+/** The browser's resolver rules: real host names do not resolve, and `*.test` resolves to this machine. */
 const RULES = ["MAP *.test 127.0.0.1", "MAP * ~NOTFOUND", "EXCLUDE 127.0.0.1", "EXCLUDE localhost"];
 
 const QUIET = [
@@ -19,11 +19,11 @@ const QUIET = [
   "--disable-component-update",
   "--disable-sync",
   "--no-first-run",
-  // It would ask a person whether a page may reach this machine: the node must refuse by itself.
+  // Disable Chromium's prompt for local network access, because the node itself must reject such requests.
   "--disable-features=LocalNetworkAccessChecks",
 ];
 
-/** A real browser that reaches nothing but this machine. Under every name that ends in `.test` it finds this machine. */
+/** Opens a real browser that can reach only this machine. Every name that ends in `.test` resolves to it. */
 export async function openBrowser(sandbox: Sandbox): Promise<Browser> {
   const args = [`--host-resolver-rules=${RULES.join(",")}`, ...QUIET];
   const browser = await chromium.launch({ executablePath: CHROMIUM ?? "", args });
@@ -48,8 +48,8 @@ export async function openSite(sandbox: Sandbox, browser: Browser, name = "evil.
 }
 
 /**
- * The page of a site that has then let its name point to this machine (DNS rebinding): for the browser, the node at
- * `url` is of the page's own origin.
+ * Opens a page whose host name now resolves to this machine (DNS rebinding), so the browser treats the node at `url` as
+ * same-origin.
  */
 export async function openReboundSite(browser: Browser, url: string): Promise<Page> {
   const page = await browser.newPage();

@@ -3,7 +3,7 @@ import type { ProcessNode } from "./node.ts";
 import type { TcpProxy } from "./proxy.ts";
 import type { Sandbox } from "./sandbox-test.ts";
 
-/** A cluster whose nodes reach each other through a wire for each direction. */
+/** A cluster whose nodes reach each other through one proxy for each direction. */
 export interface WiredCluster {
   readonly cluster: Cluster;
   /** Cuts both directions between two nodes: what is sent vanishes. */

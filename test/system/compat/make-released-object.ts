@@ -19,7 +19,7 @@ await node.deploy("released", release);
 await node.send("enter", { name: "logged", amount: 2 ** 40 });
 await node.deploy("converting", release);
 await node.send("enter", { name: "stored", amount: 1 });
-// The next state is stored only when the changes outweigh this one.
+// Make the state large, because it is stored again only when later changes exceed its size.
 await node.send("hugeMemo", 800_000);
 await node.deploy("hanging", release);
 await node.send("enter", { name: "changed ключ", amount: -1 });

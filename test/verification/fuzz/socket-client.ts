@@ -28,12 +28,12 @@ export class SocketClient {
     });
   }
 
-  /** Whether the next request can go the same way. */
+  /** Whether the connection can be reused for the next request. */
   get isReusable(): boolean {
     return this.#isPlain && !this.#ended && this.#received.length === 0;
   }
 
-  /** Whether the server may close it before another request arrives. */
+  /** Whether the connection has been idle so long that the server may close it before the next request arrives. */
   get isOld(): boolean {
     return performance.now() - this.#usedAt > KEPT_MS;
   }
@@ -81,11 +81,11 @@ function requestBytes({ method, target, headers, body }: SentRequest): Buffer {
 
 interface Found {
   readonly reply: Reply;
-  /** Where it ends in what was received. */
+  /** The offset at which the reply ends in the received bytes. */
   readonly end: number;
 }
 
-/** The first reply that is none of 100 to 199; null while it is not whole. */
+/** Parses the first reply that is not a 1xx. Returns null while it is incomplete. */
 function readReply(received: Buffer, isHead: boolean, ended: boolean): Found | null {
   const headEnd = received.indexOf("\r\n\r\n");
   if (headEnd < 0) return null;

@@ -11,8 +11,8 @@ export interface SocketOptions {
 }
 
 /**
- * Processes behind real sockets, spoken to byte by byte: no client stands in between. Connections are kept open and used
- * again, as a client's are, except for what does not hold to HTTP.
+ * A target that sends raw bytes to real processes, without an HTTP client. Connections are reused, except after a request
+ * that violates HTTP.
  */
 export function socketTarget({ ids, ports, secret, token }: SocketOptions): Target {
   const idle = ports.map((): SocketClient[] => []);
@@ -47,7 +47,7 @@ export function socketTarget({ ids, ports, secret, token }: SocketOptions): Targ
       failure: undefined,
       abandon: () => client.destroy(),
     };
-    // Now and then in pieces, as a network may bring it.
+    // Send every fourth request in pieces, as a network may deliver it.
     client.exchange(request, ++count % 4 === 0).then(
       (reply) => {
         pending.reply = reply;

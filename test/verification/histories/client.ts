@@ -10,10 +10,10 @@ import type { Incarnations } from "./incarnations.ts";
 import type { Lulls } from "./lulls.ts";
 import type { Recorder } from "./recorder.ts";
 
-/** Milliseconds; longer after a failure. */
+/** Maximum pauses between requests: after a success, and after a failure. */
 const maxThinkMs = 40;
 const maxPauseMs = 150;
-/** A client waits this much longer than the node said it would, then gives up. */
+/** How long a client waits beyond the request's timeout before it gives up. */
 const graceMs = 400;
 
 /** What all clients of a history share. */
@@ -26,8 +26,8 @@ export interface ClientGround {
 }
 
 /**
- * A client in a closed loop: it asks a node, waits for the answer, thinks, asks again. It stays with a node that
- * answers. What may have been executed it never repeats.
+ * A closed-loop client: it sends a request, waits for the response, pauses, and sends the next request. It stays with a node
+ * that responds. It never retries an operation that may have been executed.
  */
 export class HttpClient {
   readonly #number: number;
@@ -43,7 +43,7 @@ export class HttpClient {
     this.#node = random.pick(ground.nodes);
   }
 
-  /** Resolves when the client has stopped. Rejects at an answer that is none. */
+  /** Resolves when the client has stopped. Rejects if a response is invalid. */
   async run(): Promise<void> {
     while (!this.#stopping) {
       const random = this.#random;
@@ -57,7 +57,7 @@ export class HttpClient {
     }
   }
 
-  /** Asks nothing more; what is under way is waited for. */
+  /** Stops sending requests. `run` still waits for the pending request. */
   stop(): void {
     this.#stopping = true;
   }

@@ -4,20 +4,20 @@ import type { Cluster } from "../../support/process/cluster.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 
-/** What is done to a node, or between it and another, and taken back after a while. */
+/** A temporary fault of a node, or of the link between two nodes. */
 export interface Fault<Node extends TestNode> {
   readonly name: string;
-  /** Milliseconds. A pause must be longer than an election takes, or the leader would only seem to have stopped. */
+  /** The range of the fault's duration. A pause must outlast an election, or the leader would not be replaced. */
   readonly lengthMs: readonly [low: number, high: number];
-  /** It takes long, so it strikes a leader or a follower, not both. */
+  /** Set for a slow fault, which is injected at either a leader or a follower instead of both. */
   readonly once?: boolean;
-  /** It strikes all nodes, so no other strike may overlap with it. */
+  /** Set for a fault that affects all nodes, so that no other fault may overlap with it. */
   readonly exclusive?: boolean;
-  /** Resolves when it has been taken back. */
+  /** Injects the fault, and resolves when it has been undone. */
   strike(node: Node, forMs: number): Promise<void>;
 }
 
-/** Of the strikes that the returned function wraps, each waits until the one before is over. */
+/** Returns a wrapper that makes the wrapped faults run one at a time. */
 export function oneByOne<Node extends TestNode>(): (strike: Fault<Node>["strike"]) => Fault<Node>["strike"] {
   let last: Promise<void> = Promise.resolve();
   return (strike) => (node, forMs) => {
@@ -26,12 +26,12 @@ export function oneByOne<Node extends TestNode>(): (strike: Fault<Node>["strike"
   };
 }
 
-/** By kind, and by whom it struck, how often. */
+/** How often each kind of fault was injected at a leader and at a follower. */
 export type FaultCounts = Readonly<Record<string, { readonly leader: number; readonly follower: number }>>;
 
 const gapMs = [150, 700] as const;
 
-/** Strikes real nodes, one after the other and now and then two at once. */
+/** Injects faults into real nodes, mostly one at a time and sometimes two at once. */
 export class Faults<Node extends TestNode> {
   readonly counts: { [name: string]: { leader: number; follower: number } } = {};
   readonly #cluster: Cluster<Node>;
@@ -40,7 +40,7 @@ export class Faults<Node extends TestNode> {
   readonly #struck = new Set<Node>();
   #isOver = false;
 
-  /** Of `kinds` the first is one that makes a leader lose leadership. */
+  /** The first of `kinds` must be a fault that makes a leader lose its leadership. */
   constructor(cluster: Cluster<Node>, kinds: readonly [Fault<Node>, ...Fault<Node>[]], random: Random) {
     this.#cluster = cluster;
     this.#kinds = kinds;
@@ -51,12 +51,12 @@ export class Faults<Node extends TestNode> {
     return this.#isOver;
   }
 
-  /** Nothing more is begun; what goes on is taken back in its time. */
+  /** Stops injecting faults. Active faults end as scheduled. */
   end(): void {
     this.#isOver = true;
   }
 
-  /** Every kind once at a leader and once at a follower, in any order, and all of it taken back. */
+  /** Injects each kind of fault once at a leader and once at a follower, in random order. Resolves when all are undone. */
   async strikeAll(): Promise<void> {
     const random = this.#random;
     const plan = this.#kinds.flatMap((kind) =>
@@ -69,7 +69,7 @@ export class Faults<Node extends TestNode> {
       const node = await this.#target(atLeader);
       if (this.#isOver) break;
       const strike = this.#strike(kind, node, atLeader);
-      // Some begin while the last one still goes on.
+      // Sometimes let the next fault overlap with this fault.
       if (kind.exclusive || random.chance(0.8)) await strike;
       else open.push(strike);
       // An error is reported later, where the strike is awaited.

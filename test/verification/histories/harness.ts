@@ -4,14 +4,14 @@ import type { Evictions } from "./evictions.ts";
 import type { Faults } from "./faults.ts";
 import type { SteadyWrites } from "./steady-writes.ts";
 
-/** Three real nodes that have been started, and what befalls them. */
+/** Three running nodes, and the faults to inject into them. */
 export interface HistoryHarness<Node extends TestNode = TestNode> {
   readonly cluster: Cluster<Node>;
   readonly faults: Faults<Node>;
-  /** Writes beside the history, of which none may be lost. */
+  /** Background writes outside the history. No acknowledged write may be lost. */
   readonly writes?: SteadyWrites;
-  /** Where there are objects. The clients keep its lulls, and the history fails without an eviction. */
+  /** Set if there are Durable Objects. The clients pause during its lulls, and the history fails if nothing was evicted. */
   readonly evictions?: Evictions;
-  /** What only this host's nodes could have broken; null when nothing is. */
+  /** Runs checks that are specific to this host. Resolves with a violation, or with null. */
   readonly broken?: () => Promise<string | null>;
 }

@@ -25,8 +25,8 @@ export type CallOutcome =
   | { readonly type: "unknown" };
 
 /**
- * The request for an operation. `isShort`: by a route of its own where there is one that tells less: a put or a delete
- * of one key, a read of bare bytes.
+ * Returns the HTTP request for an operation. With `isShort`, it uses a simpler route with a less detailed response, if there
+ * is one: a put or delete of one key, or a raw read.
  */
 export function toHttpCall(operation: StoreOperation, timeoutMs: number, isShort: boolean): HttpCall {
   const timeout = `timeout=${timeoutMs}`;
@@ -43,8 +43,8 @@ export function toHttpCall(operation: StoreOperation, timeoutMs: number, isShort
 }
 
 /**
- * What a reply says. Throws when it is none that the operation can be answered with: that is a fault of the node, or
- * of this program.
+ * Converts a reply to an outcome. Throws if the reply is invalid for the operation, which is a bug in the node or in this
+ * program.
  */
 export function readReply(operation: StoreOperation, call: HttpCall, reply: Reply): CallOutcome {
   const { status, text } = reply;
@@ -112,7 +112,7 @@ function writeAnswer(
   }
   if (method !== "POST") {
     if (status !== 200 || typeof body !== "boolean") return null;
-    // That a deletion was done does not say whether there was anything to delete.
+    // A successful deletion does not reveal whether the key existed.
     const changed = body ? (method === "PUT" ? true : null) : false;
     return { type: "write", index: null, results: [{ ok: body, changed, index: null }] };
   }

@@ -3,7 +3,7 @@ import type { TestNode } from "../../support/process/test-node.ts";
 /** Tracks which incarnation of a node answered a call. The checker needs that for `?stale` reads. */
 export class Incarnations {
   readonly #incarnations = new Map<TestNode, number>();
-  /** How many ends of each are under way. */
+  /** For each node, the number of active faults that may end its incarnation. */
   readonly #ending = new Map<TestNode, number>();
   #alone = 0;
 
@@ -22,7 +22,7 @@ export class Incarnations {
     this.#ending.set(node, (this.#ending.get(node) ?? 0) + 1);
   }
 
-  /** Another incarnation has certainly begun, and what ended the one before is over. */
+  /** Records that a new incarnation has started, and that the fault that ended the previous incarnation is over. */
   begun(node: TestNode): void {
     this.#incarnations.set(node, (this.#incarnations.get(node) ?? 1) + 1);
     this.#ending.set(node, Math.max(0, (this.#ending.get(node) ?? 0) - 1));

@@ -5,7 +5,7 @@ import { parseArguments, UsageError, usage } from "./arguments.ts";
 import { describeVerdict, historyText, readHistory, verdictOn } from "./recorded-history.ts";
 import type { HistoryHost } from "./run-history.ts";
 
-/** Where the histories are left that did not pass. */
+/** The folder in which failed histories are saved. */
 const folder = "failed-histories";
 
 /** `npm run histories`. The last two lines count the histories that passed and that failed; exit 1 when one did. */
@@ -33,9 +33,9 @@ async function main(args: readonly string[]): Promise<number> {
   return failed > 0 ? 1 : 0;
 }
 
-/** Returns whether it passed. */
+/** Runs one history, and returns whether it passed. */
 async function run(seed: number, host: HistoryHost, members: boolean, program?: string): Promise<boolean> {
-  // Only here: it brings workerd along, which takes longer to load than a history to check.
+  // Import lazily: the module loads workerd, which takes longer than checking a history.
   const { runHistory } = await import("./run-history.ts");
   const { history, failure, transcript, writes } = await runHistory(seed, host, members, program);
   const verdict = verdictOn(history);
@@ -54,7 +54,7 @@ async function run(seed: number, host: HistoryHost, members: boolean, program?: 
   return false;
 }
 
-/** Returns whether it passed. */
+/** Runs one history of groups, and returns whether it passed. */
 async function runOfGroups(seed: number): Promise<boolean> {
   const { runGroups } = await import("./run-groups.ts");
   const { summary, problems, failed, transcript } = await runGroups(seed);

@@ -6,7 +6,7 @@ import type { Fault } from "./faults.ts";
 import { oneByOne } from "./faults.ts";
 import type { SteadyWrites } from "./steady-writes.ts";
 
-/** How nodes come and go on one host. */
+/** The operations that add and remove nodes on one host. */
 export interface MemberHost<Node extends TestNode> {
   /** Starts a new node that asks to join. */
   join(id: string, replaces: Node | null): Promise<Node>;
@@ -16,7 +16,7 @@ export interface MemberHost<Node extends TestNode> {
   left(node: Node): Promise<void>;
 }
 
-/** Three ways in which a node gives its place to a new one. Clients and other faults reach the new node from its start. */
+/** Returns three ways to replace a node. Clients and other faults reach the new node as soon as it starts. */
 export function memberChanges<Node extends TestNode>(
   cluster: Cluster<Node>,
   host: MemberHost<Node>,
@@ -53,7 +53,7 @@ export function memberChanges<Node extends TestNode>(
       await host.left(node);
     },
   };
-  // Two nodes of three that are permanently dead would end the cluster.
+  // Run one change at a time, because losing two of three nodes permanently would destroy the cluster.
   const inTurn = oneByOne<Node>();
   return Object.entries(changes).map(([name, change]) => ({
     name,

@@ -13,7 +13,7 @@ import type { MemberHost } from "./member-changes.ts";
 import { memberChanges } from "./member-changes.ts";
 import { SteadyWrites } from "./steady-writes.ts";
 
-/** Three processes, each reaching each other one through a wire of its own: killed, stopped, paused, cut off. */
+/** Three processes with a proxy on each link. They are killed, stopped, paused and partitioned. */
 export async function processHarness(
   sandbox: Sandbox,
   random: Random,

@@ -18,9 +18,9 @@ export const format = "raft-lite history 1";
 
 export interface Verdict {
   readonly figures: HistoryFigures;
-  /** Why it could not have happened one operation at a time; null when it could. */
+  /** Why the history is not linearizable, or null if it is. */
   readonly refutation: string | null;
-  /** It is long enough, and enough happened in it. */
+  /** Whether the history is long and eventful enough to count as evidence. */
   readonly counts: boolean;
 }
 
@@ -29,7 +29,7 @@ export function verdictOn({ calls, leaderChanges }: RecordedHistory): Verdict {
   return { figures, refutation: checkStore(calls), counts: isEvidence(figures) };
 }
 
-/** One line, and for a history that was refused why. */
+/** Returns a summary line, followed by the reason if the history is not linearizable. */
 export function describeVerdict({ seed, faults }: RecordedHistory, verdict: Verdict): string {
   const { figures, refutation, counts } = verdict;
   const struck = Object.entries(faults).map(([what, times]) => `${what} ${times.leader}+${times.follower}`);

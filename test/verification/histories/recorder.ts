@@ -18,8 +18,8 @@ export interface Invocation {
 }
 
 /**
- * What all clients see, in one order: they live in one process, which knows for certain what came before what. What
- * certainly was not executed leaves no trace.
+ * Records all clients' calls in one order, which is exact because the clients share a process. Calls that were certainly not
+ * executed are omitted.
  */
 export class Recorder {
   readonly calls: RecordedCall[] = [];

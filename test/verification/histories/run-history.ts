@@ -20,13 +20,13 @@ import { Recorder } from "./recorder.ts";
 const minAnswers = 500;
 const finalTimeoutMs = 5000;
 
-/** What came of a history; `transcript` is all that the nodes said. */
+/** The result of running a history. `transcript` is the nodes' whole output. */
 export interface HistoryRun {
   readonly history: RecordedHistory;
-  /** What went wrong on the way, beside what the checker may find; null when nothing did. */
+  /** An error during the run, apart from the checker's findings. Null if there was none. */
   readonly failure: string | null;
   readonly transcript: string;
-  /** One line about the writes beside the history; null where there were none. */
+  /** A summary of the background writes, or null if there were none. */
   readonly writes: string | null;
 }
 
@@ -53,8 +53,8 @@ const MEMBER_HARNESSES: Readonly<Partial<Record<HistoryHost, OpenHistoryHarness>
 const MEMBERS_EVERY = 4;
 
 /**
- * Starts three real nodes and lets clients use them over HTTP while faults befall the nodes. What is done and in which
- * order follows from `seed`; how it falls out does not. `members`: they change at any seed. `program`: see `Sandbox`.
+ * Starts three real nodes, and runs HTTP clients against them while injecting faults. `seed` determines the actions and
+ * their order, but not their outcomes. `members` forces membership changes for any seed. For `program`, see `Sandbox`.
  */
 export function runHistory(
   seed: number,
@@ -66,7 +66,7 @@ export function runHistory(
   return runHistoryOn(changing ?? HARNESSES[host], seed, host, program);
 }
 
-/** The same with nodes of the caller's; `name` is a part of the seed. */
+/** Like `runHistory`, with the caller's own harness. `name` is mixed into the seed. */
 export async function runHistoryOn(
   open: OpenHistoryHarness,
   seed: number,
@@ -134,12 +134,12 @@ async function use(
   };
   const striking = strike();
   try {
-    // A client ends before its time only by an error.
+    // A client stops early only if it throws.
     await Promise.race([striking, running]);
   } finally {
     faults.end();
     for (const client of clients) client.stop();
-    // Nothing may be started any more when this is over.
+    // Wait for the faults and the clients, so that they start nothing after this function returns.
     await Promise.allSettled([striking, running]);
   }
   await running;
@@ -151,7 +151,7 @@ async function use(
   );
 }
 
-/** The end of a history: any lost write shows now. */
+/** Reads all keys at every node at the end of a history, which reveals any lost write. */
 export async function readAllAtEveryNode(
   finalClient: HttpClient,
   nodes: readonly TestNode[],

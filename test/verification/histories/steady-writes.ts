@@ -4,12 +4,12 @@ import { call, post } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 
-/** No key of a history's clients begins so. */
+/** A key prefix that the history's clients do not use. */
 const PREFIX = "steady/";
 const TICK_MS = 10;
 /** The writes of this many seconds may be unanswered. Further ones are sent later, so that a busy machine is not overrun. */
 const WINDOW_SECONDS = 0.5;
-/** Puts in one request. With single ones this process is the bottleneck, as it also runs the clients. */
+/** The number of puts per request. With single puts this process would be the bottleneck, because it also runs the clients. */
 const BATCH = 10;
 
 /** Puts of new keys at a fixed rate. Remembers those that were acknowledged. */
@@ -50,7 +50,7 @@ export class SteadyWrites {
   }
 
   async #put(agent: Agent): Promise<void> {
-    // A node that has printed nothing does not listen yet.
+    // A node that has printed nothing is not listening yet.
     const nodes = this.#cluster.nodes.filter((node) => node.running && node.lines.length > 0);
     const node = nodes[(this.#sent / BATCH) % nodes.length];
     if (node === undefined) return;

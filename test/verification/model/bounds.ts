@@ -5,13 +5,16 @@ import type { MemberRequest, Opening } from "./local.ts";
 export interface Bounds {
   /** The initial state of A, B and C, and of D and E if they take part. */
   readonly openings: readonly [Opening, Opening, Opening, ...Opening[]];
-  /** What leaders are asked for, in this order. A removal is asked for twice: the first request begins its roll call. */
+  /**
+   * The membership requests to leaders, in order. A removal is listed twice, because the first request only begins its roll
+   * call.
+   */
   readonly requests?: readonly MemberRequest[];
   /** The nodes that may campaign, for each candidacy in turn. Absent: all. */
   readonly candidates?: readonly (readonly NodeId[])[];
   /** Pairs of nodes between which every message is lost, such as "AB". */
   readonly cuts?: readonly string[];
-  /** Candidacies, in all. */
+  /** The maximum number of campaigns, over all nodes. */
   readonly campaigns: number;
   readonly proposals: number;
   readonly crashes: number;
@@ -20,7 +23,7 @@ export interface Bounds {
   readonly heartbeats: number;
   /** Leadership transfers. */
   readonly transfers: number;
-  /** Whether pre-votes are asked for and answered by messages; else they are granted at will. */
+  /** Whether pre-votes are exchanged as messages. Otherwise they are always granted. */
   readonly preVotes: boolean;
   /** Messages in flight from one node to another. Beyond that, the message with the lowest term is lost. */
   readonly linkCapacity: number;
@@ -33,7 +36,10 @@ export interface Bounds {
 export interface Hibernation {
   /** The nodes that may crash. Each starts quiet or awake, and with an old or a new commit index. */
   readonly restarts: readonly NodeId[];
-  /** The old instance runs on after a crash. Its timers fire, and responses reach it. Reads and requests do not. */
+  /**
+   * Whether the old instance keeps running after a crash. Its timers fire and responses reach it, but reads and requests do
+   * not.
+   */
   readonly runsOn: boolean;
   /** The nodes that a client may read at, for each read in turn. */
   readonly readers: readonly (readonly NodeId[])[];

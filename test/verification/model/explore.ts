@@ -29,7 +29,7 @@ import { factsOf, firstHistory, staleRead, standingOf } from "./promises.ts";
 export interface Report {
   readonly states: number;
   readonly transitions: number;
-  /** Different states of one node, and different messages, up to nothing. */
+  /** The numbers of distinct node states and distinct messages, without symmetry reduction. */
   readonly locals: number;
   readonly messages: number;
   readonly depth: number;
@@ -188,7 +188,7 @@ export function explore(core: Core, bounds: Bounds): Report {
     return true;
   };
 
-  /** Whether all invariants hold afterwards. */
+  /** Applies a step, and returns whether all invariants hold afterwards. */
   const go = (
     world: World,
     number: number,
@@ -213,7 +213,7 @@ export function explore(core: Core, bounds: Bounds): Report {
     if (step.answersRead) reached.add(`${standingOf(moved)} reads`);
     if (after.committed !== before.committed) reached.add(`${standingOf(moved)} commits`);
     const isNew = visit({ ...world, ...next, nodes, letters: under, history }, number, code);
-    // A state that was visited before has been checked already. An answer to a read is no part of the state.
+    // A visited state was checked already. A read's result is not part of the state, so a stale read must still be reported.
     if (!isNew && step.stale === null) return true;
     const found =
       step.stale ??
@@ -281,7 +281,7 @@ export function explore(core: Core, bounds: Bounds): Report {
         return true;
       return move(kind.campaign, 0, bounds.preVotes ? timeout : campaign, { campaigns: campaigns + 1 });
     }
-    // A replaced instance is given commands too: one that began there in time may wait in its queue.
+    // A replaced instance gets commands too, because a command that arrived before the replacement may still be queued.
     if (proposals < bounds.proposals) {
       const name = hibernates ? proposals : 0;
       const command = (local: Local) => propose(local, hibernates ? "abcdefgh"[name] : undefined);
@@ -360,7 +360,7 @@ export function explore(core: Core, bounds: Bounds): Report {
   };
 }
 
-/** Only a response can reach a replaced instance: a request begins a call, which goes to its successor. */
+/** Only a response can reach a replaced instance: a request starts a new RPC, which goes to its successor. */
 function isResponse({ type }: Message): boolean {
   return type.endsWith("Response");
 }

@@ -17,7 +17,7 @@ const identity: Rename = (id) => id;
 /** If members change, the nodes have different roles and are not interchangeable. */
 export const noRenaming: readonly Rename[] = [identity];
 
-/** A value is stored once and known by its number; beside it its hash under each renaming of the nodes. */
+/** Stores each distinct value once under a number, with its hash for each renaming of the nodes. */
 export class Interned<Value> {
   readonly values: Value[] = [];
   /** Two lanes of 32 bits for each renaming. */

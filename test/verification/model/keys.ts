@@ -23,7 +23,10 @@ function entryKey(entry: Entry): string {
   return `${term}${JSON.stringify([slots, learners], ["id", "replaces", "stays"])}`;
 }
 
-/** Where members change, a leader also goes by rounds (before a removal) and by how its learners catch up. */
+/**
+ * A node's key for scopes with membership changes. It adds the leader's rounds, which a removal depends on, and its
+ * learners' progress.
+ */
 export function localKeyWithRounds(local: Local, rename: Rename): string {
   const { role } = JSON.parse(local.core.encode()) as RaftState;
   const key = `${localKey(local, rename)}|${local.held.map(({ message }) => roundOf(message))}`;
@@ -34,7 +37,10 @@ export function localKeyWithRounds(local: Local, rename: Rename): string {
   return `${key}|${role.round},${called},${catchUps},${answers}`;
 }
 
-/** In a hibernating cluster there are reads, stored leaders, quiet nodes and replaced instances. No node is renamed. */
+/**
+ * A node's key for a hibernating cluster. It adds reads, stored leaders, and whether the node is quiet or replaced. No node
+ * is renamed.
+ */
 export function hibernatingKey(local: Local, rename: Rename): string {
   const { role, quiet, leaderStoredIn } = JSON.parse(local.core.encode()) as RaftState;
   const { image, pending, replaced } = local;

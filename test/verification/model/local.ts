@@ -25,7 +25,7 @@ export const ids: readonly NodeId[] = ["A", "B", "C", "D", "E"];
 const settings = { electionTimeoutMinMs: 500, electionTimeoutMaxMs: 500 };
 const timeoutMs = 500;
 
-/** One node with its disk, as a value: every event makes another. */
+/** The immutable state of one node and its disk. Each event produces a new value. */
 export interface Local {
   readonly id: NodeId;
   readonly core: Raft;
@@ -37,7 +37,7 @@ export interface Local {
   readonly pending: readonly Persist[];
   /** Messages that wait for this many of the writes in flight. */
   readonly held: readonly { readonly writes: number; readonly message: Message }[];
-  /** Set at a replaced instance that still runs. `writes` of those in flight are durable. No other ever will be. */
+  /** Set for a replaced instance that still runs. Only the first `writes` of its pending writes can become durable. */
   readonly replaced?: { readonly writes: number };
 }
 
@@ -93,7 +93,10 @@ export function crash(core: Core, local: Local, { kept, quiet, knowsCommit }: Re
   return started(core, local.core.settings, image, knowsCommit ? Math.max(1, known) : 1, quiet);
 }
 
-/** The instance that runs on after its successor has read the storage, with `kept` of its writes in it. */
+/**
+ * Returns the old instance that keeps running after its successor has read the storage, which holds `kept` of its pending
+ * writes.
+ */
 export function replaced(local: Local, kept: number): Local {
   return { ...local, replaced: { writes: kept } };
 }
@@ -113,7 +116,7 @@ function turn(local: Local, now: number, ...events: readonly RaftEvent[]): Outco
 function doWork(local: Local): Outcome {
   const work = local.core.takeWork();
   const { reads } = work;
-  // No disk of the model loses what was durable.
+  // These events indicate a bug, because no disk in the model loses durable data.
   const accused = work.trace.find(
     ({ type }) => type === "follower-lost-entries" || type === "committed-contradicted",
   );
@@ -134,7 +137,7 @@ function doWork(local: Local): Outcome {
   return { local: { ...next, held: [...local.held, ...waiting] }, sent, reads };
 }
 
-/** The oldest write is done. */
+/** Completes the oldest pending write. */
 export function persist(local: Local): Outcome {
   const [done, ...pending] = local.pending;
   if (done === undefined) throw new Error("no write is under way");
@@ -205,7 +208,7 @@ export function campaign(local: Local): Outcome {
   );
 }
 
-/** `data` tells the command from another one of the same index and term. */
+/** Proposes a command. `data` distinguishes it from other commands with the same index and term. */
 export function propose(local: Local, data?: string): Outcome {
   return turn(local, local.now, { type: "propose", proposals: [{ size: 0, data }] });
 }

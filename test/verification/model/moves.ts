@@ -4,9 +4,9 @@ import type { Bounds } from "./bounds.ts";
 import type { Restart } from "./local.ts";
 import { ids } from "./local.ts";
 
-/** A move of the search as one number, which is kept for every state, and as a line of a trace. */
+/** Encodes a move of the search as one number, which is stored for every state, and formats it as a line of a trace. */
 
-/** The number of a message, a request or a restart follows the kind. */
+/** The kinds of moves. A move's code also holds the number of its message, request or restart. */
 export const kind = {
   deliver: 0,
   persist: 1,

@@ -3,7 +3,7 @@ export class NumberSet {
   size = 0;
   #slots = new Float64Array(1 << 16).fill(-1);
 
-  /** Whether it was not there before. */
+  /** Adds the value, and returns whether it is new. */
   add(value: number): boolean {
     if (2 * this.size > this.#slots.length) this.#grow();
     const slot = this.#find(value);

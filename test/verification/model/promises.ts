@@ -5,13 +5,13 @@ import { completableWrites, votersOf } from "./local.ts";
 
 /** What the core's invariants need to know of a node of the model, and the linearizability of reads. */
 
-/** What tells entries of one index apart: the term, then a command's data if it has any. Such as "2" or "2a". */
+/** Returns a name that distinguishes entries with the same index: the term, then any command data, such as "2" or "2a". */
 export function nameOf({ term, data }: Entry): string {
   return `${term}${data ?? ""}`;
 }
 
 export interface Facts extends Observed {
-  /** It leads a term that it won before its start. */
+  /** Whether the node leads a term that it won before its restart. */
   readonly hasResumed: boolean;
   readonly durableTerm: number;
   readonly writes: number;

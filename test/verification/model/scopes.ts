@@ -3,7 +3,7 @@ import { configurationOf } from "../../shared/raft/support/settings.ts";
 import type { Bounds, Hibernation } from "./bounds.ts";
 import type { MemberRequest, Opening } from "./local.ts";
 
-/** What is explored: each scope goes far in one direction. */
+/** The scopes that the model checker explores. Each scope explores one aspect in depth. */
 
 const plain: Opening = { term: 1, votedFor: null, log: [1] };
 const still: Bounds = {
@@ -41,7 +41,7 @@ const ofThree = under(voters("ABC"));
 const ofFour = under(voters("ABCD"));
 const replacing = under({ ...voters("ABC"), learners: [{ ...d, replaces: "B" }] });
 
-/** D comes with an empty log. A heartbeat gives it its vote. */
+/** D joins with an empty log, and is promoted to voter at a heartbeat. */
 const addition: Bounds = {
   ...still,
   openings: [ofThree, ofThree, ofThree, { term: 0, votedFor: null, log: [] }],
@@ -151,7 +151,7 @@ const hibernationScopes = {
   ),
 } satisfies Record<string, Bounds>;
 
-/** A minute in all: part of the slow tests. */
+/** The scopes of the slow tests. Together they take a minute. */
 export const scopes = {
   elections: { ...still, campaigns: 4 },
   "elections with pre-votes": { ...still, campaigns: 3, preVotes: true },

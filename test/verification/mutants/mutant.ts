@@ -5,9 +5,12 @@ import { join } from "node:path";
 
 const root = join(import.meta.dirname, "../../..");
 
-/** A copy of shared/ and worker/ with one fault patched in, with sim/ and what else is asked for beside it; gone when disposed of. */
+/**
+ * A temporary copy of shared/ and worker/ with one bug patched in, together with sim/ and any other requested files.
+ * Disposing deletes it.
+ */
 export interface Mutant extends Disposable {
-  /** Stands where the repository's root stands for all of it; packages are the repository's own. */
+  /** The root of the copy. Its node_modules links to the repository's. */
   readonly directory: string;
 }
 
@@ -24,7 +27,7 @@ export function mutant(name: string, more: readonly string[] = []): Mutant {
     }
     symlinkSync(join(root, "node_modules"), join(directory, "node_modules"), "junction");
     const patch = join(import.meta.dirname, `${name}.patch`);
-    // Outside any repository, even when the temporary directory lies in one.
+    // Make git ignore any repository that contains the temporary directory.
     const env = { ...process.env, GIT_CEILING_DIRECTORIES: tmpdir(), GIT_DIR: join(directory, "none") };
     execFileSync("git", ["-c", "core.autocrlf=false", "apply", "--whitespace=nowarn", patch], {
       cwd: directory,

@@ -1,7 +1,7 @@
-/** What the runtime has of it without any flag, and the platform's types do not name. */
+/** The part of node:async_hooks that workerd provides without a flag, and that the platform's types omit. */
 declare module "node:async_hooks" {
   export class AsyncLocalStorage<Store> {
-    /** `work`, and all that it begins, timers included, finds `store`. */
+    /** Runs `work` with `store` as its context, including all asynchronous work and timers that it starts. */
     run<Result>(store: Store, work: () => Result): Result;
     getStore(): Store | undefined;
   }

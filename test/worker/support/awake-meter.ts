@@ -1,16 +1,16 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
 /**
- * How long the platform bills objects for being in memory: while an event is under way, and while a timer of the
- * object's own is pending, which keeps it from hibernating. (A call that it waits for has such a timer, for its
- * deadline.) An alarm keeps no object in memory, and an object with nothing pending costs nothing, even before it is
- * evicted: "Compute billing" in developers.cloudflare.com/durable-objects/platform/pricing. All objects here share one
- * isolate, and with it `setTimeout`; which of them a timer belongs to follows from the context in which it was set.
+ * Measures the time for which the platform bills a Durable Object: while it handles an event, and while it has a pending
+ * timer, which prevents hibernation. (A pending RPC has a timer for its deadline.) An alarm does not keep a Durable Object
+ * in memory, and an idle Durable Object costs nothing, even before its eviction: see "Compute billing" in
+ * developers.cloudflare.com/durable-objects/platform/pricing. All Durable Objects here share one isolate and its
+ * `setTimeout`, so a timer's owner is taken from the async context in which it was set.
  */
 
 const lives = new AsyncLocalStorage<Life>();
 
-/** One run of an object, from its construction until its memory goes. */
+/** One instance of a Durable Object, from its construction until its eviction or crash. */
 class Life {
   readonly #timers = new Map<number, () => void>();
   readonly #meter: AwakeMeter;
@@ -20,12 +20,12 @@ class Life {
     this.#meter = meter;
   }
 
-  /** Whether the running code was begun by this run of the object. */
+  /** Whether the running code was started by this instance. */
   get isCurrent(): boolean {
     return lives.getStore() === this;
   }
 
-  /** An event: awake until what `work` gives back has settled. */
+  /** Runs an event. The instance counts as awake until the result of `work` settles. */
   async during<Result>(work: () => Promise<Result>): Promise<Result> {
     const release = this.#hold();
     try {
@@ -42,7 +42,7 @@ class Life {
       try {
         task();
       } finally {
-        // Not before: most tasks set the next timer, and that is no sleep in between.
+        // Release only after the task: most tasks set the next timer, and the instance stays awake in between.
         release();
       }
     }, ms);
@@ -55,7 +55,7 @@ class Life {
     this.#timers.delete(timer);
   }
 
-  /** Its memory is gone, and with it all that was pending. */
+  /** Marks the instance as gone, together with its pending timers and events. */
   end(): void {
     this.#isOver = true;
   }
@@ -68,14 +68,14 @@ class Life {
   }
 }
 
-/** The time that one object is awake, over all its lives. */
+/** Measures how long one Durable Object is awake, over all its instances. */
 export class AwakeMeter {
   #life: Life | null = null;
   #holds = 0;
   #since = 0;
   #totalMs = 0;
 
-  /** The object is constructed; its last life is over. */
+  /** Starts measuring a new instance, and ends the previous instance. */
   begin(): Life {
     this.#life?.end();
     if (this.isAwake) this.#totalMs += Date.now() - this.#since;
@@ -88,7 +88,7 @@ export class AwakeMeter {
     return this.#holds > 0;
   }
 
-  /** Until now, milliseconds. */
+  /** The total awake time so far. */
   get awakeMs(): number {
     return this.#totalMs + (this.isAwake ? Date.now() - this.#since : 0);
   }

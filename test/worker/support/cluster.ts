@@ -28,7 +28,7 @@ export interface Reply {
   readonly status: number;
   readonly headers: Headers;
   readonly text: string;
-  /** The body as JSON; throws where it is none. */
+  /** Parses the body as JSON. Throws if it is invalid. */
   json<Body = Record<string, unknown>>(): Body;
 }
 

@@ -1,4 +1,7 @@
-/** What an object's storage bills: "SQLite storage backend" in developers.cloudflare.com/durable-objects/platform/pricing. */
+/**
+ * The billed storage operations of a Durable Object: see "SQLite storage backend" in
+ * developers.cloudflare.com/durable-objects/platform/pricing.
+ */
 export interface StorageCounts {
   transactions: number;
   rowsRead: number;
@@ -15,7 +18,7 @@ export function countStorage(storage: DurableObjectStorage, count: StorageCounts
   let written: number | null = null;
   const wrote = (rows: number) => {
     count.rowsWritten += rows;
-    // Outside of a transaction each statement is one.
+    // Outside a transaction, each statement counts as its own transaction.
     if (written === null) count.transactions += rows > 0 ? 1 : 0;
     else written += rows;
   };
@@ -49,10 +52,11 @@ function countSql(sql: SqlStorage, count: StorageCounts, wrote: (rows: number) =
   };
   replace(sql, "exec", (plain) => (query, ...bindings) => {
     const cursor = plain(query, ...bindings);
-    // Miniflare writes the object's name into a table of its own at every construction.
+    // Do not count Miniflare's own table, to which it writes the Durable Object's name at every construction.
     if (query.includes("__miniflare_")) return cursor as never;
     wrote(cursor.rowsWritten);
-    // A cursor reads rows while it is consumed, which the platform wants done before the next `await`.
+    // Count the rows in a microtask: a cursor reads them as it is consumed, which the platform requires before the next
+    // `await`.
     if (open.push(cursor) === 1) queueMicrotask(settle);
     return cursor as never;
   });

@@ -1,7 +1,7 @@
 import worker, { RaftGroup as PlainRaftGroup, RaftObject as PlainRaftObject } from "../../../worker/main.ts";
 import { answerCounts, counted } from "./counted-objects.ts";
 
-/** The Worker as it is, with its objects counted. */
+/** The unchanged Worker, with counters around its Durable Objects. */
 
 export const RaftObject = counted("RaftObject", PlainRaftObject);
 export const RaftGroup = counted("RaftGroup", PlainRaftGroup);

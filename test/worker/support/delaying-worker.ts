@@ -4,7 +4,7 @@ interface Handler {
   fetch(request: Request, ...rest: unknown[]): Response | Promise<Response>;
 }
 
-/** The Worker, with one more route: `/_delay/MS` sets the time of a round trip between objects. */
+/** Adds the route `/_delay/MS` to a Worker. It sets the round-trip time between Durable Objects. */
 export function withDelayRoute(worker: Handler): Handler {
   return {
     ...worker,

@@ -3,23 +3,23 @@ import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { EdgeNode } from "../../../worker/durable-object/node.ts";
 
-/** What is wrong with an object's storage. */
+/** The faults to inject into a Durable Object's storage. */
 interface Faults {
   /** Statements that fail; null: none does. */
   failing: RegExp | null;
   /** What `sync` waits for. */
   syncing: Promise<void> | null;
-  /** As the platform does when a write does not reach the disk. */
+  /** Whether `sync` kills the Durable Object, as the platform does when a write does not reach the disk. */
   isKilledBySync: boolean;
-  /** How often the object has begun to open its node. */
+  /** How often the Durable Object has begun to open its node. */
   openings: number;
-  /** How often its alarm has been set: each time a row. */
+  /** How often the alarm has been set. Each time counts as a written row. */
   alarmsSet: number;
 }
 
 const faults = new Map<string, Faults>();
 
-/** Of the object of that name. Tests run beside the objects, and change it. */
+/** Returns the faults of the named Durable Object. Tests run in the same isolate, and modify the result. */
 export function faultsOf(name: string): Faults {
   const found = faults.get(name) ?? {
     failing: null,

@@ -9,18 +9,18 @@ export const SECRET = "s3cret";
 const ORIGIN = "http://edge.example";
 const OPEN = "open";
 
-/** Names of the objects of one cluster: each says which cluster it is, how many nodes that has, and its token. */
+/** Returns the names of a cluster's Durable Objects. Each name encodes the cluster, its nodes and its token. */
 function namesOf(ids: readonly string[], run: number, token: string | null): string[] {
   return ids.map((id) => [id, run, ids.join(""), token ?? OPEN].join("-"));
 }
 
-/** The settings under which the object of that name runs. */
+/** Returns the settings that a Durable Object's name encodes. */
 export function settingsOf(name: string): Settings {
   const [, run = "", ids = "", token = OPEN] = name.split("-");
   const names = namesOf([...ids], Number(run), token);
   return {
     RAFT_NODES: names.map((one) => `${one}=do`).join(","),
-    // A machine that stands still for a second or two causes no election.
+    // These timings are so long that a stall of a second or two causes no election.
     RAFT_HEARTBEAT: "200",
     RAFT_ELECTION_TIMEOUT: "3000-3500",
     RAFT_SECRET: SECRET,
@@ -28,7 +28,7 @@ export function settingsOf(name: string): Settings {
   };
 }
 
-/** A new cluster of objects, asked through the Worker in front. */
+/** Creates a cluster of Durable Objects, which gets its requests through the Worker. */
 export function fuzzedTarget(namespace: object, run: number, { ids: letters, token }: ClusterPlan): Target {
   const ids = namesOf(letters, run, token);
   const worker = createRaftWorker();
@@ -55,7 +55,7 @@ export function fuzzedTarget(namespace: object, run: number, { ids: letters, tok
   };
 }
 
-/** With a body only where fetch allows one. */
+/** Sends a request to a node. The body is dropped for GET and HEAD, where fetch forbids it. */
 function send(
   ask: (request: Request) => Promise<Response>,
   id: string,
@@ -68,7 +68,7 @@ function send(
     abandon: () => leaving.abort(),
   };
   const hasBody = body !== null && method !== "GET" && method !== "HEAD";
-  // Dots are resolved before the node's name is put in front, or they would lead to another.
+  // Resolve dot segments before prepending the node's name, or the path could lead to another node.
   const { pathname, search } = new URL(`${ORIGIN}${target}`);
   const request = new Request(`${ORIGIN}/${id}${pathname}${search}`, {
     method,

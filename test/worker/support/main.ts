@@ -14,10 +14,10 @@ export class RaftGroup extends withPlatformCalls(PlainRaftGroup) {}
 
 export class StagedMember extends withPlatformCalls(PlainStagedMember) {}
 
-/** An object with nothing in it, for its storage. */
+/** An empty Durable Object, for tests that need only its storage. */
 export class PlainObject extends DurableObject {}
 
-/** A node of one of the fuzz's clusters: its name says of which. */
+/** A node of one of the fuzzer's clusters. Its name identifies the cluster. */
 export class FuzzedObject extends RaftObject {
   constructor(ctx: DurableObjectState, { FUZZED }: { FUZZED: object }) {
     super(ctx, { ...settingsOf(ctx.id.name ?? ""), RAFT: FUZZED });

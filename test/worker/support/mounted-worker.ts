@@ -2,5 +2,5 @@ import { createRaftWorker } from "../../../worker/front/create-raft-worker.ts";
 
 export { RaftObject } from "../../../worker/main.ts";
 
-/** The cluster below a path, as a Worker serves it that has other things to do as well. */
+/** Serves the cluster under a path prefix, like a Worker that also has other routes. */
 export default createRaftWorker({ path: "/deep/raft" });

@@ -1,7 +1,7 @@
 import { DurableObject } from "cloudflare:workers";
 import worker from "../../../worker/main.ts";
 
-/** The Worker, and under `/plain/STEPS` an object that shares nothing with the groups but the runtime. */
+/** The Worker, plus a Durable Object at `/plain/STEPS` that shares only the runtime with the groups. */
 
 export { RaftGroup, RaftObject } from "../../../worker/main.ts";
 

@@ -4,7 +4,7 @@ export type ObjectClass = new (ctx: DurableObjectState, env: never) => object;
 
 type Method = (this: object, ...args: unknown[]) => unknown;
 
-/** Sees what happens to one instance, from its construction until its memory goes. */
+/** Observes one instance of a Durable Object, from its construction until its eviction or crash. */
 export interface Observer {
   /** Runs the constructor. */
   construct(work: () => object): object;

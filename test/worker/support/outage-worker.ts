@@ -2,9 +2,12 @@ import { DurableObject } from "cloudflare:workers";
 import { createRaftObject } from "../../../worker/durable-object/create-raft-object.ts";
 import { createRaftWorker } from "../../../worker/front/create-raft-worker.ts";
 
-/** A Worker whose `/write` calls a method, and whose objects can be made unreachable by `/down?id=C` until `/down`. */
+/** A Worker whose `/write` calls a Durable Object's method. `/down?id=C` makes node C unreachable, and `/down` undoes that. */
 
-/** The Worker and its objects share an isolate under Miniflare. */
+/**
+ * The id of the unreachable node. A variable suffices, because the Worker and its Durable Objects share an isolate under
+ * Miniflare.
+ */
 let down: string | null = null;
 
 export class RaftObject extends createRaftObject(DurableObject) {
@@ -20,7 +23,7 @@ export class RaftObject extends createRaftObject(DurableObject) {
 }
 
 const cluster = createRaftWorker();
-/** It learns nothing from the requests by which a test looks at the nodes. */
+/** A separate Worker for `/write`, so that the test's status requests do not affect what it knows about the nodes. */
 const caller = createRaftWorker();
 
 export default {

@@ -13,7 +13,7 @@ import { observed } from "./object-events.ts";
  * when each alarm has run. The Worker and its objects share an isolate under Miniflare.
  */
 
-/** A command may have set a later time since the alarm began to run. */
+/** Clears the time only if it is due, because a command may have set a later time since the alarm began to run. */
 function expire(state: { at: number | null }): void {
   if (state.at !== null && state.at <= Date.now()) state.at = null;
 }
@@ -29,7 +29,7 @@ const first = defineObject({
   alarmAt: (state) => state.at,
 });
 
-/** Its handler differs, and its state has another shape. */
+/** A second release of the program, with a different handler and a different shape of state. */
 const second = defineObject({
   initial: () => ({ added: new Map<number, number>(), at: null as number | null }),
   commands: {
@@ -76,7 +76,7 @@ function classOf(program: keyof typeof programs): ObjectClass {
 
 const classes = { first: counted("RaftGroup", classOf("first")), second: classOf("second") };
 
-/** Declares the methods. Each instance is one of the deployed program's class. */
+/** The exported class, which declares the methods. It constructs each instance from the deployed program's class. */
 export const RaftGroup = new Proxy(classes.first, {
   construct: (_, [ctx, own]) => new classes[deployed[ctx.id.name[0]]!](ctx, own as never),
 });

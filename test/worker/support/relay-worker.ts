@@ -1,12 +1,12 @@
 import { DurableObject, env } from "cloudflare:workers";
 import { answerCounts, counted } from "./counted-objects.ts";
 
-/** Objects whose calls and rows are known beforehand, to test the instruments that count them. */
+/** Durable Objects with known numbers of RPCs and rows, for testing the counters. */
 
 const { RELAYS } = env as unknown as { RELAYS: DurableObjectNamespace<PlainRelay> };
 
 class PlainRelay extends DurableObject {
-  /** Has `left` calls made between two objects in turn, by RPC and by fetch. Each is made by a timer. */
+  /** Makes `left` nested calls back and forth between two Durable Objects, by RPC and by fetch. Each is sent from a timer. */
   async pass(left: number): Promise<void> {
     if (left === 0) return;
     await new Promise((resolve) => setTimeout(resolve, 0));

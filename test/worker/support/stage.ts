@@ -15,7 +15,7 @@ import { memberMakers } from "./staged-member.ts";
 
 const { STAGED } = env as unknown as { STAGED: DurableObjectNamespace<StagedMember> };
 
-/** A call to a member, as the namespace has seen it. */
+/** An RPC to a member, as the namespace recorded it. */
 export interface SeenRpc {
   /** `Worker`, or the id of a member. */
   readonly from: string;
@@ -31,17 +31,17 @@ export interface StageOptions<Machine extends GroupMachine>
   extends Pick<RaftGroupsOptions, "place" | "path" | "authorize"> {
   readonly machine?: Machine;
   readonly alarm?: (group: GroupHandle<Machine>, name: string) => unknown;
-  /** Beside RAFT_CHAOS=1. The timings are the defaults. */
+  /** Settings in addition to RAFT_CHAOS=1. The timings are the defaults. */
   readonly settings?: Settings;
-  /** In place of the platform's ids of objects. */
+  /** Replaces the platform's Durable Object ids. */
   readonly idOf?: (object: string) => string;
 }
 
 class Base {}
 
 /**
- * Groups with settings and objects of their own, behind a stand-in for the namespace. It has jurisdictions, records all
- * calls, and lets a test disturb them. Methods that take no name are about the group `room`.
+ * Groups with their own settings and Durable Objects, behind a fake namespace. The namespace supports jurisdictions, records
+ * all RPCs, and lets a test intercept them. Methods without a name parameter use the group `room`.
  */
 export class Stage<Machine extends GroupMachine = never> {
   readonly groups: RaftMachineGroups<typeof Base, Machine>;
@@ -50,7 +50,7 @@ export class Stage<Machine extends GroupMachine = never> {
   readonly broken = new Set<string>();
   /** The members whose next instances start as if they were opened by their ids. */
   readonly nameless = new Set<string>();
-  /** Makes each call. */
+  /** Wraps each RPC. A test replaces it to inject faults. */
   intercept: (call: SeenRpc, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
   /** Settings of the members' next instances, as after a deployment. */
   deployed: Settings = {};
@@ -93,12 +93,12 @@ export class Stage<Machine extends GroupMachine = never> {
     return (await this.ask(`/g/room/${id}/status`)).json<NodeStatus>();
   }
 
-  /** The members that the Worker has asked since the last call of this, in order. */
+  /** Returns the ids of the members that the Worker has called, in order, and clears the recorded RPCs. */
   takeAsked(): string {
     return this.calls.splice(0).reduce((asked, { from, to }) => (from === "Worker" ? asked + to : asked), "");
   }
 
-  /** Runs inside the member's object. */
+  /** Runs `work` inside the member's Durable Object. */
   inside<Result>(id: Id, work: (state: DurableObjectState) => Result | Promise<Result>): Promise<Result> {
     return runInDurableObject(this.#stub("", `${id}/room`), (_, state) => work(state));
   }
@@ -112,7 +112,7 @@ export class Stage<Machine extends GroupMachine = never> {
     return this.inside(id, ({ storage }) => storage.getAlarm());
   }
 
-  /** As a user's test rings an alarm. */
+  /** Fires the member's alarm with `runDurableObjectAlarm`, as a user's test would. */
   runAlarmOf(id: Id): Promise<boolean> {
     return runDurableObjectAlarm(this.#stub("", `${id}/room`));
   }
@@ -130,7 +130,7 @@ export class Stage<Machine extends GroupMachine = never> {
     return ids.filter((_, at) => stored[at]!.includes("entries"));
   }
 
-  /** Ends the member's object at once. */
+  /** Aborts the member's Durable Object. */
   async kill(id: Id): Promise<void> {
     await expect(this.inside(id, (state) => state.abort("killed by the test"))).rejects.toThrow();
   }
@@ -147,7 +147,7 @@ export class Stage<Machine extends GroupMachine = never> {
   async evict(): Promise<void> {
     await this.silence();
     for (const id of ids) {
-      // Only an object that runs can be evicted.
+      // Start the Durable Object first, because it can be evicted only while it runs.
       await this.inside(id, () => undefined);
       await evictDurableObject(this.#stub("", `${id}/room`));
     }
@@ -215,7 +215,7 @@ export const counter = defineStateMachine({
   initial: () => ({ count: 0 }),
   commands: {
     add: (state, by: number) => (state.count += by),
-    /** Its result is too long to be kept for a repeat. */
+    /** Returns a result that is too large to be stored for a retry. */
     addLoudly: (state) => "!".repeat(300_000 * ++state.count),
     refuse(_, status: number) {
       throw new RaftLiteError("taken", "1A is taken", { status });

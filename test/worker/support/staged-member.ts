@@ -2,17 +2,23 @@ import { DurableObject } from "cloudflare:workers";
 
 type MemberMethods = Record<string, (...args: unknown[]) => Promise<never>>;
 
-/** By the name of each object in the real namespace: makes the member that it holds. May throw. */
+/** For each Durable Object name in the real namespace, the function that constructs its member. It may throw. */
 export const memberMakers = new Map<string, (ctx: DurableObjectState) => object>();
 
 let reloads = 0;
 
-/** As under `vite dev`: each living object constructs a new member on the same state at its next event. */
+/**
+ * Simulates a hot reload of `vite dev`: at its next event, each running Durable Object constructs a new member on the same
+ * state.
+ */
 export function hotReload(): void {
   reloads++;
 }
 
-/** An object that holds a member of any test's groups (stage.ts). So one binding serves all settings and state machines. */
+/**
+ * A Durable Object that hosts a member of any test's groups (stage.ts), so that one binding serves all settings and state
+ * machines.
+ */
 export class StagedMember extends DurableObject {
   #current: MemberMethods;
   #reloads = reloads;

@@ -5,15 +5,18 @@ import worker, { RaftGroup as PlainRaftGroup } from "../../../worker/main.ts";
 import { observed } from "./object-events.ts";
 
 /**
- * The Worker, with members of groups whose answers get lost or come late, so that the Worker repeats its calls. That befalls
- * deletions, and requests with the header `x-test-unreliable`. `/down/A/NAME` makes all calls to that member throw, until
- * `/up/A/NAME`. `/mishaps` counts what has happened. The Worker and its objects share an isolate under Miniflare.
+ * The Worker, with group members whose responses are lost or late, so that the Worker retries. This affects deletions, and
+ * requests with the header `x-test-unreliable`. `/down/A/NAME` makes all requests to that member throw, until `/up/A/NAME`.
+ * `/mishaps` returns the counts of these faults. The Worker and its Durable Objects share an isolate under Miniflare.
  */
 
 export { RaftObject } from "../../../worker/main.ts";
 
 const LATE_MS = SILENCE_MS + 200;
-/** Of the attempts at all members. The numbers are primes, so that the three kinds seldom meet. */
+/**
+ * Each fault hits every Nth attempt, counted over all members. The numbers are primes, so that the three faults seldom
+ * coincide.
+ */
 const LOST_EVERY = 11;
 const LATE_ANSWER_EVERY = 149;
 const LATE_REQUEST_EVERY = 151;
@@ -47,7 +50,7 @@ export const RaftGroup = observed(PlainRaftGroup, (ctx) => {
   };
 });
 
-/** A late request is executed although the Worker has given it up. */
+/** Copies a request, so that it can still be executed after the Worker has abandoned it. */
 async function detached(request: Request): Promise<Request> {
   const { url, method, headers } = request;
   return new Request(url, { method, headers, body: method === "GET" ? null : await request.arrayBuffer() });
@@ -79,7 +82,7 @@ export default {
     if (action === undefined) return await worker.fetch(request, env);
     if (action === "down") down.add(name);
     if (action === "up") down.delete(name);
-    // Its next start is not the result of an eviction.
+    // Forget the member, so that its next start is not counted as a restart after an eviction.
     started.delete(name);
     return Response.json(mishaps);
   },

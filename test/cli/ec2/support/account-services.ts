@@ -9,7 +9,7 @@ import type { Ec2Service } from "./ec2-service.ts";
 import type { Operations } from "./operation.ts";
 import { operation } from "./operation.ts";
 
-/** Who the caller is. */
+/** The fake STS, which returns the caller's identity. */
 export function stsOperations(world: CloudWorld): Operations {
   return {
     GetCallerIdentity: operation<GetCallerIdentityCommandInput, GetCallerIdentityCommandOutput>(
@@ -24,7 +24,7 @@ export function stsOperations(world: CloudWorld): Operations {
   };
 }
 
-/** What the account may have. */
+/** The fake Service Quotas, which returns the account's limits. */
 export function quotaOperations(ec2: Ec2Service): Operations {
   return {
     GetServiceQuota: operation<GetServiceQuotaCommandInput, GetServiceQuotaCommandOutput>(

@@ -2,7 +2,7 @@ import type { ServiceName } from "./cloud-errors.ts";
 import type { Context } from "./iam-evaluator.ts";
 import type { Call } from "./misbehaviour.ts";
 
-/** One thing that IAM is asked about before a call is executed. */
+/** One permission that IAM checks before an API call is executed. */
 export interface Question {
   readonly action: string;
   readonly resource: string;
@@ -23,7 +23,7 @@ const PREFIXES: Readonly<Record<ServiceName, string>> = {
   "service-quotas": "servicequotas",
 };
 
-/** Parameters of EC2 that name what a call is about, and its type in an ARN. */
+/** The EC2 parameters that identify a resource, each with the resource's type in an ARN. */
 const SUBJECTS: readonly (readonly [parameter: string, type: string])[] = [
   ["GroupId", "security-group"],
   ["Groups", "security-group"],
@@ -35,7 +35,7 @@ const SUBJECTS: readonly (readonly [parameter: string, type: string])[] = [
   ["AssociationId", "elastic-ip"],
 ];
 
-/** What a call creates or uses of the account's own, which carries no tag of a cluster. */
+/** The account's own resources that an operation uses. They carry no cluster tag. */
 const USED: Readonly<Record<string, readonly string[]>> = {
   CreateNetworkInterface: ["subnet"],
   CreateSecurityGroup: ["vpc"],
@@ -49,7 +49,7 @@ const TYPES: Readonly<Record<string, string>> = {
   eipalloc: "elastic-ip",
 };
 
-/** S3 asks for other actions than its operations are called, by the Service Authorization Reference. */
+/** The S3 operations whose IAM actions have different names, according to the Service Authorization Reference. */
 const S3_ACTIONS: Readonly<Record<string, readonly string[]>> = {
   DeleteObjects: ["DeleteObject", "DeleteObjectVersion"],
   HeadBucket: ["ListBucket"],
@@ -58,7 +58,7 @@ const S3_ACTIONS: Readonly<Record<string, readonly string[]>> = {
   PutPublicAccessBlock: ["PutBucketPublicAccessBlock"],
 };
 
-/** All that must be allowed for a call on a cluster of this name. */
+/** Returns all permissions that an API call on the named cluster needs. */
 export function questionsOf(call: Call, account: string, region: string, cluster: string): Question[] {
   const action = `${PREFIXES[call.service]}:${call.operation}`;
   const ask = (resource: string, context: Context = {}, other = action): Question => ({

@@ -16,7 +16,7 @@ const EXCEPTIONS = {
   "service-quotas": ServiceQuotasServiceException,
 } as const;
 
-/** What a service answers instead of a result, as the SDK throws it: `name` is the code. */
+/** Creates a service's error as the SDK throws it, with the error code in `name`. */
 export function refusal(
   service: ServiceName,
   code: string,
@@ -36,7 +36,7 @@ export function denial(service: ServiceName, operation: string): Error {
   const what = `${service}:${operation}`;
   const message = `User: arn:aws:iam::123456789012:user/operator is not authorized to perform: ${what} on resource: * because no identity-based policy allows the ${what} action`;
   if (service === "ec2") return refusal(service, "UnauthorizedOperation", message, 403);
-  // A HEAD has no body: the SDK is left with the number.
+  // A HEAD response has no body, so the SDK knows only the status code.
   if (operation.startsWith("Head")) return refusal(service, "403", "UnknownError", 403);
   const code = service === "ssm" || service === "service-quotas" ? "AccessDeniedException" : "AccessDenied";
   return refusal(service, code, message, service === "ssm" || service === "service-quotas" ? 400 : 403);
@@ -49,12 +49,12 @@ export function throttling(service: ServiceName): Error {
   return refusal(service, service === "ssm" ? "ThrottlingException" : "Throttling", "Rate exceeded", 400);
 }
 
-/** The program under test is gone, as by `kill -9`: nothing that it still tries has an effect. */
+/** Thrown once the program under test has been killed, as by `kill -9`. Its further calls have no effect. */
 export class ProgramDied extends Error {
   override readonly name = "ProgramDied";
 }
 
-/** The program asked for what this model does not know, or no such API has: a fault of the test or of the program. */
+/** Thrown for a request that the fake does not model, or that AWS does not have. It is a bug in the test or in the program. */
 export class NotModelled extends Error {
   override readonly name = "NotModelled";
 }

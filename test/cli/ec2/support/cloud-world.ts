@@ -6,7 +6,7 @@ import { VirtualClock } from "./virtual-clock.ts";
 
 /** How long things take, in virtual milliseconds. A pair is a range that is drawn from. */
 export interface Pace {
-  /** One call and its answer. */
+  /** The round trip of one API call. */
   readonly callMs: number;
   /** From RunInstances to "running". */
   readonly startMs: number;
@@ -23,11 +23,11 @@ export interface Pace {
   readonly detachMs: number;
   /** Until EC2 knows a new instance profile, or that it has a role. */
   readonly profileSeenMs: number;
-  /** Until what was created, and then its tags, are seen by other calls: eventual consistency. */
+  /** The delay until other calls see a new resource, and again until they see its tags (eventual consistency). */
   readonly seenMs: readonly [number, number];
-  /** From then on, how long it is seen by some calls only. */
+  /** How long after `seenMs` a new resource is still visible to only some calls. */
   readonly flickerMs: number;
-  /** How long lists show what has been deleted. */
+  /** How long listings still show a deleted resource. */
   readonly goneSeenMs: number;
 }
 
@@ -52,7 +52,7 @@ export interface Resource {
   readonly id: string;
   readonly seenFrom: number;
   tags: Map<string, string>;
-  /** What others see of the tags until `tagsFrom`. */
+  /** The tags that API calls see until `tagsFrom`. */
   staleTags: Map<string, string>;
   tagsFrom: number;
 }
@@ -93,7 +93,7 @@ export class CloudWorld {
   /** How many of each kind have ever been made, by the prefix of their ids. */
   readonly made = new Map<string, number>();
 
-  /** `prefix` and 17 hexadecimal digits. */
+  /** Returns a new id: `prefix` and 17 hexadecimal digits. */
   id(prefix: string): string {
     this.#last += 1;
     this.made.set(prefix, (this.made.get(prefix) ?? 0) + 1);
@@ -104,7 +104,7 @@ export class CloudWorld {
     this.#happenings.push({ at: this.now + ms, happen });
   }
 
-  /** Lets everything happen that is due. */
+  /** Runs all scheduled events that are due. */
   settle(): void {
     for (;;) {
       const next = this.#happenings.toSorted((a, b) => a.at - b.at)[0];
@@ -143,8 +143,8 @@ export class CloudWorld {
   }
 
   /**
-   * The id that `make` gives, or gave when the same token came first: what it made then may be gone by now. Throws
-   * IdempotentParameterMismatch where the token came with other parameters.
+   * Calls `make` once per client token and returns the id, even if that resource has since been deleted. Throws
+   * IdempotentParameterMismatch if the token was used with other parameters.
    */
   once(operation: string, token: string | undefined, input: object, make: () => string): string {
     if (token === undefined) return make();
@@ -170,7 +170,7 @@ export class CloudWorld {
     );
   }
 
-  /** Other calls are answered by other machines: at first some of them know, and some do not. */
+  /** Whether this call sees the resource. Different AWS servers answer the calls, and at first only some know a new resource. */
   isSeen(resource: Resource): boolean {
     const sinceMs = this.now - resource.seenFrom;
     return sinceMs >= 0 && (sinceMs >= this.pace.flickerMs || this.random.chance(0.5));
@@ -184,7 +184,7 @@ export class CloudWorld {
     return [...this.tagsOf(resource)].map(([Key, Value]) => ({ Key, Value }));
   }
 
-  /** The resource under an id, or what EC2 answers where it sees none. */
+  /** Returns the resource with this id. Throws EC2's error if the id is malformed or the resource is not visible. */
   find<Found extends Resource>(
     of: ReadonlyMap<string, Found>,
     id: string,
@@ -212,7 +212,7 @@ export class CloudWorld {
     return this.#gone.filter(({ from }) => from === of).map(({ found }) => found as Found);
   }
 
-  /** What a Describe call lists: those asked for by id, or all that are seen, and of those what the filters leave. */
+  /** Returns the result of a Describe call: the resources with the given ids, or all visible resources, after filtering. */
   select<Found extends Resource>(
     of: ReadonlyMap<string, Found>,
     asked: {
@@ -234,7 +234,7 @@ export class CloudWorld {
     });
   }
 
-  /** Filters are joined by "and", the values of one by "or"; `*` and `?` stand for anything. */
+  /** Returns the items that match all filters. A filter matches if any of its values does; `*` and `?` are wildcards. */
   filter<Item>(
     items: readonly Item[],
     filters: readonly Filter[] | undefined,
@@ -275,7 +275,7 @@ export class CloudWorld {
         `Value (${MaxResults}) for parameter maxResults is invalid`,
       );
     }
-    // What is asked for by its id comes whole.
+    // A request by ids is not paginated.
     if ((limit.ids?.length ?? 0) > 0) return { items: [...items], token: {} };
     const from = NextToken === undefined ? 0 : Number(/^page-([0-9]+)$/.exec(NextToken)?.[1] ?? Number.NaN);
     if (Number.isNaN(from)) throw refusal("ec2", "InvalidNextToken", "The token is not valid");
@@ -283,7 +283,7 @@ export class CloudWorld {
     return { items: items.slice(from, to), token: to < items.length ? { NextToken: `page-${to}` } : {} };
   }
 
-  /** The tags that a request asks for what it creates, by type of resource. */
+  /** Returns the tags that a request specifies for its new resources, by resource type. */
   tagsAsked(specifications: readonly TagSpecification[] | undefined, types: readonly string[]): TagsByType {
     const byType: TagsByType = new Map(types.map((type) => [type, new Map()]));
     for (const { ResourceType, Tags, ...rest } of specifications ?? []) {
@@ -316,7 +316,7 @@ export class CloudWorld {
 
 export type TagsByType = Map<string, Map<string, string>>;
 
-/** Keys of 1 to 127 characters, not AWS's own; values of 255 at most. */
+/** Validates a tag. The key has 1 to 127 characters and no `aws:` prefix; the value has at most 255. */
 export function checkTag({ Key, Value, ...rest }: Tag): void {
   onlyKeys("a tag", rest, []);
   if (Key === undefined || Key === "" || Key.length > 127 || Key.startsWith("aws:")) {

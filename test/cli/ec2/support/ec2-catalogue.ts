@@ -29,7 +29,7 @@ export interface Image {
   readonly rootGb: number;
 }
 
-/** What the region offers: a test may take away from it. */
+/** The zones, instance types and images that the region offers. A test may restrict them. */
 export class Catalogue {
   readonly zones: string[];
   readonly types: ReadonlyMap<string, InstanceTypeFacts> = new Map([
@@ -38,7 +38,7 @@ export class Catalogue {
     ["t4g.small", { architecture: "arm64", vcpus: 2, memoryMib: 2048 }],
     ["m7i.large", { architecture: "x86_64", vcpus: 2, memoryMib: 8192 }],
   ]);
-  /** `TYPE ZONE` of what is not offered. */
+  /** The combinations that are not offered, each as `TYPE ZONE`. */
   readonly notOffered = new Set<string>();
   readonly images: readonly Image[] = [
     { id: "ami-0aaaaaaaaaaaaaaa1", architecture: "x86_64", rootGb: 8 },

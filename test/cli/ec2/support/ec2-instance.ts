@@ -10,23 +10,23 @@ export interface Device {
   readonly deleteOnTermination: boolean;
 }
 
-/** What a request for an instance asks for, checked as far as the request alone can be. */
+/** A parsed RunInstances request, validated as far as possible without other resources. */
 export interface Launch {
   readonly type: string;
   readonly imageId: string;
   readonly token: string | null;
-  /** Null: one is made for it in the subnet, and goes with it. */
+  /** If null, an interface is created in the subnet and deleted with the instance. */
   readonly interfaceId: string | null;
   readonly subnetId: string | null;
   readonly keepsInterface: boolean;
-  /** That the request insists on. */
+  /** The zone that the request requires, if any. */
   readonly zone: string | null;
   readonly profile: { readonly Name?: string | undefined; readonly Arn?: string | undefined } | null;
   readonly metadata: {
     readonly HttpTokens: "optional" | "required";
     readonly HttpPutResponseHopLimit: number;
   };
-  /** Decoded. */
+  /** The user data, decoded from base64. */
   readonly userData: string;
   readonly devices: readonly Device[];
   readonly instanceTags: Map<string, string>;
@@ -40,7 +40,7 @@ export interface Instance extends Resource, Launch {
   readonly vpcId: string;
   readonly launchedAt: number;
   state: InstanceState;
-  /** When it last came to run. */
+  /** When the instance last entered the state "running". */
   runningAt: number;
   /** `Server.InternalError: …` and the like. */
   stateReason: { readonly Code: string; readonly Message: string } | null;

@@ -36,9 +36,9 @@ const SHOWN_AFTER_END_MS = 3_600_000;
 /** Virtual machines, from launch to end. */
 export class Instances {
   readonly all = new Map<string, Instance>();
-  /** Asked at every launch: what kills it, or null. */
+  /** Called at every launch. Returns how the launch fails, or null if it succeeds. */
   fateOf: (instance: Instance) => Fate | null = () => null;
-  /** Throws what EC2 answers to an instance profile that it does not know (yet). */
+  /** Throws EC2's error for an instance profile that EC2 does not know yet. */
   checkProfile: (profile: NonNullable<Launch["profile"]>) => void = () => {};
   /** Virtual processors that may run at once. */
   vcpuQuota = 32;
@@ -60,7 +60,7 @@ export class Instances {
     return this.#world.find(this.all, id, "i", "InvalidInstanceID");
   }
 
-  /** From launch to the end. `reason` is what it says of itself afterwards. */
+  /** Terminates an instance. `reason` becomes its state reason. */
   end(instance: Instance, reason: { readonly Code: string; readonly Message: string }): void {
     if (instance.state === "shutting-down" || instance.state === "terminated") return;
     instance.state = "shutting-down";
@@ -73,7 +73,7 @@ export class Instances {
     });
   }
 
-  /** As a user does at the console. */
+  /** Stops an instance, as a user would in the AWS console. */
   stop(instance: Instance): void {
     instance.state = "stopped";
   }

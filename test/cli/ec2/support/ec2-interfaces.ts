@@ -83,7 +83,7 @@ export class Interfaces {
     };
   }
 
-  /** The instance is gone: what was made for it goes, the rest is free after a while. */
+  /** Releases a terminated instance's interfaces. Those created with it are deleted, and the rest are detached after a delay. */
   release(instanceId: string): void {
     for (const found of this.all.values()) {
       if (found.attachment?.instanceId !== instanceId) continue;
@@ -184,9 +184,9 @@ export class Interfaces {
           input,
           () => this.make(input).id,
         );
-        // A token outlives what it made.
+        // A client token stays valid after its interface is deleted.
         const shown = this.describe(this.#ever.get(id)!);
-        // A new one is "pending" in its own answer.
+        // The response to the creation shows the new interface as "pending".
         return {
           NetworkInterface: { ...shown, Status: "pending" as never },
           ...(input.ClientToken && { ClientToken: input.ClientToken }),
@@ -223,7 +223,7 @@ export class Interfaces {
     >(["NetworkInterfaceId"], ["DryRun"], (input) => {
       const found = this.get(input.NetworkInterfaceId!);
       if (found.attachment !== null) {
-        // Both are documented for it.
+        // AWS documents both error codes for this case.
         const code = this.#world.random.chance(0.5)
           ? "InvalidNetworkInterface.InUse"
           : "InvalidParameterValue";

@@ -30,7 +30,7 @@ export interface Vpc extends Resource {
 export interface Subnet extends Resource {
   readonly vpcId: string;
   readonly zone: string;
-  /** The first two or three octets of its addresses, and how many have been given. */
+  /** The first two or three octets of the subnet's addresses, and the number of addresses assigned. */
   readonly prefix: string;
   given: number;
   readonly cidr: string;
@@ -42,7 +42,7 @@ export interface Group extends Resource {
   readonly name: string;
   readonly description: string;
   rules: IngressRule[];
-  /** Until when the deletion of its last interface is not known everywhere. */
+  /** Until this time the group counts as in use, because the deletion of its last interface is still propagating. */
   heldUntil: number;
 }
 
@@ -51,7 +51,7 @@ export class Network {
   readonly vpcs = new Map<string, Vpc>();
   readonly subnets = new Map<string, Subnet>();
   readonly groups = new Map<string, Group>();
-  /** What keeps a group from being deleted: set by the model of the interfaces. */
+  /** Returns the interfaces that prevent a group's deletion. Set by `Interfaces`. */
   usersOf: (groupId: string) => readonly string[] = () => [];
 
   readonly #world: CloudWorld;
@@ -74,7 +74,7 @@ export class Network {
     return subnet;
   }
 
-  /** The groups of an interface to be, checked: all seen, and of the subnet's network. */
+  /** Returns the security groups for a new interface. Throws unless all are visible and belong to the subnet's VPC. */
   groupsFor(ids: readonly string[] | undefined, vpcId: string): string[] {
     if (ids === undefined || ids.length === 0) {
       return [...this.groups.values()]
@@ -122,7 +122,7 @@ export class Network {
     return this.#world.find(this.groups, id, "sg", "InvalidGroup");
   }
 
-  /** What an ingress call is about. */
+  /** Returns the security group and the rules that an ingress request names. */
   #asked(input: { GroupId?: string | undefined; IpPermissions?: IpPermission[] | undefined }): {
     group: Group;
     rules: IngressRule[];

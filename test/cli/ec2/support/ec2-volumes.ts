@@ -38,7 +38,7 @@ export interface Volume extends Resource {
 /** Block storage. A volume never leaves its zone. */
 export class Volumes {
   readonly all = new Map<string, Volume>();
-  /** Set by the model of the instances. */
+  /** Looks up an instance. Set by `Instances`. */
   instance: (id: string) => Instance = () => {
     throw new Error("no instances yet");
   };
@@ -88,7 +88,7 @@ export class Volumes {
     });
   }
 
-  /** The instance is gone. */
+  /** Detaches or deletes the volumes of a terminated instance. */
   release(instanceId: string): void {
     for (const volume of [...this.all.values()]) {
       if (volume.attachment?.instanceId !== instanceId) continue;
@@ -164,7 +164,7 @@ export class Volumes {
           checkVolume(type, sizeGb);
           return this.make({ zone, sizeGb, type, isEncrypted: input.Encrypted === true }, tags).id;
         });
-        // A token outlives what it made.
+        // A client token stays valid after its volume is deleted.
         return this.#answer(this.#ever.get(id)!);
       },
     ),
@@ -266,7 +266,7 @@ export class Volumes {
   };
 }
 
-/** Throws what EC2 answers to a size that a type does not come in. */
+/** Throws EC2's error if the size is invalid for the volume type. */
 export function checkVolume(type: string, sizeGb: number): void {
   if (type !== "gp3" && type !== "gp2")
     throw refusal("ec2", "InvalidParameterValue", `the model knows no volumes of type ${type}`);

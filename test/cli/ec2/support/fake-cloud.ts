@@ -18,7 +18,7 @@ export interface PastCall extends Call {
   outcome: string;
 }
 
-/** What every answer of the SDK carries. */
+/** The metadata in every SDK response. */
 export interface Answered {
   readonly $metadata: { readonly httpStatusCode: number; readonly requestId: string };
 }
@@ -29,13 +29,13 @@ export interface CloudOptions {
   readonly zones?: readonly string[];
   readonly seed?: number;
   readonly pace?: Partial<Pace>;
-  /** Accounts may have lost theirs. */
+  /** Whether the account has a default VPC, which users can delete. */
   readonly hasDefaultVpc?: boolean;
 }
 
 /**
- * AWS, as far as this project uses it and as its documentation says it behaves: one account and region in memory, in
- * virtual time. What is not documented is refused, what is not modelled throws `NotModelled`.
+ * A fake of the parts of AWS that this project uses, following AWS's documentation: one account and region, in memory and in
+ * virtual time. Undocumented requests are rejected, and requests that are not modelled throw `NotModelled`.
  */
 export class FakeCloud {
   readonly world: CloudWorld;
@@ -81,7 +81,7 @@ export class FakeCloud {
     return this.world.clock;
   }
 
-  /** The answer to a call, as the SDK shapes it, or what the SDK throws. */
+  /** Handles an API call. Resolves or rejects as the SDK would. */
   async handle(service: ServiceName, operation: string, input: object): Promise<Answered> {
     if (this.#hasDied) throw new ProgramDied();
     this.#run += 1;
@@ -89,7 +89,7 @@ export class FakeCloud {
       number: this.#run,
       service,
       operation,
-      // As it was when it was sent, and without what is not.
+      // Copy the input as it is now, without undefined values, which the SDK does not send.
       input: structuredClone(
         Object.fromEntries(Object.entries(input).filter(([, value]) => value !== undefined)),
       ),
@@ -113,7 +113,7 @@ export class FakeCloud {
     }
   }
 
-  /** A new run of the program: it lives, and its calls are counted from 1. */
+  /** Begins a new run of the program: calls are accepted again, and are counted from 1. */
   restart(): void {
     this.#hasDied = false;
     this.#run = 0;
@@ -145,7 +145,7 @@ export class FakeCloud {
     return { ...output, $metadata: { httpStatusCode: 200, requestId: `request-${call.number}` } };
   }
 
-  /** An answer, an error among them, may not arrive. */
+  /** Runs the call's effect. The response may then be lost, even if it is an error. */
   #answer(call: Call, effect: () => object): object {
     try {
       return effect();

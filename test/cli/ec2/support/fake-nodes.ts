@@ -11,19 +11,19 @@ import type { CommandOutcome } from "./ssm-commands.ts";
 
 /** From "running" until a node answers, its bundle fetched and its volume mounted. */
 const BOOT_MS = 20_000;
-/** A node that gets another bundle is away that long. */
+/** How long a node is down when it gets a new bundle. */
 const RESTART_MS = 4_000;
 
-/** What one instance was told by its user data. */
+/** The settings in an instance's user data. */
 interface Told {
   readonly id: string;
   readonly port: string;
   readonly clientPort: string;
   readonly peers: readonly string[];
-  /** It joins the cluster of these peers, and founds none. */
+  /** Whether the node joins its peers' cluster instead of creating a cluster. */
   readonly joins: boolean;
   readonly replaces: string | null;
-  /** It replaces the member of its own id, once. */
+  /** Whether the node replaces the member with its own id. It does so only once. */
   readonly keepsId: boolean;
   readonly advertise: string;
   readonly volumeId: string;
@@ -43,26 +43,26 @@ interface Node {
 }
 
 /**
- * What the instances of a fake cloud would do, by what their user data says: a node comes up where everything is there
- * that it was told of, and a leader where a majority of those that were told of one another can reach each other.
+ * Simulates the nodes on a fake cloud's instances, based on their user data. A node starts if all resources that its user
+ * data names exist. A leader is elected if a majority of the configured peers can reach each other.
  */
 export class FakeNodes {
-  /** Where the operator sits: an address of TEST-NET-2. */
+  /** The operator's IP address, from TEST-NET-2. */
   operator = "198.51.100.7";
   /** Ids of nodes that never come up, even with all their resources. */
   readonly broken = new Set<string>();
   /** Ids of nodes that never lead. */
   readonly followers = new Set<string>();
-  /** Ids of nodes that answer, and that the leader does not take in yet. */
+  /** Ids of nodes that respond, but that the leader does not add to the cluster yet. */
   readonly waiting = new Set<string>();
   /** Ids of nodes that only their peers reach. */
   readonly hidden = new Set<string>();
   level = AUTOMATIC_LEVEL;
-  /** A bundle that does not run: its hash. */
+  /** The hash of a bundle that fails to run. */
   brokenBundle: string | null = null;
-  /** Which node a volume was first used by: its directory is that node's forever. */
+  /** The node that first used each volume. The data directory belongs to that node forever. */
   readonly disks = new Map<string, string>();
-  /** What each instance runs, and since when it runs that. */
+  /** The bundle that each instance runs, and since when. */
   readonly installed = new Map<string, { sha256: string; since: number }>();
   /** Nodes in the order in which they were given other bundles. */
   readonly installs: string[] = [];
@@ -70,10 +70,10 @@ export class FakeNodes {
   readonly #fetched = new Map<string, { own: X509Certificate; ca: string }>();
 
   readonly #cloud: FakeCloud;
-  /** By the names of the clusters' secrets. */
+  /** The members of each cluster, by the name of the cluster's secret. */
   readonly #members = new Map<string, Members>();
   readonly #removed = new Set<string>();
-  /** Instances whose node has replaced its earlier self. */
+  /** Instances whose node has replaced the earlier member with the same id. */
   readonly #rejoined = new Set<string>();
 
   constructor(cloud: FakeCloud) {
@@ -81,12 +81,12 @@ export class FakeNodes {
     cloud.ssm.commands.execute = (instance, lines) => this.#execute(instance, lines);
   }
 
-  /** The node's volume stays, and no longer holds the member's data. */
+  /** Erases the member's data, but keeps its volume. */
   wipe(id: string): void {
     for (const members of this.#members.values()) if (members.has(id)) members.set(id, "wiped");
   }
 
-  /** As the node at `url` answers the operator. */
+  /** Returns the status report that the operator gets from the node at `url`. */
   report(url: string, trustedCa: string | null): Promise<NodeReport> {
     const asked = new URL(url);
     const nodes = this.nodes();
@@ -106,7 +106,7 @@ export class FakeNodes {
     return Promise.resolve({ url, status, healthy });
   }
 
-  /** As the node at `url` tells the members to the operator. */
+  /** Returns the member list that the operator gets from the node at `url`. */
   async members(url: string, trustedCa: string | null): Promise<readonly MemberStatus[]> {
     const report = await this.report(url, trustedCa);
     if (report.status === null) throw new RaftLiteError("unreachable", report.reason);
@@ -174,7 +174,7 @@ export class FakeNodes {
     return { exitCode: 0, stdout: `${body}\n${healthy ? 200 : 503}`, stderr: "" };
   }
 
-  /** Everything that lives, with what keeps it from being of use. */
+  /** Returns the nodes of all running instances, each with the problem that keeps it from serving, if any. */
   nodes(): Node[] {
     this.#cloud.world.settle();
     return [...this.#cloud.ec2.instances.all.values()]
@@ -249,7 +249,7 @@ export class FakeNodes {
       .some((text) => text.includes("ssm:GetParameter") && text.includes(`parameter${parameter}`));
   }
 
-  /** The cluster that the node belongs to or looks for, after those that can have founded or joined it. */
+  /** Returns the cluster that the node belongs to or wants to join, after applying all foundings and joins that are possible. */
   #clusterOf({ launched }: Node, nodes: readonly Node[]): { leader: Node | undefined; members: Members } {
     const well = nodes.filter(
       (one) => one.problem === null && one.launched.secretParameter === launched.secretParameter,
@@ -284,7 +284,7 @@ export class FakeNodes {
     return { leader, members };
   }
 
-  /** Without members yet: one that can found the cluster. */
+  /** Picks the leader among the healthy nodes. If there are no members yet, picks a node that can create the cluster. */
   #leader(well: readonly Node[], members: Members): Node | undefined {
     const isIn = ({ launched }: Node): boolean =>
       members.size === 0
@@ -306,7 +306,7 @@ export class FakeNodes {
     });
   }
 
-  /** By its list, or because the other one has joined and said where it is. */
+  /** Whether the node knows the address of `other`, from its peer list or because `other` advertised it when joining. */
   #isKnownTo({ launched }: Node, other: Node): boolean {
     const url = `${other.launched.scheme}://${this.#privateOf(other.instance)}:${other.launched.port}`;
     return launched.peers.includes(`${other.launched.id}=${url}`) || other.launched.advertise === url;

@@ -6,7 +6,7 @@ import * as ssm from "@aws-sdk/client-ssm";
 import * as sts from "@aws-sdk/client-sts";
 import { mockClient } from "aws-sdk-client-mock";
 
-/** The services, each answering as a test says. */
+/** Mocks of the SDK's clients. Each test sets their responses. */
 export const clouds = {
   ec2: mockClient(ec2.EC2Client),
   iam: mockClient(iam.IAMClient),
@@ -23,7 +23,7 @@ export function refusal(name: string, message = name, status = 400): Error {
 
 const ZONES = ["a", "b", "c"].map((letter) => `us-east-1${letter}`);
 
-/** An account with nothing in it and nothing wrong with it. */
+/** Sets up the mocks as an empty, healthy account. */
 export function fineAccount(): void {
   for (const cloud of Object.values(clouds)) cloud.reset();
   const { ec2: one } = clouds;

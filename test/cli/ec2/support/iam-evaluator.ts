@@ -1,4 +1,4 @@
-/** A policy as IAM reads it; those of this project only allow. */
+/** An IAM policy. This project's policies have only Allow statements. */
 export interface Policy {
   readonly Version: string;
   readonly Statement: readonly {
@@ -13,7 +13,7 @@ export interface Policy {
 /** Condition keys of a request. */
 export type Context = Readonly<Record<string, string | readonly string[]>>;
 
-/** What IAM would say: some statement fits action, resource and conditions. */
+/** Whether IAM would allow the request: some statement matches its action, resource and conditions. */
 export function isAllowed(policy: Policy, action: string, resource: string, context: Context = {}): boolean {
   return policy.Statement.some(
     (statement) =>

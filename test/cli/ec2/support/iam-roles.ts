@@ -26,16 +26,16 @@ export interface Role extends Resource {
   readonly name: string;
   readonly trust: string;
   readonly description: string;
-  /** Inline ones, by name. */
+  /** The role's inline policies, by name. */
   readonly policies: Map<string, string>;
 }
 
-/** What all the inline policies of a role may come to, white space aside. */
+/** The maximum total size of a role's inline policies, not counting white space. */
 const POLICIES_LIMIT = 10_240;
 
 export class IamRoles {
   readonly all = new Map<string, Role>();
-  /** Set by the model of the profiles. */
+  /** Returns the instance profiles that have a role. Set by `IamService`. */
   profilesOf: (role: string) => readonly string[] = () => [];
 
   readonly #world: CloudWorld;
@@ -184,7 +184,7 @@ export class IamRoles {
   }
 }
 
-/** IAM's own kind of page, one item each. */
+/** Returns one page in IAM's pagination format. Each page holds one item. */
 function page<Item>(items: readonly Item[], marker: string | undefined) {
   const at = marker === undefined ? 0 : Number(marker);
   const isTruncated = at + 1 < items.length;
@@ -203,7 +203,7 @@ function checkPolicy(text: string): void {
     )
       return;
   } catch {
-    // Said below.
+    // The error is thrown below.
   }
   throw refusal("iam", "MalformedPolicyDocumentException", "Syntax errors in policy.");
 }

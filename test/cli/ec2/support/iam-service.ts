@@ -22,11 +22,11 @@ import { operation } from "./operation.ts";
 export interface Profile extends Resource {
   readonly name: string;
   role: string | null;
-  /** From when EC2 knows of it and of its role. */
+  /** The time from which EC2 sees the profile and its role. */
   knownFrom: number;
 }
 
-/** Roles, and the profiles by which instances take them on. */
+/** The fake IAM: roles, and the instance profiles through which instances assume them. */
 export class IamService {
   readonly roles: IamRoles;
   readonly profiles = new Map<string, Profile>();
@@ -44,7 +44,7 @@ export class IamService {
     this.operations = { ...this.roles.operations, ...this.#operations };
   }
 
-  /** As EC2 looks at a profile at a launch. */
+  /** Validates an instance profile as EC2 does at a launch. */
   checkProfile({
     Name,
     Arn,

@@ -13,7 +13,7 @@ export interface IngressRule {
   readonly tags?: ReadonlyMap<string, string>;
 }
 
-/** The rules that a request names. Throws what EC2 answers to ones it does not accept. */
+/** Parses the rules of a request. Throws EC2's error for an invalid rule. */
 export function rulesOf(permissions: readonly IpPermission[], group: (id: string) => string): IngressRule[] {
   return permissions.flatMap((permission) => {
     onlyKeys("IpPermissions", permission, [
@@ -72,7 +72,7 @@ export function rulesOf(permissions: readonly IpPermission[], group: (id: string
   });
 }
 
-/** As Describe shows them: one permission a protocol and ports. */
+/** Groups rules as a Describe call shows them: one permission for each protocol and port range. */
 export function permissionsOf(rules: readonly IngressRule[], account: string): IpPermission[] {
   const byPorts = Map.groupBy(rules, ({ protocol, fromPort, toPort }) => `${protocol} ${fromPort} ${toPort}`);
   return [...byPorts.values()].map((together) => {

@@ -6,12 +6,12 @@ import type { FakeCloud } from "./fake-cloud.ts";
 export interface Existing {
   readonly kind: string;
   readonly id: string;
-  /** Null: of a kind that carries none of its own. */
+  /** Null if this kind of resource has no tags. */
   readonly tags: ReadonlyMap<string, string> | null;
   readonly state: string;
 }
 
-/** All that exists, in order; terminated instances do not. What the account came with is left out. */
+/** Lists all resources in order, except terminated instances and the account's default resources. */
 export function inventory(cloud: FakeCloud): Existing[] {
   cloud.world.settle();
   const { network, interfaces, addresses, volumes, instances } = cloud.ec2;
@@ -70,7 +70,7 @@ export function inventory(cloud: FakeCloud): Existing[] {
   return all.toSorted((a, b) => (`${a.kind} ${a.id}` < `${b.kind} ${b.id}` ? -1 : 1));
 }
 
-/** What exists without a tag, of the kinds that can carry one. */
+/** Lists the taggable resources that lack this tag. */
 export function untagged(cloud: FakeCloud, tag: string, value: string): string[] {
   return inventory(cloud)
     .filter(({ tags }) => tags !== null && tags.get(tag) !== value)
@@ -86,7 +86,7 @@ export function ingress(cloud: FakeCloud): string[] {
   );
 }
 
-/** Where a secret can be read by those who need not know it: in anything that was ever sent, tried or said. */
+/** Lists the places that expose a secret. Searches everything that was ever sent, including failed requests. */
 export function leaks(cloud: FakeCloud, secret: string): string[] {
   if (secret.length < 8) throw new Error("too short to be looked for");
   const places = cloud.calls.flatMap(({ service, operation, number, input }) => {
@@ -106,7 +106,7 @@ export function leaks(cloud: FakeCloud, secret: string): string[] {
   return [...places, ...overwritten];
 }
 
-/** Bytes as text, and, where they are compressed or base64 within, what they say then. */
+/** Returns the bytes as text, decompressed if necessary, followed by the decoded base64 strings in that text. */
 function unpacked(bytes: Buffer | null): string[] {
   if (bytes === null) return [];
   const isCompressed = bytes[0] === 0x1f && bytes[1] === 0x8b;
@@ -117,7 +117,7 @@ function unpacked(bytes: Buffer | null): string[] {
   return [text, ...within];
 }
 
-/** What there is, by kind, node and state, without the ids that differ from run to run. */
+/** Lists the resources by kind, node and state, without the ids that differ from run to run. */
 export function shape(cloud: FakeCloud): string[] {
   return inventory(cloud)
     .map(({ kind, id, tags, state }) => {

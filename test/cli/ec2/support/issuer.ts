@@ -5,7 +5,10 @@ import type { VirtualClock } from "./virtual-clock.ts";
 
 const made = new Map<string, Promise<Issued>>();
 
-/** Real certificates in no virtual time. Clouds share them: making one takes as long as the rest of a run. */
+/**
+ * Issues real certificates while virtual time is paused. They are cached across clouds, because issuing one takes as long as
+ * the rest of a run.
+ */
 export function sharedIssuer(clock: VirtualClock): Issuer {
   let count = 0;
   const once = (key: unknown, make: () => Promise<Issued>) =>

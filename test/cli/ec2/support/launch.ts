@@ -14,7 +14,7 @@ export interface CloudConfig {
 
 export const SHA256 = "0123456789abcdef".repeat(4);
 
-/** The launch of a node of a cluster with this many, its names as long as they may be. */
+/** Returns the launch settings of one node in a cluster of `count`. By default the names have their maximum length. */
 export function launchOf(id: NodeName = "A", count = 3, cluster = "abcdefghijklmnopqrstuvwx"): NodeLaunch {
   const region = "ap-southeast-2";
   const { bucket, secret } = resourceNames(cluster, "123456789012", region);

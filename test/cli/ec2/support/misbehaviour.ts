@@ -2,9 +2,9 @@ import { Random } from "../../../../sim/random.ts";
 import type { ServiceName } from "./cloud-errors.ts";
 import { denial, ProgramDied, refusal, throttling } from "./cloud-errors.ts";
 
-/** One call as a test may look at it. */
+/** A recorded API call, for tests to inspect. */
 export interface Call {
-  /** From 1, over everything that was called since the start or `restart`. */
+  /** The call's number among all calls since the start or `restart`, from 1. */
   readonly number: number;
   readonly service: ServiceName;
   readonly operation: string;
@@ -18,7 +18,7 @@ interface Refused {
   times: number;
 }
 
-/** What goes wrong, on demand or at random. */
+/** Injects faults into the fake AWS, on demand or at random. */
 export class Misbehaviour {
   /** How likely a call is throttled instead of executed. */
   throttled = 0;
@@ -38,7 +38,7 @@ export class Misbehaviour {
     this.#random = new Random(seed, "misbehaviour");
   }
 
-  /** The operation answers with an error, `times` times, where `when` says so. */
+  /** Makes the operation fail with `error`, at most `times` times, for the calls that match `when`. */
   refuse(
     service: ServiceName,
     operation: string,
@@ -65,7 +65,7 @@ export class Misbehaviour {
     );
   }
 
-  /** Throws what happens to a call instead of its effect. */
+  /** Throws the injected fault, if any, that prevents a call from taking effect. */
   beforeEffect(call: Call): void {
     if (this.crash?.call === call.number && this.crash.moment === "before") throw new ProgramDied();
     const name = `${call.service}:${call.operation}`;
@@ -77,7 +77,7 @@ export class Misbehaviour {
     throw refused.error();
   }
 
-  /** Throws what happens to the answer of a call that has taken effect. */
+  /** Throws the injected fault, if any, that loses the response after a call has taken effect. */
   afterEffect(call: Call): void {
     if (this.crash?.call === call.number) throw new ProgramDied();
     if (this.#random.chance(this.unanswered)) {

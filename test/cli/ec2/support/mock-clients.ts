@@ -21,13 +21,13 @@ interface Command {
 }
 
 /**
- * Puts a fake cloud behind every client of the SDK in this process, also the product's own. `restore` undoes it.
- * Nothing goes out: an operation that the cloud does not model is refused. A library that mocks would keep every call,
- * which takes longer than all the rest of some thousand runs.
+ * Routes all SDK clients in this process, including the product's, to a fake cloud until `restore`. No request reaches the
+ * network: an operation that is not modelled is rejected. A mocking library would record every call, which takes longer than
+ * everything else in a few thousand runs.
  */
 export function mockClients(cloud: FakeCloud): { restore(): void } {
   for (const [service, { prototype }] of Object.entries(CLIENTS)) {
-    // `send` itself is inherited: what is put before it here can be taken away again.
+    // The real `send` is inherited, so deleting this override restores it.
     const send = (command: Command): Promise<Answered> => {
       const operation = command.constructor.name.replace(/Command$/, "");
       return sendAsSdk(cloud, service as ServiceName, operation, command.input);

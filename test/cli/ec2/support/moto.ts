@@ -6,11 +6,11 @@ import type { Tap } from "./tap.ts";
 import { openTap } from "./tap.ts";
 
 /**
- * moto (https://docs.getmoto.org), an emulator of AWS in Python; a program of the machine, used where it is there. Two
- * things are fixed:
- * - It gives out addresses of 127.0.0.0/8, and `ec2 replace` asks for nodes there. Their port is held here and hangs up,
- *   so that nothing else on this machine is asked.
- * - It fails to take a role out of an instance profile that does not have it. AWS answers NoSuchEntity.
+ * Starts moto (https://docs.getmoto.org), an AWS emulator in Python, which is used if it is installed. The script works
+ * around two problems:
+ * - moto assigns addresses in 127.0.0.0/8, and `ec2 replace` contacts nodes there. The script holds their port and
+ *   closes each connection, so that no other program on this machine is contacted.
+ * - moto fails when a role is removed from an instance profile that does not have it. AWS returns NoSuchEntity.
  */
 const SERVE = `
 import socketserver, threading, time
@@ -45,7 +45,7 @@ const ROOT = resolve(import.meta.dirname, "../../../..");
 /** A Python that has moto. */
 const PYTHON = process.env.MOTO_PYTHON ?? "python3";
 
-/** Why there is no moto here; null: there is. */
+/** Returns why moto is unavailable on this machine, or null if it is available. */
 export function whyNoMoto(): string | null {
   if (process.platform !== "linux") return "only Linux has all of 127.0.0.0/8";
   const { status, error, stderr } = spawnSync(PYTHON, ["-c", "import moto.server"], { encoding: "utf8" });
@@ -53,7 +53,7 @@ export function whyNoMoto(): string | null {
   return `no moto on this machine (pip install 'moto[server]'): ${error?.message ?? stderr.trim().split("\n").at(-1)}`;
 }
 
-/** One emulator, empty but for what every account has, with a tap in front of it. */
+/** An emulator with only an account's default resources, behind a proxy (`Tap`). */
 export class Moto {
   readonly tap: Tap;
   readonly #server: Running;
@@ -72,7 +72,7 @@ export class Moto {
     return new Moto(server, await openTap(port));
   }
 
-  /** What a program needs to take this for AWS. */
+  /** The environment that makes a program use this emulator instead of AWS. */
   get env(): NodeJS.ProcessEnv {
     const { AWS_PROFILE: _, ...others } = process.env;
     return {

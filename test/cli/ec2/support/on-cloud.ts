@@ -3,7 +3,7 @@ import { Deployment } from "./deployment.ts";
 import type { CloudOptions } from "./fake-cloud.ts";
 import { mockClients } from "./mock-clients.ts";
 
-/** The commands on a fake cloud of their own, which is behind the SDK until the test is over. */
+/** Creates a `Deployment` on a new fake cloud, which serves all SDK calls until the test ends. */
 export function onCloud(options: CloudOptions = {}): Deployment {
   const deployment = new Deployment(options);
   const mocked = mockClients(deployment.cloud);
@@ -29,7 +29,7 @@ export function instanceOf(deployment: Deployment, id: string): RunningNode["ins
   return nodeOf(deployment, id).instance;
 }
 
-/** What the instance of node `id` was told at its launch. */
+/** Returns the settings in the user data of node `id`. */
 export function launchOf(deployment: Deployment, id: string): RunningNode["launched"] {
   return nodeOf(deployment, id).launched;
 }

@@ -1,7 +1,7 @@
 import type { ServiceName } from "./cloud-errors.ts";
 import { NotModelled, refusal } from "./cloud-errors.ts";
 
-/** An output without what the transport adds. */
+/** An SDK output without its `$metadata`. */
 export type Answer<Output> = Omit<Output, "$metadata">;
 
 export interface Operation {
@@ -27,7 +27,7 @@ export function operation<Input extends object, Output extends object>(
 const isAbsent = (value: unknown): boolean =>
   value === undefined || value === null || (Array.isArray(value) && value.length === 0);
 
-/** Throws what the service answers to an input that lacks something, and `NotModelled` for keys that the model does not know. */
+/** Throws the service's error for a missing parameter, and `NotModelled` for a parameter that the fake does not know. */
 export function checkInput(
   service: ServiceName,
   name: string,
@@ -38,12 +38,12 @@ export function checkInput(
   for (const key of operation.required) if (isAbsent(input[key])) throw missing(service, key);
 }
 
-/** What a service answers where a required parameter is missing. */
+/** Returns the service's error for a missing required parameter. */
 function missing(service: ServiceName, key: string): Error {
   if (service === "ec2") {
     return refusal(service, "MissingParameter", `The request must contain the parameter ${key}`);
   }
-  // The SDK itself refuses to put nothing into a path.
+  // For S3 the SDK itself throws, because the parameter is part of the URL's path.
   if (service === "s3") return new Error(`No value provided for input HTTP label: ${key}.`);
   const code = service === "iam" || service === "sts" ? "ValidationError" : "ValidationException";
   return refusal(

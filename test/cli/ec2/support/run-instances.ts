@@ -8,7 +8,7 @@ import { onlyKeys } from "./operation.ts";
 
 const USER_DATA_LIMIT = 16_384;
 
-/** Throws what EC2 answers to a request that contradicts itself or asks for what there is not. */
+/** Parses a RunInstances request. Throws EC2's error if it is inconsistent or names something that does not exist. */
 export function readLaunch(input: RunInstancesCommandInput, world: CloudWorld, catalogue: Catalogue): Launch {
   if (input.MinCount !== 1 || input.MaxCount !== 1) throw new NotModelled("more than one instance a call");
   const { ImageId: imageId, InstanceType: type } = input;
@@ -17,7 +17,7 @@ export function readLaunch(input: RunInstancesCommandInput, world: CloudWorld, c
   const image = catalogue.images.find(({ id }) => id === imageId);
   if (image === undefined)
     throw refusal("ec2", "InvalidAMIID.NotFound", `The image id '[${imageId}]' does not exist`);
-  // Without one, EC2 takes an old type that no caller wants.
+  // Require the instance type, because EC2's default is an old type that no caller wants.
   if (type === undefined)
     throw refusal("ec2", "MissingParameter", "The request must contain the parameter InstanceType");
   const facts = catalogue.types.get(type);
@@ -94,7 +94,7 @@ function readInterface(input: RunInstancesCommandInput): LaunchNetwork {
       "A network interface may not specify a network interface ID and public address, groups or subnet",
     );
   }
-  // One that is given, not made, stays; and EC2 takes no other setting for it.
+  // An existing interface outlives the instance, and EC2 rejects a request to delete it on termination.
   if (DeleteOnTermination === true) {
     throw refusal(
       "ec2",

@@ -22,7 +22,7 @@ type Find = (
   isHead?: boolean,
 ) => Bucket;
 
-/** What is in buckets. Pages hold one key, so that a caller that forgets the rest is seen. */
+/** The S3 operations on objects. Each page holds one key, which exposes a caller that does not paginate. */
 export function s3Objects(world: CloudWorld, find: Find): Operations {
   const described = (bucket: Bucket, key: string) => {
     const { body, etag } = bucket.objects.get(key)!;
@@ -98,7 +98,7 @@ export function s3Objects(world: CloudWorld, find: Find): Operations {
           Name: bucket.name,
           KeyCount: shown.length,
           IsTruncated: isTruncated,
-          // An empty list is no list.
+          // S3 omits `Contents` when the list is empty.
           ...(shown.length > 0 ? { Contents: shown.map((key) => described(bucket, key)) } : {}),
           ...(isTruncated ? { NextContinuationToken: `after ${shown.at(-1)}` } : {}),
         };
@@ -149,7 +149,7 @@ export function s3Objects(world: CloudWorld, find: Find): Operations {
           if (object.VersionId === undefined || object.VersionId === "null")
             bucket.objects.delete(object.Key!);
         }
-        // What is not there counts as deleted.
+        // S3 reports a missing key as deleted.
         return input.Delete!.Quiet === true ? {} : { Deleted: asked.map(({ Key }) => ({ Key })) };
       },
     ),

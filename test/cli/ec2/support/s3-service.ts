@@ -19,7 +19,7 @@ import { onlyKeys, operation } from "./operation.ts";
 import type { Bucket } from "./s3-bucket.ts";
 import { s3Objects } from "./s3-objects.ts";
 
-/** Simple Storage Service: names are one for all accounts. */
+/** The fake S3. All accounts share one namespace of buckets. */
 export class S3Service {
   readonly buckets = new Map<string, Bucket>();
   readonly operations: Operations;
@@ -41,7 +41,7 @@ export class S3Service {
     return made;
   }
 
-  /** The bucket of a request, or what S3 answers where it is not there, not ours, or elsewhere. */
+  /** Returns a request's bucket. Throws S3's error if it is missing, belongs to another account, or is in another region. */
   #get(
     input: { Bucket: string | undefined; ExpectedBucketOwner?: string | undefined },
     isHead = false,
@@ -98,7 +98,7 @@ export class S3Service {
         if (known !== undefined && known.owner !== this.#world.account) {
           throw refusal("s3", "BucketAlreadyExists", "The requested bucket name is not available.", 409);
         }
-        // Once more is no error in the first region, for the sake of old programs.
+        // In us-east-1, creating a bucket again succeeds, for compatibility with old programs.
         if (known !== undefined && !isFirst) {
           throw refusal(
             "s3",

@@ -13,7 +13,7 @@ import type { Instances } from "./ec2-instances.ts";
 import type { Operations } from "./operation.ts";
 import { onlyKeys, operation } from "./operation.ts";
 
-/** What a command line on an instance says and how it ends. */
+/** The output and exit code of a shell command on an instance. */
 export interface CommandOutcome {
   readonly exitCode: number;
   readonly stdout: string;
@@ -27,14 +27,14 @@ interface Invocation {
   readonly outcome: CommandOutcome;
 }
 
-/** An invocation's output is cut off there. */
+/** The length at which an invocation's output is truncated. */
 const OUTPUT_LIMIT = 24_000;
 
-/** Run Command: lines for the shell of an instance. */
+/** The fake of Systems Manager's Run Command, which runs shell commands on instances. */
 export class RunCommands {
   readonly sent = new Map<string, Invocation[]>();
   readonly policiesOf: (profile: NonNullable<Launch["profile"]>) => readonly string[];
-  /** What the instances do with it. Set by a test that has an idea of what runs there. */
+  /** Simulates a command on an instance. Set by tests that model the instance's software. */
   execute: (instance: Instance, lines: readonly string[]) => CommandOutcome = () => ({
     exitCode: 0,
     stdout: "",
@@ -127,7 +127,7 @@ export class RunCommands {
         const id = `00000000-0000-4000-8000-${String(this.sent.size + 1).padStart(12, "0")}`;
         const invocations = instances.map((instance) => ({
           instanceId: instance!.id,
-          // The invocation is there a moment after the command.
+          // The invocation becomes visible shortly after the command is sent.
           seenFrom: this.#world.now + 300,
           endsAt: this.#world.now + 1500,
           outcome: this.execute(instance!, lines),

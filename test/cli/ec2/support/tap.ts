@@ -9,7 +9,7 @@ export interface OwnAnswer {
   readonly body: string;
 }
 
-/** Sits between programs and an HTTP server on this machine: counts, cuts, delays, and answers by itself. */
+/** A proxy in front of a local HTTP server. It can count, drop and delay requests, or answer them itself. */
 export interface Tap {
   readonly port: number;
   /** Requests so far. */
@@ -18,7 +18,7 @@ export interface Tap {
   cutAt: { readonly request: number; readonly moment: "before" | "after"; readonly cut: () => void } | null;
   /** Every answer is held back that long. */
   delayMs: number;
-  /** Asked before every request, with its body. */
+  /** Called with the body of every request. Returns a response, or null to forward the request. */
   answer: (body: string, request: number) => OwnAnswer | null;
   close(): Promise<void>;
 }

@@ -6,7 +6,7 @@ export interface ToolRun {
   readonly output: string;
 }
 
-/** Whether a program of the machine is there. */
+/** Whether the program is installed. */
 export function has(tool: string): boolean {
   return spawnSync("sh", ["-c", `command -v ${tool}`]).status === 0;
 }

@@ -48,7 +48,7 @@ export class VirtualClock {
     this.#now += ms;
   }
 
-  /** All sleepers are woken by `reason`: the program that slept has died. */
+  /** Rejects all pending sleeps with `reason`, because the program was killed. */
   kill(reason: Error): void {
     for (const sleeper of this.#sleepers.splice(0)) sleeper.kill(reason);
   }
@@ -56,7 +56,7 @@ export class VirtualClock {
   #pump(): void {
     if (this.#isPumping) return;
     this.#isPumping = true;
-    // After all promises that are ready, so that tasks that need no time go on first.
+    // Advance time only after all ready promises have run, so that tasks that do not sleep continue first.
     setImmediate(() => {
       this.#isPumping = false;
       if (this.#holds > 0) return;

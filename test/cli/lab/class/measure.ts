@@ -28,7 +28,7 @@ const TEMPLATE = "python3 {submission}/node.py --id {id} --port {port} --peers {
 const scratch = mkdtempSync(join(tmpdir(), "raft-lite-class-"));
 process.on("exit", () => rmSync(scratch, { recursive: true, force: true }));
 const [directory, out] = [join(scratch, "class"), values.out ?? join(scratch, "out")];
-// One template must start them all.
+// Skip programs with positional arguments, because one command template must start all programs.
 const students = STUDENTS.filter(({ quirk }) => quirk !== "by position");
 const programs = Array.from({ length: 12 }, (_, at) => {
   const student = students[at % students.length]!;

@@ -53,7 +53,7 @@ const IS_CONFLICT = 'self.term_at(index) != entry["term"]';
 const IS_RECENT = '(request["last_log_term"], request["last_log_index"]) >= own';
 const WAITS = "self.commit_index >= index, 2)";
 
-/** The leader goes back only after refusals for which this Python expression holds. */
+/** Makes the leader lower nextIndex only after rejections for which this Python expression holds. */
 const retriesIf = (condition: string): Edit[] => [
   ["False}\n        for", 'False, "is_short": prev >= len(self.log)}\n        for'],
   ["elif reply:", `elif reply and ${condition}:`],

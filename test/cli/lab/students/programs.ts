@@ -31,7 +31,7 @@ def status():
 
 `;
 
-/** It closes the connection at an unknown route. */
+/** A server based on http.server. It closes the connection for an unknown route. */
 const HTTP_SERVER = `
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -95,7 +95,7 @@ const WITHOUT_MAJORITY: Edit = [
   "",
 ];
 
-/** Correct ways to write the program, which the lab has to find or wait for. */
+/** Unusual but correct variants of the program, which the lab must detect or wait for. */
 export const HABITS = {
   "refuses a command without spaces": [
     [
@@ -117,7 +117,7 @@ export const HABITS = {
 interface Fault {
   readonly edits: readonly Edit[];
   readonly rule: RuleName;
-  /** Of the evidence, the cause and the hint of the first failure. */
+  /** Must match the evidence, the cause and the hint of the first failure. */
   readonly told: RegExp;
   /** The numbers of the scenarios that may fail. */
   readonly fails: readonly number[];
@@ -188,7 +188,7 @@ export const FAULTS = {
     ],
     rule: "elects-leader",
     told: /a candidate must become a follower when the leader's term equals its own/,
-    // Any election in which two nodes stand shows it.
+    // Any election with two candidates reveals this fault.
     fails: [1, 2, 3, 4, 5, 6, 7, 8],
   },
   "answers OK without a majority": {
@@ -317,7 +317,7 @@ const student = (
   ]
 ): Student => ({ server, peers, route, field, status, fault, ...(quirk && { quirk }) });
 
-/** They have every dialect and every fault that was found in public programs for this lab. */
+/** Sample programs that cover every dialect and every fault found in public programs for this lab. */
 export const STUDENTS: readonly Student[] = [
   student("Flask", "urls", "/command", "cmd", "lab", "never sends old entries again"),
   student(

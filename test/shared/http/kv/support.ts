@@ -20,7 +20,7 @@ export class SoloNode {
   readonly bench = new Bench();
   readonly api: NodeApi & { readonly asked: Asked[] };
   readonly waits: BlockingQueries;
-  /** What the log shows. */
+  /** The descriptions of the executed commands. */
   readonly log: string[] = [];
   now = 0;
   /** Called when a linearizable read is asked for, before it is granted. */
@@ -61,7 +61,7 @@ export interface KvReply<Body = unknown> extends Reply {
   readonly index: number;
 }
 
-/** /v1/kv of one node, by one way in. */
+/** A client for one node's /v1/kv, through one `Face`. */
 export class Kv {
   readonly solo: SoloNode;
   readonly face: Face;
@@ -126,7 +126,7 @@ export interface BatchBody {
   readonly operation?: number;
 }
 
-/** A problem's members that tests check. */
+/** The fields of an error response that tests check. */
 export interface Problem {
   readonly code: string;
   readonly detail: string;

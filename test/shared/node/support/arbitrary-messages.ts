@@ -16,7 +16,7 @@ const id = fc.stringMatching(/^[A-Za-z0-9_-]{1,32}$/);
 const payload = fc.oneof(
   text.map((cmd) => ({ schema: TEXT_SCHEMA, bytes: new TextEncoder().encode(cmd) })),
   fc.record({
-    // Bytes that are no text after all, or begin like a byte order mark.
+    // Include text commands whose bytes are not valid text, or begin with a byte order mark.
     schema: fc.oneof(fc.constant(TEXT_SCHEMA), count),
     bytes: fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.constant(Uint8Array.of(0xef, 0xbb, 0xbf, 0x78))),
   }),

@@ -36,7 +36,7 @@ export async function restored(
   }
   const { storage } = machine;
   const names = { clusterId: "new-cluster", storeId: `store-${Math.random()}`, address: addressOf(id) };
-  // The storage of a world's machine syncs in virtual time.
+  // Skip syncs, because a simulated machine's storage completes them only in virtual time.
   const synced = {
     sql: storage.sql,
     transactionSync: <Result>(work: () => Result) => storage.transactionSync(work),

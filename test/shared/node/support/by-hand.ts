@@ -48,7 +48,7 @@ export function noop(term: number): Fields {
   return { term, kind: "noop", time: 1 };
 }
 
-/** What a reply carries. */
+/** Returns the messages in a reply. */
 export function messagesOf(reply: Waiting<ExchangeReply>): Fields[] {
   return (bodyOf(reply).messages ?? []) as Fields[];
 }
@@ -57,7 +57,7 @@ export function bodyOf(reply: Waiting<ExchangeReply>): Fields {
   return JSON.parse(String(reply.value.body)) as Fields;
 }
 
-/** One message by its own route, as a person with curl would send it. */
+/** Sends one message to the route for its type, as a person with curl would. */
 export function singleTo(to: Machine, type: SingleMessageType, fields: Fields): Waiting<ExchangeReply> {
   return new Waiting(to.node.single(type, JSON.stringify({ clusterId: to.raft.clusterId, ...fields })));
 }

@@ -14,7 +14,7 @@ export function listOf(...ids: readonly string[]): ListedPeer[] {
   return ids.map((id) => ({ address: addressOf(id), id: null }));
 }
 
-/** A directory of N that lists these; `peers` names addresses by the id that is to be expected there. */
+/** Creates the peer directory of node N with this peer list. */
 export function directoryOf(peers: readonly ListedPeer[], overrides: Overrides = {}): PeerDirectory {
   return new PeerDirectory({
     id: "N",

@@ -13,7 +13,7 @@ export function origin(sequence: number, rest: Partial<Origin> = {}): Origin {
   return { node: "N", boot: 1, sequence, floor: 0, ...rest };
 }
 
-/** A command of which `ordinal` others come before; its payload is its text. */
+/** Creates a text command's entry. `ordinal` is the number of commands before it. */
 export function commandEntry(
   index: number,
   { term = 1, text = `SET x=${index}`, ordinal = index - 1, from = null as Origin | null } = {},

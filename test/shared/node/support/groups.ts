@@ -75,7 +75,7 @@ export class Group extends World {
     return this.answer(this.send(command, at, call));
   }
 
-  /** Resolves with the value before. */
+  /** Writes a register, and resolves with its previous value. */
   async swap(key: string, value: string, at?: Machine, call?: CallId): Promise<string> {
     return this.registers.before((await this.execute(this.registers.swap(key, value), at, call)).result);
   }
@@ -86,7 +86,7 @@ export class Group extends World {
     await rest(this);
   }
 
-  /** The members lose their memory, and what was not synced. */
+  /** Crashes and restarts the members, which lose their memory and their unsynced writes. */
   async restart(machines: readonly Machine[] = this.machines): Promise<void> {
     for (const machine of machines) {
       machine.crash();

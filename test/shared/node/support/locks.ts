@@ -5,7 +5,7 @@ import type { World } from "./world.ts";
 
 export const REQUEST = { timeoutMs: 5000, forward: true };
 
-/** The result of a command. */
+/** Executes a command, and resolves with its result. */
 export async function send(
   world: World,
   { schema, bytes }: Command,

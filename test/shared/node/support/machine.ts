@@ -17,7 +17,7 @@ import { settled, Waiting } from "./waiting.ts";
 
 export type Trace = NodeEvent["trace"];
 
-/** A call on its way. */
+/** An RPC in flight. */
 export interface Rpc {
   readonly from: Machine;
   readonly address: string;
@@ -25,14 +25,14 @@ export interface Rpc {
   readonly timeoutMs: number;
 }
 
-/** How a call ends. */
+/** Completes an RPC by calling `resolve` or `reject`. */
 export type End = (resolve: (reply: TransportReply) => void, reject: (error: TransportError) => void) => void;
 
-/** What machines share. */
+/** The scheduler, random numbers and network that all machines share. */
 export interface Surroundings {
   readonly scheduler: Scheduler;
   readonly random: Random;
-  /** Carries one call; `settle` is handed how it ends, once. */
+  /** Sends one RPC, and calls `settle` once with its outcome. */
   post(rpc: Rpc, settle: (end: End) => void): void;
 }
 
@@ -56,7 +56,7 @@ export class Machine {
   /** Takes effect at the next start. */
   maxWaitingBytes: number | undefined;
   limits: Partial<RaftLimits> = {};
-  /** As on Node. */
+  /** The default is the Node host's value. */
   busyCommands: number | undefined = 8;
   /** Its disk space; undefined: the host does not report it. */
   disk: DiskSpace | undefined;
@@ -69,7 +69,7 @@ export class Machine {
   options: Partial<NodeOptions> = {};
   /** The last alarm reason that the node has reported. */
   alarmReason: AlarmReason | null = null;
-  /** What happened since the test last cleared it. */
+  /** The node's events since the test last cleared this list. */
   events: Trace[] = [];
   /** The calls of the entry counter. If `countsEntries` is true, they replace the events of single entries. */
   counted: { step: EntryStep; count: number; ordinal: number; leader: boolean }[] = [];
@@ -80,9 +80,9 @@ export class Machine {
   syncMs = 0.5;
   /** Extra time on this machine's clock. A test increases it during a turn to simulate slow work. */
   workedMs = 0;
-  /** The clock on the wall moves by so much whenever it is read. */
+  /** The wall clock advances by this much each time it is read. */
   wallStepMs = 0;
-  /** How far that clock is ahead. */
+  /** How far the wall clock is ahead. */
   wallOffsetMs = 0;
   /** `Clock.maxErrorMs` of its next start. */
   clockErrorMs = 0;
@@ -116,12 +116,12 @@ export class Machine {
   }
 
   #afterSync(done: () => void): void {
-    // A node is opened between two events: virtual time cannot pass there.
+    // Complete the sync at once while the node opens: that happens between two events, where virtual time cannot pass.
     if (this.#opening) queueMicrotask(done);
     else this.#world.scheduler.after(this.syncMs, done);
   }
 
-  /** Its next start finds what the other's disk holds now. */
+  /** Replaces this machine's disk with a copy of the disk of `other`, for the next start. */
   copyDiskOf(other: Machine): void {
     this.storage = other.storage.copy({ delay: (done) => this.#afterSync(done) });
   }
@@ -135,14 +135,14 @@ export class Machine {
     return this.#node;
   }
 
-  /** What the present process has applied. */
+  /** The key-value store of the current process. */
   get store(): KeyValueStore {
     return this.#store;
   }
 
   // ---- power, process, disk ----
 
-  /** `quiet`: its node had gone quiet before. */
+  /** Starts the node. With `quiet`, it starts like a node that was evicted while quiet. */
   async start({ quiet = false } = {}): Promise<void> {
     const boot = ++this.#boot;
     this.#opening = true;
@@ -183,7 +183,7 @@ export class Machine {
     this.#node.start();
   }
 
-  /** Loses power, and with it what no sync had covered; `wipe`: the whole disk. */
+  /** Simulates a power failure, which loses all unsynced writes. With `wipe`, the whole disk is lost. */
   crash({ wipe = false } = {}): void {
     this.#boot++;
     this.#node = null;
@@ -191,12 +191,12 @@ export class Machine {
     this.storage = wipe ? this.#emptyStorage() : this.storage.crash(() => 0, "none");
   }
 
-  /** SIGSTOP: what arrives meanwhile waits. */
+  /** Simulates SIGSTOP: incoming events are queued. */
   pause(): void {
     this.#stopped ??= { arrived: [], due: [] };
   }
 
-  /** SIGCONT: what has arrived is there before the next turn. */
+  /** Simulates SIGCONT: the queued events are delivered before the next turn. */
   async resume(): Promise<void> {
     const stopped = this.#stopped;
     this.#stopped = null;
@@ -280,7 +280,7 @@ export class Machine {
     return this.node.status(Number.POSITIVE_INFINITY);
   }
 
-  /** The leader that it knows. For conditions that are tested after every event, because `status` reads the whole log. */
+  /** The leader that the node knows. Use it in conditions that run after every event, because `status` reads the whole log. */
   get leaderId(): NodeStatus["leader"] {
     return this.node.status(0).leader;
   }

@@ -6,7 +6,7 @@ import { World } from "./world.ts";
 
 const ids = ["A", "B", "C"];
 
-/** Three Durable Objects at rest, which have committed one command. Any other machine is a process. */
+/** Returns three quiet Durable Objects that have committed one command. Any machine added later is a process. */
 export async function objectCluster(timings?: Timings, hibernates = true): Promise<World> {
   const world = new World(ids, {
     limits: { quiesceAfterMs: 150 },
@@ -27,7 +27,7 @@ export async function objectCluster(timings?: Timings, hibernates = true): Promi
   return world;
 }
 
-/** Waits until all that run are quiet, and their writes are durable. */
+/** Waits until all running nodes are quiet, and their writes are durable. */
 export async function rest(world: World): Promise<void> {
   await world.run(10);
   await world.until(() => world.machines.every((machine) => !machine.isUp || isQuiet(machine)));
@@ -51,7 +51,7 @@ export interface SeenRpc {
   readonly types: readonly string[];
 }
 
-/** Collects the calls from here on. */
+/** Returns a list that collects all RPCs from now on. */
 export function watchRpcs(world: World): SeenRpc[] {
   const rpcs: SeenRpc[] = [];
   world.fate = ({ from, body }, to) => {

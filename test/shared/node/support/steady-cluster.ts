@@ -11,7 +11,7 @@ export const options = { timeoutMs: 5000, forward: true };
 export const put = (node: RaftNode) => node.execute(TEXT_SCHEMA, Buffer.from("SET x=1"), options);
 export const read = (node: RaftNode) => node.read(options);
 
-/** Whole nodes in virtual time. The simulator's machine C takes one call at a time, so it is left out. */
+/** Starts real nodes in virtual time. The id C is skipped, because the simulator's machine C does not pipeline RPCs. */
 export async function cluster(roundTripMs: number, ids = ["A", "B", "D"], syncMs = 0.4) {
   const random = new Random(1, "pipelining");
   const scheduler = new Scheduler(20);

@@ -10,7 +10,7 @@ import { addressOf, Machine } from "./machine.ts";
 import type { Waiting } from "./waiting.ts";
 import { settled } from "./waiting.ts";
 
-/** What the network does with a call: lose it, fail it, take its time, or answer it in the receiver's place. */
+/** What the network does with an RPC: deliver, drop, fail or delay it, or answer it in place of the receiver. */
 export type Fate =
   | "arrives"
   | "lost"
@@ -23,7 +23,7 @@ const generousMs = 60_000;
 
 export interface WorldOptions {
   readonly seed?: number;
-  /** By id; where there are none, the defaults. */
+  /** The timings by machine id. Other machines use the defaults. */
   readonly timings?: Partial<Record<string, Timings>> | undefined;
   /** Applies to all machines. */
   readonly limits?: Partial<RaftLimits>;
@@ -31,7 +31,7 @@ export interface WorldOptions {
 }
 
 const rare: Timings = { heartbeatMs: 500, electionTimeoutMinMs: 2500, electionTimeoutMaxMs: 3500 };
-/** `timings` for a test that waits for minutes: heartbeats are most of its work. */
+/** `timings` for a test that waits for virtual minutes, where heartbeats would take most of the run time. */
 export const RARE_HEARTBEATS: WorldOptions["timings"] = { A: rare, B: rare, C: rare };
 
 /** Whole nodes in virtual time, with a network that the test steers by hand. */
@@ -41,9 +41,9 @@ export class World implements Surroundings {
   readonly machines: Machine[];
   /** Links that lose everything, as `A>B`. */
   readonly cut = new Set<string>();
-  /** By its address: where a balancer sends the next call. */
+  /** The load balancers, by address. Each returns the target of the next RPC. */
   readonly balancers = new Map<string, () => string>();
-  /** Decides on every call whose link is not cut. */
+  /** Decides what happens to each RPC whose link is not cut. */
   fate: (rpc: Rpc, to: Machine | undefined) => Fate = () => "arrives";
 
   /** Machines that list each other; none is started. */
@@ -166,13 +166,13 @@ export class World implements Surroundings {
     });
   }
 
-  // ---- who is who ----
+  // ---- roles ----
 
   get leaders(): Machine[] {
     return this.machines.filter((machine) => machine.leads);
   }
 
-  /** The one that leads in the newest term. */
+  /** The leader with the highest term. */
   get leader(): Machine {
     const [newest] = this.leaders.sort((a, b) => b.status.term - a.status.term);
     if (newest === undefined) throw new Error("no node leads");

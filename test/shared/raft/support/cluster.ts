@@ -18,7 +18,7 @@ import { Observer, same } from "./observer.ts";
 import type { SettingOverrides } from "./settings.ts";
 import { settingsFor } from "./settings.ts";
 
-/** A message under way. `held` until the write of that number is durable at its sender. */
+/** A message in flight. A `Held` message first waits until the sender's write number `until` is durable. */
 export interface Letter {
   readonly id: number;
   readonly message: Message;
@@ -37,7 +37,7 @@ interface Machine {
   readonly disk: Disk;
   /** Whether writes complete as soon as they are handed out. */
   diskIsFast: boolean;
-  /** Entries as the core knows them, durable or not: what a node loop reads messages from. */
+  /** The core's entries, durable or not. Outgoing messages are filled from them, as in the node's loop. */
   log: readonly Entry[];
   applied: number;
   held: Held[];
@@ -51,17 +51,17 @@ interface Machine {
 }
 
 /**
- * Cores, their disks and a network between them, all moved by hand: nothing happens that a test has not asked for,
- * and after every step the promises of Raft are checked from outside.
+ * Raft cores with their disks and a network, all driven step by step by the test. Raft's invariants are checked from outside
+ * after every step.
  */
 export class Cluster {
   readonly machines = new Map<NodeId, Machine>();
-  /** Under way, oldest first. */
+  /** The messages in flight, oldest first. */
   letters: Letter[] = [];
   now = 0;
   /** Links that lose everything, as `A>B`. */
   readonly cut = new Set<string>();
-  /** What happened since it was last read: one line each. */
+  /** One line for each event since this log was last read. */
   log: string[] = [];
   readonly reads: { node: NodeId; readId: number; readIndex: number | null }[] = [];
   readonly #observer: Observer;
@@ -127,7 +127,7 @@ export class Cluster {
     this.#work(machine);
   }
 
-  /** Power is lost; `kept` of the writes under way reached the disk. */
+  /** Simulates a power failure. The first `kept` pending writes reach the disk. */
   crash(id: NodeId, kept = 0): void {
     const machine = this.machine(id);
     machine.disk.crash(kept);
@@ -165,7 +165,7 @@ export class Cluster {
     this.step(id, { type: "persisted", number });
   }
 
-  /** Hands a message over and forgets it, unless it is to arrive again. */
+  /** Delivers a message. With `again`, it also stays in flight as a duplicate. */
   deliver(letter: Letter, again = false): void {
     if (!again) this.letters = this.letters.filter((other) => other !== letter);
     const { message } = letter;
@@ -176,7 +176,7 @@ export class Cluster {
     this.letters = this.letters.filter((other) => other !== letter);
   }
 
-  /** Delivers everything, and everything that follows from it, at this very moment. */
+  /** Delivers all messages, and all messages that they cause, without advancing time. */
   settle(): void {
     for (let i = 0; this.letters.length > 0; i++) {
       if (i > 10_000) throw new Error("messages never end");
@@ -204,7 +204,7 @@ export class Cluster {
     const work = this.core(machine.id).takeWork();
     for (const event of work.trace) {
       this.#say(machine.id, describeTrace(event));
-      // No disk of this cluster loses what was durable.
+      // These events indicate a bug, because no disk in this cluster loses durable data.
       if (event.type === "follower-lost-entries" || event.type === "committed-contradicted")
         throw new Error(`${machine.id} ${describeTrace(event)}`);
     }
@@ -289,7 +289,7 @@ export class Cluster {
   }
 }
 
-/** Takes the entries into a message the moment it is handed out, as a node loop must. */
+/** Fills an AppendEntries with its entries as soon as the core emits it, as the node's loop must. */
 function fill(machine: Machine, message: OutgoingMessage): Message {
   if (message.type !== "AppendEntries") return message;
   const { range, upTo, ...rest } = message;

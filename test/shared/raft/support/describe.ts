@@ -1,6 +1,6 @@
 import type { Entry, Message, Persist, RaftTrace } from "../../../../shared/raft/types.ts";
 
-/** One line for everything that goes in or comes out of a core, the same in every script. */
+/** Formats each input and output of a core as one line, in the same way for all scripts. */
 
 const at = (index: number, term: number) => (index === 0 ? "0" : `${index}@${term}`);
 

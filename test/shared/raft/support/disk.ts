@@ -26,7 +26,7 @@ export function afterWrite(image: Image, persist: Persist): Image {
   return leader && hardState.term === image.hardState.term ? { hardState, log, leader } : { hardState, log };
 }
 
-/** Each start is counted before the node sends anything. */
+/** Returns the image with one more start counted. A node stores that count before it sends anything. */
 export function afterStart(image: Image): Image {
   const { leader } = image;
   return leader ? { ...image, leader: { ...leader, starts: leader.starts + 1 } } : image;
@@ -49,7 +49,7 @@ export class Disk {
     return persist.number;
   }
 
-  /** Power is lost: the first `kept` of the writes under way reached the disk, the others did not. */
+  /** Simulates a power failure. The first `kept` pending writes reach the disk, and the rest are lost. */
   crash(kept: number): void {
     for (let i = 0; i < kept; i++) this.complete();
     this.pending.length = 0;

@@ -15,7 +15,7 @@ import { configurationEntry, configurationOf, entry, timings } from "./settings.
 /** The words of a command after its verb. */
 type Words = readonly string[];
 
-/** Executes the commands of a script, one by one, and says what came of each. */
+/** Executes a script's commands one by one, and returns the output of each. */
 export class CoreHarness {
   #cluster = new Cluster(1);
   #configuration: Configuration = configurationOf([]);
@@ -38,7 +38,7 @@ export class CoreHarness {
   }
 
   readonly #actions: Record<string, (words: Words) => string[] | undefined> = {
-    // ---- who is there ----
+    // ---- members ----
 
     /** `settings heartbeatMs=50`: for the machines that are added from here on. */
     settings: (words) => {
@@ -83,7 +83,7 @@ export class CoreHarness {
 
     // ---- time ----
 
-    /** `timeout A`: A's clock jumps to its deadline, which is served in time. */
+    /** `timeout A`: A's clock jumps to its deadline, and its timer fires on time. */
     timeout: (words) => {
       for (const id of words) {
         const machine = this.#cluster.machine(id);
@@ -93,11 +93,11 @@ export class CoreHarness {
     },
     /** `elect A`: A's election timeout expires, and all resulting messages are delivered. */
     elect: ([id = ""]) => [...this.perform(`timeout ${id}`), ...this.perform("settle")],
-    /** `sleep A 700`: A's clock goes on, A does nothing. */
+    /** `sleep A 700`: A's clock advances, but its timer does not fire. */
     sleep: ([id = "", ms]) => {
       this.#cluster.machine(id).aheadMs += Number(ms);
     },
-    /** `wake A`: its deadline is served now, however late. */
+    /** `wake A`: A's timer fires now, however late that is. */
     wake: ([id = ""]) => {
       this.#cluster.step(id, { type: "deadline" });
     },
@@ -110,7 +110,7 @@ export class CoreHarness {
 
     // ---- the network ----
 
-    /** `deliver A>B append`: what is under way from A to B now, oldest first; each part may be left out. */
+    /** `deliver A>B append`: delivers the matching messages in flight, oldest first. Each part of the filter is optional. */
     deliver: (words) => {
       for (const letter of this.#pick(words)) this.#cluster.deliver(letter);
     },
@@ -118,7 +118,7 @@ export class CoreHarness {
     duplicate: (words) => {
       for (const letter of this.#pick(words)) this.#cluster.deliver(letter, true);
     },
-    /** `newest A>B append`: the newest overtakes the others. */
+    /** `newest A>B append`: delivers only the newest matching message, ahead of the older messages. */
     newest: (words) => {
       const letter = this.#pick(words).at(-1);
       if (letter) this.#cluster.deliver(letter);
@@ -162,9 +162,9 @@ export class CoreHarness {
     drop: (words) => {
       for (const letter of this.#pick(words)) this.#cluster.drop(letter);
     },
-    /** `settle`: all messages, and all that follow from them. */
+    /** `settle`: delivers all messages, and all messages that they cause. */
     settle: () => this.#cluster.settle() as undefined,
-    /** `cut A>B B>A` one way each; `cut A` from and to all other nodes. */
+    /** `cut A>B B>A`: cuts each link in one direction. `cut A`: cuts all links from and to A. */
     cut: (words) => {
       for (const link of words.flatMap((word) => this.#links(word))) this.#cluster.cut.add(link);
     },
@@ -186,7 +186,7 @@ export class CoreHarness {
     read: ([id = "", readId]) => {
       this.#cluster.step(id, { type: "read", readId: Number(readId) });
     },
-    /** `reads A 1 2`: within one turn. */
+    /** `reads A 1 2`: starts several reads in one turn. */
     reads: ([id = "", ...readIds]) =>
       this.#cluster.stepTogether(
         id,
@@ -226,9 +226,9 @@ export class CoreHarness {
     stalled: ([id = ""]) => {
       this.#cluster.step(id, { type: "storage-stalled" });
     },
-    /** `crash A kept 1`: of the writes under way the first one reached the disk. */
+    /** `crash A kept 1`: crashes A. Only the first of its pending writes reaches the disk. */
     crash: ([id = "", , kept = "0"]) => this.#cluster.crash(id, Number(kept)) as undefined,
-    /** `start A B`; `start A quiet`: as it was when it had gone quiet. */
+    /** `start A B`: starts the nodes. `start A quiet`: A starts like a node that was evicted while quiet. */
     start: (words) => {
       const quiet = words.at(-1) === "quiet";
       for (const id of quiet ? words.slice(0, -1) : words) this.#cluster.start(id, 0, quiet);
@@ -238,7 +238,7 @@ export class CoreHarness {
       this.#cluster.machine(id).prefix = Number(count);
     },
 
-    // ---- looking ----
+    // ---- inspection ----
 
     show: (words) =>
       (words.length > 0 ? words : [...this.#cluster.machines.keys()]).map((id) => this.#show(id)),

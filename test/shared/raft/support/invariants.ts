@@ -10,9 +10,9 @@ export interface Observed {
   /** A name for each entry in memory, and on disk. It begins with the term, and tells entries of one index apart. */
   readonly log: readonly string[];
   readonly disk: readonly string[];
-  /** Another instance has taken its place. A replaced instance has no disk. */
+  /** Whether another instance has replaced this instance. A replaced instance has no disk. */
   readonly isReplaced: boolean;
-  /** By the newest configuration in its log. */
+  /** The voters of the newest configuration in the node's log. */
   readonly voters: readonly NodeId[];
 }
 

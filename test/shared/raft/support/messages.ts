@@ -8,7 +8,7 @@ import type {
 } from "../../../../shared/raft/types.ts";
 import { timings } from "./settings.ts";
 
-/** Messages as a peer sends them to `N`, the node under test, with everything that a test does not care about. */
+/** Builders of messages from a peer to `N`, the node under test, with defaults for the fields that a test does not set. */
 
 export const self = "N";
 

@@ -6,9 +6,9 @@ import { broken, historyAfter } from "./invariants.ts";
 /** One machine of a test's cluster at one moment. */
 export interface MachineState {
   readonly id: NodeId;
-  /** Counts the node's starts: what lives in memory alone may fall from one to the next. */
+  /** The number of the node's starts. Volatile state may go back from one start to the next. */
   readonly boot: number;
-  /** null while it is down. */
+  /** Null while the machine is down. */
   readonly running: null | {
     readonly role: RoleName;
     readonly term: number;
@@ -61,7 +61,7 @@ function observed({ id, running, image }: MachineState): Observed {
   };
 }
 
-/** Logs are never changed in place, and most steps leave them as they are. */
+/** Caches the entry names of each log. Logs are immutable, and most steps do not replace them. */
 const names = new WeakMap<readonly Entry[], readonly string[]>();
 
 function namesOf(log: readonly Entry[]): readonly string[] {

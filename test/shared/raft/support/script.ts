@@ -2,9 +2,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { CoreHarness } from "./harness.ts";
 
 /**
- * A script is a text that a reader can follow: a command on a line of its own, beneath it, indented, everything that
- * came of it. `quietly` before a command hides what came of it; `#` starts a comment. The commands are those of
- * harness.ts. UPDATE_SCRIPTS=1 writes what really happens into the files.
+ * Runs a script. Each command has its own line, with its output indented below it. `quietly` before a command hides the
+ * output, and `#` starts a comment. The commands are defined in harness.ts. UPDATE_SCRIPTS=1 writes the actual output into
+ * the files.
  */
 export function runScript(path: string): { readonly expected: string; readonly actual: string } {
   const expected = readFileSync(path, "utf8");

@@ -27,7 +27,7 @@ export function configurationOf(
   };
 }
 
-/** Entries of the given terms, from `first` on; every one a command that says its own index and term. */
+/** Returns commands with the given terms, starting at index `first`. Each command's data is its own index and term. */
 export function entriesOf(terms: readonly number[], first = 1): Entry[] {
   return terms.map((term, i) => entry(first + i, term));
 }

@@ -23,11 +23,11 @@ export interface SoloOptions {
   readonly term?: number;
   readonly votedFor?: NodeId;
   readonly commit?: number;
-  /** Of the cluster; 1 unless given. */
+  /** The cluster's level. Default: 1. */
   readonly level?: number;
   readonly settings?: SettingOverrides;
   readonly seed?: number;
-  /** It had gone quiet before it was started. */
+  /** Whether the node was quiet before this start. */
   readonly quiet?: boolean;
   /** The leader that it has stored for its term. */
   readonly leader?: StoredLeader;
@@ -37,7 +37,7 @@ export interface SoloOptions {
 export class Solo {
   readonly core: Raft;
   now = 0;
-  /** Of the latest step. */
+  /** The work that the latest step produced. */
   work: Work;
   result: StepResult = { accepted: true, first: 0, term: 0 };
   #issued = 0;
@@ -79,12 +79,12 @@ export class Solo {
     });
   }
 
-  /** Everything that was to be written is durable. */
+  /** Reports all pending writes as durable. */
   persist(): Work {
     return this.step({ type: "persisted", number: this.#issued });
   }
 
-  /** Waits for its deadline and serves it in time. */
+  /** Advances the clock to the core's deadline, and fires its timer. */
   timeout(): Work {
     this.now = this.work.deadline;
     return this.step({ type: "deadline" });
@@ -153,7 +153,7 @@ function of<Type extends OutgoingMessage["type"]>(
   );
 }
 
-/** How an append reads: what is before it and which entries it names. */
+/** Formats each AppendEntries as its prevLogIndex and its range of entries. */
 export function spans(messages: readonly AppendEntriesRange[]): string[] {
   return messages.map(({ prevLogIndex, range }) =>
     range.last < range.first ? `${prevLogIndex}` : `${prevLogIndex}: ${range.first}..${range.last}`,

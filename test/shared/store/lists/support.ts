@@ -14,7 +14,7 @@ export function batchesOf<Item>(items: readonly Item[], size: number): Item[][] 
 }
 
 export interface ReadCounts {
-  /** Of the bodies of entries. */
+  /** The bytes read from the bodies of entries. */
   bytes: number;
   /** Rows of the key table that were returned. */
   keyRows: number;

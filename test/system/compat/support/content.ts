@@ -6,7 +6,7 @@ export function versionOf(format: Format): number {
   return Number.parseInt(String(format), 10);
 }
 
-/** The newest format of each release that makes backups. Its data has one. */
+/** The newest format of each release that supports backups. These fixtures include a backup. */
 export const BACKUP_FORMATS: readonly Format[] = [4, 7, "7-c6d1566b"];
 
 /**
@@ -24,7 +24,7 @@ export async function contentOf(
   return [...keys, ...sessions, ...log].map((item) => `${JSON.stringify(item)}\n`).join("");
 }
 
-/** The keys of such a content as a restored backup has them. Its sessions have ended, which changes the keys they held. */
+/** Returns the keys of `content` as they are after a restore. A restore ends all sessions, which modifies their locked keys. */
 export function restoredKeys(content: string, newIndex: unknown): object[] {
   const rows = content.split("\n").filter((line) => line.startsWith('{"Key"'));
   return rows.map((line) => {

@@ -7,8 +7,8 @@ import type { Sandbox } from "../../../support/process/sandbox-test.ts";
 import type { Writers } from "../../../support/process/writers.ts";
 
 /**
- * After any course of events: no acknowledged write is lost, all nodes answer with equal data, and what they recorded
- * keeps to Raft's rules.
+ * Checks that no acknowledged write is lost, that all nodes return the same data, and that their recordings follow Raft's
+ * rules.
  */
 export async function expectSound(
   sandbox: Sandbox,

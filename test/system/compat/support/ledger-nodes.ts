@@ -13,7 +13,10 @@ import { PRESENT } from "./release.ts";
 const MAIN = "test/system/compat/support/ledger-node.ts";
 const PROGRAM = [MAIN, "test/system/compat/support/ledger.ts", "test/system/compat/support/ledger-object.ts"];
 
-/** ledger.ts; ledger-object.ts with `legacy`, and without; the same with an alarm that never ends. */
+/**
+ * `released` is ledger.ts. `converting` is ledger-object.ts with `legacy`, and `object` is the same without it. `hanging` is
+ * `object` with an alarm that never finishes.
+ */
 export type LedgerProgram = "released" | "converting" | "object" | "hanging";
 
 interface Installed {
@@ -36,7 +39,7 @@ export class LedgerNode extends ProcessNode {
     this.#installed = installed;
   }
 
-  /** Stops it if it runs, and starts that program. Does not wait for the start. */
+  /** Stops the node if it is running, and starts it with `program`. Does not wait until it is ready. */
   async deploy(program: LedgerProgram, release = PRESENT): Promise<void> {
     if (this.running) await this.stop();
     if (release.folder !== CHECKOUT)
@@ -54,7 +57,7 @@ export class LedgerNode extends ProcessNode {
     });
   }
 
-  /** Resolves with the reminder, once it has no time. */
+  /** Waits until the alarm has cleared the reminder's time, and resolves with the reminder. */
   untilRung(): Promise<{ at: number | null; rung: string[]; migrated: number }> {
     return until(`the alarm has rung, as ${this.id} tells`, async () => {
       const reminder = await this.read<{ at: number | null; rung: string[]; migrated: number }>("reminder");

@@ -25,7 +25,7 @@ export const ledgerObject = (hasLegacy: boolean) =>
         state.memos.splice(0);
         throw new TypeError("memos must stay");
       },
-      /** Its change has several pieces. */
+      /** Produces a change so large that it is split into several pieces. */
       hugeMemo: (state, length: number) => state.memos.push("x".repeat(length)),
       remindAt({ reminder }, at: number) {
         reminder.at = at;

@@ -4,7 +4,7 @@ import { call } from "../../../support/process/http.ts";
 import type { TestNode } from "../../../support/process/test-node.ts";
 import { until } from "../../../support/process/until.ts";
 
-/** Bodies so large that a few puts make a log that is shortened. */
+/** A value size at which a few puts trigger log compaction. */
 const LARGE_BYTES = 500_000;
 
 /** The body of an answer. Throws unless its status is 200. */
@@ -45,7 +45,7 @@ export async function writeLongLog(url: string): Promise<void> {
   }
 }
 
-/** As `Cluster.level`, for logs that begin at different entries. */
+/** Like `Cluster.converged`, but for logs that begin at different entries. */
 export async function untilAllApplied(cluster: Cluster<TestNode>): Promise<void> {
   await until("all nodes have applied all entries", async () => {
     const statuses = await cluster.statuses("?log=0");

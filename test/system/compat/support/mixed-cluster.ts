@@ -23,7 +23,7 @@ export function runRelease(
   return sandbox.run(`${name}, ${release} release`, PINNED_NODE, words, { env, ...options });
 }
 
-/** What is installed on one machine: the next start runs it. */
+/** The release that is installed on one machine. The node's next start runs it. */
 class Installation implements Launcher {
   readonly directory: string;
   release: Release;
@@ -54,12 +54,12 @@ export class ReleasedNode extends ProcessNode {
     return this.#installation.release;
   }
 
-  /** What its next start runs. */
+  /** Sets the release that the node's next start runs. */
   install(release: Release): void {
     this.#installation.release = release;
   }
 
-  /** As an operator does it: stopped, replaced, started. Resolves when the new program serves. */
+  /** Stops the node, installs `release` and starts it, as an operator would. Resolves when the node serves again. */
   async replaceBy(release: Release): Promise<void> {
     await this.stop("SIGTERM");
     this.install(release);
@@ -84,7 +84,7 @@ export async function mixedCluster(
   return new Cluster(nodes);
 }
 
-/** Kills leaders until one of `release` leads: what is written in between keeps the killed one from coming back first. */
+/** Kills leaders until a node of `release` is elected. Writes in between keep the killed node from winning again. */
 export async function leaderOf(
   release: Release,
   cluster: Cluster<ReleasedNode>,

@@ -8,7 +8,7 @@ import type { Format } from "./content.ts";
 import { BACKUP_FORMATS, FORMATS } from "./content.ts";
 import { storedBackup, storedContent, unpackMember } from "./released-data.ts";
 
-/** Tests inside workerd read no files: they are given member B's tables as JSON, what they hold, and the backups. */
+/** Provides member B's tables as JSON, their expected content and the backups to tests inside workerd, which cannot read files. */
 export function setup({ provide }: TestProject): void {
   const give = provide as (name: string, value: string) => void;
   for (const format of [...FORMATS, 8] as const) {
@@ -18,7 +18,7 @@ export function setup({ provide }: TestProject): void {
   for (const format of [...BACKUP_FORMATS, 8] as const) give(`backup${format}`, packed(storedBackup(format)));
 }
 
-/** Every test file is sent all of this, and a log has megabytes. */
+/** Compresses a fixture, because every test file receives all fixtures and a log takes megabytes. */
 function packed(content: string | Uint8Array): string {
   return gzipSync(content).toString("base64");
 }

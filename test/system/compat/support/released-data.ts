@@ -6,7 +6,7 @@ import type { TestNode } from "../../../support/process/test-node.ts";
 import type { Format } from "./content.ts";
 import { contentOf } from "./content.ts";
 
-/** Format 8 is that of objects alone, so it holds no store. make-released-object.ts made it. */
+/** Only `defineObject` uses format 8, so its fixture holds no key-value store. make-released-object.ts created it. */
 type StoredFormat = Format | 8;
 
 /** Directories of two members of one cluster, and what they hold; make-released-data.ts made them. */
@@ -14,7 +14,7 @@ export function folderOf(format: StoredFormat): string {
   return resolve(import.meta.dirname, `../released-data/format-${format}`);
 }
 
-/** What the release answered when it was asked as `readContent` asks. */
+/** Returns the result of `readContent` that was recorded from the release. */
 export function storedContent(format: StoredFormat = 2): string {
   return readFileSync(join(folderOf(format), "content.jsonl"), "utf8");
 }

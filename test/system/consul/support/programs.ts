@@ -14,7 +14,7 @@ export interface Store {
   readonly cluster: Cluster<TestNode>;
   /** A follower, if there is one. */
   readonly node: TestNode;
-  /** What programs are given: the host and port of that node, or of the Worker. */
+  /** The address to pass to programs: the host and port of `node`, or of the Worker. */
   readonly address: string;
 }
 
@@ -65,7 +65,7 @@ export class Program {
     return this.#sandbox.run(this.#name, this.#name, words, { cwd: this.folder, env: this.#env });
   }
 
-  /** Its output. Rejects unless it ends with exit code 0. */
+  /** Runs the program and resolves with its stdout. Rejects unless the exit code is 0. */
   async run(...words: string[]): Promise<string> {
     const running = this.start(...words);
     const { code } = await running.ended();

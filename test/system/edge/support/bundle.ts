@@ -49,7 +49,7 @@ function wrapperOf(file: string, classes: readonly string[]): string {
   ].join("\n");
 }
 
-/** What wrangler.toml says of the runtime: tests run under the same. */
+/** Returns the compatibility date and flags of wrangler.toml, so that tests use the same settings. */
 export function compatibility(): { readonly date: string; readonly flags: string[] } {
   const toml = readFileSync(join(CHECKOUT, "wrangler.toml"), "utf8");
   const date = /^compatibility_date = "([^"]+)"$/m.exec(toml)?.[1];

@@ -37,7 +37,7 @@ export class CountedGroups {
     if (status !== 200) throw new Error(`a put to ${name} was answered with ${status} ${text}`);
   }
 
-  /** null: the key is absent. */
+  /** Reads the group's key. Resolves with null if it is absent. */
   async read(name: string): Promise<string | null> {
     const { status, text } = await call(`${this.urlOf(name)}/v1/kv/key?raw`);
     if (status !== 200 && status !== 404)
@@ -45,7 +45,7 @@ export class CountedGroups {
     return status === 200 ? text : null;
   }
 
-  /** Of all members of all groups. */
+  /** Returns the counts summed over all members of all groups. */
   totals(): Promise<ObjectCounts> {
     return totalsOf(this.edge, GROUP_CLASS);
   }
@@ -90,7 +90,7 @@ export async function eachAtOnce<Item>(
   await Promise.all(Array.from({ length: atOnce }, worker));
 }
 
-/** Without the tables of workerd and Miniflare. null: there are no others. */
+/** Returns a database's size without the tables of workerd and Miniflare, or null if it has no other tables. */
 function bytesOf(file: string): number | null {
   const database = new DatabaseSync(file);
   try {

@@ -2,12 +2,12 @@ import { call } from "../../../support/process/http.ts";
 import { TestNode } from "../../../support/process/test-node.ts";
 import { until } from "../../../support/process/until.ts";
 
-/** What runs a Worker and its objects on this machine. */
+/** A local runtime for a Worker and its Durable Objects. */
 export interface EdgeHost {
   /** Base URL of the Worker, the same over all starts. */
   readonly url: string;
   readonly running: boolean;
-  /** Everything the Worker and its objects have printed. */
+  /** The output of the Worker and its Durable Objects. */
   readonly lines: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export class EdgeNode extends TestNode {
     this.#isStopped = false;
   }
 
-  /** Its memory goes, its storage stays; it comes back by itself, soon after this resolves. */
+  /** Crashes the Durable Object, which keeps its storage. It restarts by itself soon after this resolves. */
   async crash(): Promise<void> {
     await this.#chaos("crash");
   }

@@ -22,7 +22,7 @@ export class ManyGroups {
     return this.#inWaves(names, (name) => this.#groups.put(name, `of ${name}`));
   }
 
-  /** What is counted in this time without a request. `alarmIsPending` is the number at its end. */
+  /** Returns the counts for `ms` milliseconds without requests. `alarmIsPending` is the value at the end. */
   async idle(ms: number): Promise<ObjectCounts> {
     const before = await this.#groups.totals();
     await sleep(ms);
@@ -35,7 +35,7 @@ export class ManyGroups {
     return this.#inWaves(this.names, (name) => this.#expect(name, `of ${name}`));
   }
 
-  /** Throws unless the key is absent under each of so many names that were never written. */
+  /** Reads `count` groups that were never written, and throws if any has the key. */
   readUnknown(count: number): Promise<ObjectCounts> {
     const names = Array.from({ length: count }, (_, number) => `unknown-${number}`);
     return this.#inWaves(names, (name) => this.#expect(name, null));

@@ -13,25 +13,25 @@ const TEST_VARS = { RAFT_HEARTBEAT: "100", RAFT_ELECTION_TIMEOUT: LONG_ELECTION_
 
 export interface EdgeOptions {
   readonly vars: Readonly<Record<string, string>>;
-  /** The host's own timings, not those of the tests; and no chaos routes. */
+  /** Whether to use the host's default timings instead of the test timings, and no chaos routes. */
   readonly isCalm: boolean;
-  /** It is told its own URL, so that nodes elsewhere can reach it. */
+  /** Whether the Worker is given its own URL, so that nodes elsewhere can reach it. */
   readonly knowsUrl: boolean;
   /** The Worker's module; relative to the repository. */
   readonly entry: string;
   /** Where in the Worker the cluster is served. */
   readonly path: string;
-  /** How its objects are declared; the name of their class and of the binding. */
+  /** The Durable Objects' class name, binding name and storage type. */
   readonly className: string;
   readonly binding: string;
   readonly useSQLite: boolean;
-  /** Further classes of objects, by the names of their bindings. */
+  /** Further Durable Object classes, by the names of their bindings. */
   readonly otherClasses: Readonly<Record<string, string>>;
-  /** Calls between objects have the platform's limit of depth, and can be delayed. Benchmarks of speed do without. */
+  /** Whether RPCs between Durable Objects get the platform's depth limit, and can be delayed. Speed benchmarks turn this off. */
   readonly wrapsCalls: boolean;
   /** The compatibility date, if not that of wrangler.toml. */
   readonly date: string | null;
-  /** Where a debugger may ask; null: nowhere. */
+  /** The port for a debugger, or null for none. */
   readonly inspectorPort: number | null;
 }
 
@@ -45,12 +45,12 @@ const REFUSED_CALL = "Call too deep: ";
 
 const bundles = new Map<string, Promise<string>>();
 
-/** The Worker and its objects under Miniflare: workerd with an address of its own and state in a directory. */
+/** The Worker and its Durable Objects under Miniflare: a workerd with its own address and state directory. */
 export class MiniflareEdge implements EdgeHost {
   readonly url: string;
   readonly lines: string[] = [];
   readonly cluster: Cluster<EdgeNode>;
-  /** Where the objects are stored. */
+  /** Where the Durable Objects are stored. */
   readonly directory: string;
   #options: EdgeOptions;
   #miniflare: Miniflare | null = null;
@@ -66,7 +66,7 @@ export class MiniflareEdge implements EdgeHost {
     this.cluster = new Cluster(ids.map((id) => new EdgeNode(this, id)));
   }
 
-  /** A Worker that runs. Its objects begin to live at their first call. */
+  /** Starts a Worker. Each Durable Object starts at its first request. */
   static async open(sandbox: Sandbox, options: Partial<EdgeOptions> = {}): Promise<MiniflareEdge> {
     const [port] = await sandbox.ports(1);
     const edge = new MiniflareEdge(port!, sandbox.folder(`edge-${port}`), {
@@ -86,7 +86,7 @@ export class MiniflareEdge implements EdgeHost {
     sandbox.witness(() => `--- Worker at ${edge.url}\n${edge.lines.join("\n")}`);
     sandbox.atEnd(async () => {
       await edge.stop();
-      // A task that throws ends the sandbox's list, so this one goes behind all others.
+      // This check must run last, because a cleanup task that throws skips the remaining tasks.
       sandbox.atEnd(() => edge.#checkDepth());
     });
     await edge.start();
@@ -123,7 +123,7 @@ export class MiniflareEdge implements EdgeHost {
       durableObjects: Object.fromEntries(
         classes.map(([bound, name]) => [bound, { className: name, useSQLite }]),
       ),
-      // Here go the traces that every death of an object leaves, too.
+      // This also captures the stack trace that each crash of a Durable Object prints.
       handleStructuredLogs: ({ message }) => void this.lines.push(...message.split("\n")),
     });
   }
@@ -135,20 +135,20 @@ export class MiniflareEdge implements EdgeHost {
     await miniflare?.dispose();
   }
 
-  /** `vars`: what is set otherwise from now on. */
+  /** Restarts the runtime. `vars` overrides its variables from now on. */
   async restart(vars: Readonly<Record<string, string>> = {}): Promise<void> {
     await this.stop();
     this.#options = { ...this.#options, vars: { ...this.#options.vars, ...vars } };
     await this.start();
   }
 
-  /** A call between objects takes so much longer, half on its way there and half back. It holds until a restart. */
+  /** Adds this round-trip time to RPCs between Durable Objects, half in each direction, until the next restart. */
   async delay(roundTripMs: number): Promise<void> {
     const { status } = await call(new URL(`/_delay/${roundTripMs}`, this.url).href);
     if (status !== 204) throw new Error(`the delay was answered with ${status}: it needs wrapsCalls`);
   }
 
-  /** Takes idle objects out of memory, as the platform does after some seconds. The isolate and alarms stay. */
+  /** Evicts idle Durable Objects, as the platform does after some seconds. The isolate and the alarms remain. */
   async evict(names: Iterable<string>, className = this.className): Promise<void> {
     if (this.#miniflare === null) throw new Error("the runtime does not run");
     const miniflare = this.#miniflare;
@@ -165,7 +165,10 @@ export class MiniflareEdge implements EdgeHost {
     }
   }
 
-  /** The log's lines about calls refused since the last look, over all starts. The scenario does not fail by these. */
+  /**
+   * Returns the new log lines about RPCs that exceeded the depth limit, over all starts. These lines then no longer fail the
+   * test.
+   */
   takeRefusedCalls(): string[] {
     const refused = this.lines.slice(this.#checkedLines).filter((line) => line.startsWith(REFUSED_CALL));
     this.#checkedLines = this.lines.length;
@@ -181,13 +184,13 @@ export class MiniflareEdge implements EdgeHost {
     );
   }
 
-  /** Term and vote as an object has them stored: what it must not forget. */
+  /** Returns the term and vote that a Durable Object has stored. */
   async promiseOf(id: string): Promise<StoredPromise> {
     const [row] = await this.rows(id, "SELECT term, voted_for AS votedFor FROM hard_state");
     return (row as unknown as StoredPromise | undefined) ?? { term: 0, votedFor: null };
   }
 
-  /** Asks an object's database. Starts the object. */
+  /** Queries a Durable Object's database, which starts the Durable Object. */
   async rows(id: string, query: string): Promise<Record<string, unknown>[]> {
     if (this.#miniflare === null) throw new Error("the runtime does not run");
     const { className } = this.#options;

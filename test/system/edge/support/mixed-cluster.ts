@@ -15,7 +15,7 @@ export interface MixedOptions {
   readonly objects: string;
   /** Ids of the nodes that are processes. */
   readonly processes: string;
-  /** Calls between a process and any other node go through wires, which can be cut, delayed and counted. */
+  /** Whether RPCs between a process and any other node go through proxies, which can cut, delay and count them. */
   readonly wired?: boolean;
   readonly vars?: Readonly<Record<string, string>>;
   /** Further words of each process's command line. */
@@ -24,7 +24,7 @@ export interface MixedOptions {
   readonly entry?: string;
 }
 
-/** `ends`: the nodes that it is between. All objects are at the end where the Worker is. */
+/** A proxy and the ids of the nodes that it connects. The Worker's end includes all Durable Objects. */
 interface Wired {
   readonly proxy: TcpProxy;
   readonly ends: string;
@@ -35,7 +35,7 @@ export class MixedCluster {
   readonly edge: MiniflareEdge;
   readonly processes: readonly ProcessNode[];
   readonly cluster: Cluster<TestNode>;
-  /** All of them; none where the cluster is not wired. */
+  /** All proxies. Empty unless the option `wired` is set. */
   readonly wires: readonly TcpProxy[];
   readonly #wires: readonly Wired[];
 
@@ -47,11 +47,11 @@ export class MixedCluster {
     this.#wires = wires;
   }
 
-  /** The Worker runs and the processes have been started. */
+  /** Starts the Worker and the processes. */
   static async open(sandbox: Sandbox, options: MixedOptions): Promise<MixedCluster> {
     const { objects, processes, wired = false, words = [] } = options;
     const wires: Wired[] = [];
-    /** The URL under which one of those at the ends reaches `port`. */
+    /** Returns the URL of `port` for the link between the nodes in `ends`. */
     const wire = async (port: number, ends: string): Promise<string> => {
       if (!wired) return `http://127.0.0.1:${port}`;
       const proxy = await sandbox.proxy(port);
@@ -83,24 +83,24 @@ export class MixedCluster {
     return new MixedCluster(edge, nodes, wires);
   }
 
-  /** The wires that end at a node; for an object, all that end at its Worker. */
+  /** Returns the proxies of a node's links. For a Durable Object, returns all proxies of its Worker. */
   wiresOf({ id }: TestNode): readonly TcpProxy[] {
     return this.#wires.filter(({ ends }) => ends.includes(id)).map(({ proxy }) => proxy);
   }
 
-  /** What goes to and from processes takes so long from now on, each way. */
+  /** Delays traffic to and from processes by `ms` in each direction. */
   delay(ms: number): void {
     for (const wire of this.wires) wire.delay(ms);
   }
 
-  /** Everything ends at once, and starts again with the state it had. */
+  /** Kills all nodes at once, and restarts them with their stored state. */
   async restart(): Promise<void> {
     await Promise.all([this.edge.stop(), ...this.processes.map((node) => node.kill())]);
     await this.edge.start();
     for (const node of this.processes) node.start();
   }
 
-  /** Ends a process, or takes an object's memory, and gives what starts it or waits until it has come back by itself. */
+  /** Crashes a node. Resolves with a function that restarts a process, or waits until a Durable Object has restarted by itself. */
   async crash(node: TestNode): Promise<() => Promise<void>> {
     if (node instanceof EdgeNode) {
       const boot = await node.boot();

@@ -2,40 +2,40 @@ import { call } from "../../../support/process/http.ts";
 import { until } from "../../../support/process/until.ts";
 import type { MiniflareEdge } from "./miniflare-edge.ts";
 
-/** What test/worker/support/counted-objects.ts counts of one object. */
+/** The counters that test/worker/support/counted-objects.ts keeps for one Durable Object. */
 export interface ObjectCounts {
-  /** Times that the object was made. */
+  /** How often the Durable Object was constructed. */
   readonly constructions: number;
   /** 1 while an alarm is set and has not rung. */
   readonly alarmIsPending: number;
-  /** 1 while it is to ring within two seconds. */
+  /** 1 while an alarm is due within two seconds. */
   readonly alarmIsSoon: number;
-  /** From the Worker in front, by fetch or RPC. */
+  /** Requests from the Worker, by fetch or RPC. */
   readonly requests: number;
-  /** Calls from other objects. */
+  /** RPCs from other Durable Objects. */
   readonly calls: number;
-  /** Of these the ones with entries of the log. */
+  /** The number of `calls` that carried log entries. */
   readonly callsWithEntries: number;
-  /** And those without entries that are the first after one with entries, and at least 50 ms later. */
+  /** The number of `calls` without entries that came next after an RPC with entries, and at least 50 ms later. */
   readonly callsAfterPause: number;
   readonly entries: number;
   /** Transactions that wrote something. */
   readonly transactions: number;
-  /** By SQL and by `storage.kv`. */
+  /** Rows read through SQL and `storage.kv`. */
   readonly rowsRead: number;
-  /** The same; without alarms. */
+  /** Rows written through SQL and `storage.kv`, not counting alarms. */
   readonly rowsWritten: number;
   readonly alarmsSet: number;
-  /** Before they rang. */
+  /** Alarms that were deleted before they fired. */
   readonly alarmsDeleted: number;
   readonly alarmsRung: number;
-  /** Milliseconds in which an event was under way at it or a timer of its own was pending. */
+  /** Milliseconds during which the Durable Object was handling an event or had a pending timer. */
   readonly awakeMs: number;
-  /** 1 while one is. */
+  /** 1 while the Durable Object is handling an event or has a pending timer. */
   readonly isAwake: number;
 }
 
-/** By the objects' ids, since the runtime was started. */
+/** Returns the counts since the runtime started, by Durable Object id. */
 export async function countsOf(
   edge: MiniflareEdge,
   className = edge.className,
@@ -43,7 +43,7 @@ export async function countsOf(
   return new Map(Object.entries(await ask<Record<string, ObjectCounts>>(edge, `/counts/${className}`)));
 }
 
-/** The sums over all objects of a class, and their number. The answer stays small with thousands of objects. */
+/** Returns the sums over all Durable Objects of a class, and their number. The response stays small even with thousands. */
 export function totalsOf(
   edge: MiniflareEdge,
   className = edge.className,
@@ -69,7 +69,7 @@ export function minus(after: ObjectCounts, before: ObjectCounts | undefined): Ob
   return Object.fromEntries(names.map((name) => [name, after[name] - (before?.[name] ?? 0)])) as never;
 }
 
-/** Of all objects together. */
+/** Sums the counts of all Durable Objects. */
 export function total(counts: Map<string, ObjectCounts>): ObjectCounts {
   return [...counts.values()].reduce((sum, one) => {
     const names = Object.keys(one) as (keyof ObjectCounts)[];
@@ -81,12 +81,12 @@ export interface QuietOptions {
   /** An alarm for later may be pending, as a leader has one for a member that is down. */
   readonly allowsAlarm?: boolean;
   readonly className?: string;
-  /** How many objects must have been made; the nodes of the cluster unless given. */
+  /** How many Durable Objects must have been constructed. Default: the number of nodes in the cluster. */
   readonly objects?: number;
   readonly limitMs?: number;
 }
 
-/** No object has an alarm, a timer or anything to do; and then a look at what was counted until then. */
+/** Waits until no Durable Object has an alarm, a timer or pending work. Resolves with the counts at that moment. */
 export async function quietCounts(
   edge: MiniflareEdge,
   options: QuietOptions = {},
@@ -103,7 +103,7 @@ export async function quietCounts(
   return await until(`no object is awake${allowsAlarm ? "" : " or has an alarm"}`, look, limitMs);
 }
 
-/** Waits until all objects are quiet, and evicts them. Resolves with what was counted until then. */
+/** Waits until all Durable Objects are quiet, and evicts them. Resolves with the counts before the eviction. */
 export async function evictAll(
   edge: MiniflareEdge,
   options: QuietOptions = {},

@@ -1,6 +1,6 @@
 import type { EdgeOptions } from "./miniflare-edge.ts";
 
-/** The objects A and B of test/worker/support/relay-worker.ts, in the place of a cluster. */
+/** Options that run the Durable Objects A and B of test/worker/support/relay-worker.ts instead of a cluster. */
 export const RELAYS: Partial<EdgeOptions> = {
   entry: "test/worker/support/relay-worker.ts",
   className: "Relay",

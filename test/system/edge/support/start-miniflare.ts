@@ -4,7 +4,7 @@ import { until } from "../../../support/process/until.ts";
 /** A Worker as one module, and what is bound to it. */
 export type WorkerOptions = Exclude<Parameters<typeof convertV4MiniflareOptions>[0], { workers: unknown }>;
 
-/** A runtime that serves a Worker at `url`, with the state of its objects in `directory`. */
+/** Starts a runtime that serves a Worker at `url`, and stores its Durable Objects in `directory`. */
 export async function startMiniflare(
   url: string,
   directory: string,

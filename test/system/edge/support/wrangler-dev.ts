@@ -5,7 +5,7 @@ import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
 import type { EdgeHost } from "./edge-node.ts";
 import { EdgeNode } from "./edge-node.ts";
 
-/** So soon everything is to be there after a user has typed `npm run dev`. */
+/** The time within which `npm run dev` must be ready. */
 const READY_WITHIN_MS = 20_000;
 
 /** What `npm run dev` runs, on a port and a directory of the test's own. */
@@ -43,7 +43,7 @@ export class WranglerDev implements EdgeHost {
     return this.#runs.flatMap(({ lines }) => lines);
   }
 
-  /** CTRL+C, and the same command again. */
+  /** Stops the process as Ctrl+C does, and runs the same command again. */
   async restart(): Promise<void> {
     this.process.signalGroup("SIGINT");
     await this.process.ended();

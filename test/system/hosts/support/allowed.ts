@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
-/** What a host of its own takes: programs, and leave to use them. */
+/** The programs needed to run isolated hosts. `TRIALS` checks the permissions to use them. */
 const PROGRAMS = [
   "ip",
   "nft",
@@ -14,7 +14,7 @@ const PROGRAMS = [
   "/lib/systemd/systemd",
 ];
 
-/** Each is undone by its own end. */
+/** Commands that test the required permissions. Each leaves nothing behind when it exits. */
 const TRIALS = [
   "unshare --net --mount --pid --fork --uts --ipc --cgroup true",
   "unshare --net nft add table inet raft_lite_test",
@@ -25,7 +25,7 @@ const TRIALS = [
   "directory=$(mktemp --directory) && mknod $directory/device b 7 0 && rm -r $directory",
 ];
 
-/** Why hosts of their own cannot be had on this machine; null when they can. */
+/** Returns why this machine cannot run isolated hosts, or null if it can. */
 export function whyNoHosts(): string | null {
   if (process.platform !== "linux") return "this is no Linux";
   if (process.getuid?.() !== 0) return "this user is not root";

@@ -18,7 +18,7 @@ const PARTS = [
   "node_modules/srvx",
 ];
 
-/** What AWS has for an instance, as files that the hosts' stand-ins for its tools read. */
+/** The AWS resources that an instance uses, stored as files that the hosts' fake tools read. */
 export class Cloud {
   readonly directory: string;
   readonly #bucket: string;
@@ -29,13 +29,13 @@ export class Cloud {
     for (const tool of ["aws", "dnf"]) cpSync(join(import.meta.dirname, tool), join(this.directory, tool));
   }
 
-  /** The hosts find it in /srv/cloud/checkout. */
+  /** Copies the checkout to where the hosts see it as /srv/cloud/checkout. */
   addCheckout(): void {
     for (const part of PARTS)
       cpSync(join(CHECKOUT, part), join(this.directory, "checkout", part), { recursive: true });
   }
 
-  /** `sha256`: of the bytes, unless the file is to be another one than its name says. */
+  /** Uploads a bundle. Pass `sha256` to store it under a checksum that does not match its bytes. */
   upload(bytes: Uint8Array, sha256: string = createHash("sha256").update(bytes).digest("hex")): BundleSource {
     this.#write(join("s3", this.#bucket, bundleKey(sha256)), bytes);
     return { bucket: this.#bucket, sha256 };
@@ -45,7 +45,7 @@ export class Cloud {
     this.#write(join("ssm", name), `${value}\n`);
   }
 
-  /** From now on every call of it is denied, until `allow`. */
+  /** Denies all requests to the service until `allow`. */
   deny(service: "s3" | "ssm"): void {
     this.#write(`no-${service}`, "");
   }
@@ -54,7 +54,7 @@ export class Cloud {
     rmSync(join(this.directory, `no-${service}`));
   }
 
-  /** The command lines by which it was called. */
+  /** The command lines with which the fake tools were called. */
   get calls(): string[] {
     const file = join(this.directory, "calls");
     return existsSync(file) ? readFileSync(file, "utf8").trim().split("\n") : [];

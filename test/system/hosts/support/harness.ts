@@ -29,7 +29,7 @@ function longTimeoutDropIn(): string {
   return `[Service]\nExecStart=\n${command} --election-timeout ${LONG_ELECTION_TIMEOUT}\n`;
 }
 
-/** Three nodes' places in a network, and what the cloud has for the machines that are going to stand there. */
+/** A network with addresses for three nodes, and the cloud resources for their machines. */
 export class HostsHarness {
   readonly sandbox: Sandbox;
   readonly vpc: Vpc;
@@ -106,7 +106,7 @@ export class HostsHarness {
     return Volume.create(this.sandbox, `vol-${String(this.#volumes++).padStart(17, "0")}`);
   }
 
-  /** A fresh machine at a node's place, with nothing on it. */
+  /** Boots an empty machine at a node's address. */
   async boot(node: HostNode): Promise<Host> {
     return Host.boot(this.sandbox, node.id, this.networkOf(node), this.cloud);
   }
@@ -115,7 +115,7 @@ export class HostsHarness {
     return userData({ ...node.launch, ...more, volumeId: volume.id });
   }
 
-  /** A fresh machine that becomes the node by its user data. Throws what that said when it failed. */
+  /** Boots a new machine and installs the node from its user data. If that fails, throws an error with the output. */
   async install(
     node: HostNode,
     volume: Volume,

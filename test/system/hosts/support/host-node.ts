@@ -5,10 +5,10 @@ import { TestNode } from "../../../support/process/test-node.ts";
 import { until } from "../../../support/process/until.ts";
 import type { Host } from "./host.ts";
 
-/** All but the volume, which may be another one next time. */
+/** A node's launch settings without the volume, which may differ between launches. */
 export type Launch = Omit<NodeLaunch, "volumeId">;
 
-/** A node as a service of a host, over all the hosts that it has had. */
+/** A node that runs as a systemd service. It may move from host to host. */
 export class HostNode extends TestNode {
   readonly launch: Launch;
   readonly #sandbox: Sandbox;
@@ -22,7 +22,7 @@ export class HostNode extends TestNode {
     this.#sandbox = sandbox;
   }
 
-  /** It is on this host from now on. */
+  /** Assigns the node to this host, and follows its journal there. */
   place(host: Host): void {
     this.#host = host;
     this.#running = true;
@@ -43,19 +43,19 @@ export class HostNode extends TestNode {
     return this.#journals.flatMap((journal) => journal.lines);
   }
 
-  /** The process that is the node; 0 where there is none. */
+  /** Returns the node's process id, or 0 if it is not running. */
   async mainPid(): Promise<number> {
     return Number(await this.host.insist("systemctl", "show", "--property=MainPID", "--value", "raft-lite"));
   }
 
-  /** kill -9, and it is not started again. */
+  /** Kills the node with SIGKILL, and keeps systemd from restarting it. */
   override async kill(): Promise<void> {
     await this.host.insist("systemctl", "kill", "--signal=KILL", "raft-lite");
     await this.host.insist("systemctl", "stop", "raft-lite");
     this.#running = false;
   }
 
-  /** kill -9; systemd brings it back. */
+  /** Kills the node with SIGKILL, and waits until systemd has restarted it. */
   async crash(): Promise<void> {
     const before = await this.mainPid();
     await this.host.insist("systemctl", "kill", "--signal=KILL", "raft-lite");

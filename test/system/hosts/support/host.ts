@@ -13,7 +13,7 @@ import type { NetworkInterface } from "./vpc.ts";
 
 const BY_ID = "/dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/** A test must not wait ten minutes for something that will not come. */
+/** The timeout of the host's scripts, shortened from ten minutes so that a test of a failure ends quickly. */
 const TIMEOUT_SECONDS = "20";
 
 export interface Outcome {
@@ -63,7 +63,7 @@ export class Host {
     return host;
   }
 
-  /** Words before a command that is to run on this host. */
+  /** The nsenter arguments that run a command on this host. */
   get #enter(): string[] {
     const environment = ["env", "-i", `PATH=${PATH}`, `RAFT_PATIENCE_SECONDS=${TIMEOUT_SECONDS}`, "LC_ALL=C"];
     return ["-t", String(this.#pid), "-m", "-p", "-n", "-u", "-i", "-C", "-r", "-w", ...environment];
@@ -79,14 +79,14 @@ export class Host {
     });
   }
 
-  /** As `run`, where nothing else than success is expected: the output. */
+  /** Like `run`, but throws unless the exit code is 0. Resolves with the output. */
   async insist(...command: string[]): Promise<string> {
     const { code, output } = await this.run(...command);
     if (code !== 0) throw new Error(`${this.name}: ${command.join(" ")} ended with ${code}:\n${output}`);
     return output;
   }
 
-  /** A process that goes on. */
+  /** Starts a long-running process on this host. */
   spawn(sandbox: Sandbox, name: string, ...command: string[]): Running {
     return sandbox.run(name, "nsenter", [...this.#enter, ...command]);
   }
@@ -105,7 +105,7 @@ export class Host {
     return `/proc/${this.#pid}/root${path}`;
   }
 
-  /** Plugs a volume in, under the name that carries its id, or the name that older machines give it. */
+  /** Attaches a volume, under a device name that contains its id, or under the name that older instance types use. */
   async attach(volume: Volume, as: "id" | "name" = "id"): Promise<void> {
     const [major, minor] = volume.numbers.map(String) as [string, string];
     const number = volume.id.replace("-", "");
@@ -116,7 +116,7 @@ export class Host {
     await this.insist("ln", "-s", device, `${BY_ID}${number}`);
   }
 
-  /** What cloud-init does with user data at the first start. Resolves with how its last command ended. */
+  /** Applies user data as cloud-init does at the first boot. Resolves with the outcome of the last command. */
   async firstStart(userData: string): Promise<Outcome> {
     this.writeFiles(userData);
     let last: Outcome = { code: 0, output: "" };
@@ -134,14 +134,14 @@ export class Host {
     return (parse(userData) as CloudConfig).runcmd;
   }
 
-  /** The plug is pulled: everything on it ends at once. */
+  /** Simulates a power failure: all of the host's processes are killed at once. */
   async powerOff(): Promise<void> {
     process.kill(this.#pid, "SIGKILL");
     await this.#process.ended();
   }
 }
 
-/** The control groups that a host leaves behind, empty once all its processes are gone. */
+/** Removes a host's control groups, waiting until all its processes have exited. */
 function removeGroups(name: string): Promise<true> {
   return until(`the control groups of ${name} are empty`, () => {
     for (const group of globSync(`/sys/fs/cgroup/**/${name}/**/`).sort((a, b) => b.length - a.length)) {

@@ -51,7 +51,7 @@ export class Machine {
     return this.starts.filter(({ process }) => process.ending === null);
   }
 
-  /** Does not wait. The last command of the script takes the shell's place, so signals reach it. */
+  /** Starts a script without waiting for it. Its last command replaces the shell, so that signals reach the command. */
   spawn(script: string): Running {
     const [program, ...enter] = this.#network.enter;
     const prepare = 'mount --bind .hosts /etc/hosts && exec bash -e -o pipefail -c "$0"';
@@ -72,7 +72,7 @@ export class Machine {
     return shell.stdout;
   }
 
-  /** Does not wait. */
+  /** Starts a node with this command line, without waiting until it is ready. */
   start(line: string): StartedNode {
     const id = /--id (\w+)/.exec(line)![1]!;
     const port = Number(/--port (\d+)/.exec(line)?.[1] ?? 8000);
@@ -81,13 +81,13 @@ export class Machine {
     return node;
   }
 
-  /** As systemd does it: returns when the new process exists, before it serves. */
+  /** Restarts a node like systemd: resolves when the new process exists, before it serves. */
   async restart(node: StartedNode, line = node.line): Promise<void> {
     await stop(node);
     this.start(line);
   }
 
-  /** Its nodes are killed, and their data is gone. */
+  /** Kills the machine's nodes and deletes their data. */
   async loseDisk(): Promise<void> {
     await Promise.all(this.nodes.map(({ process }) => process.kill()));
     rmSync(join(this.directory, ".raft-lite"), { recursive: true });

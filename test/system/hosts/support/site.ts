@@ -17,7 +17,7 @@ export const NAMES: Readonly<Record<string, string>> = {
   "10.0.0.3": "c.example",
 };
 
-/** What a user makes of a command of the docs, typed on the machine with this address. */
+/** Adapts a command from the docs, as a user would before running it on the machine with this address. */
 export type Adaptation = (command: string, address: string) => string;
 
 /** The three machines of the operating docs, and a client that writes to their nodes. */
@@ -26,7 +26,7 @@ export class Site {
   readonly #client: Machine;
   readonly #adapt: Adaptation;
   #writer!: Running;
-  /** Acknowledged keys that a restore has gone back on. */
+  /** Acknowledged keys that were discarded by a restore. */
   readonly #dropped = new Set<string>();
 
   private constructor(machines: readonly Machine[], client: Machine, adapt: Adaptation) {
@@ -59,12 +59,15 @@ export class Site {
       cpSync(join(this.#client.directory, "tls"), join(directory, "tls"), { recursive: true });
   }
 
-  /** Runs a command of the docs that ends, and returns its output. */
+  /** Runs a command from the docs to completion, and returns its output. */
   type(command: string, machine = this.#client): Promise<string> {
     return machine.type(this.#adapt(command, machine.address));
   }
 
-  /** Types each line when the one before has ended, or its node is ready. Returns the output of the last that ended. */
+  /**
+   * Runs the steps in order, waiting until each command exits or its node is ready. Returns the output of the last command
+   * that exited.
+   */
   async follow(steps: readonly Step[]): Promise<string> {
     let output = "";
     for (const { command, address } of steps) {
@@ -94,7 +97,7 @@ export class Site {
     return this.#writer.lines.filter((line) => line !== "failed");
   }
 
-  /** With all nodes stopped: from now on, only these of the keys so far must be there. */
+  /** Records a restore: of the keys written so far, only `kept` must still exist. All nodes must be stopped. */
   async goBackTo(kept: readonly string[]): Promise<void> {
     const { lines } = this.#writer;
     const seen = lines.length;
@@ -115,7 +118,10 @@ export class Site {
     });
   }
 
-  /** These nodes run and vote, writes go on, no write is lost, and every address that a node shows for a member leads there. */
+  /**
+   * Expects that these nodes are running voters, that writes succeed, that no write is lost, and that all member addresses
+   * are correct.
+   */
   async expectSound(ids: string): Promise<void> {
     const wanted = this.acknowledged.length + 3;
     await until("more writes", () => this.acknowledged.length >= wanted);

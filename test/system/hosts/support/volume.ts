@@ -26,7 +26,7 @@ export class Volume {
     return new Volume(id, device);
   }
 
-  /** As the kernel counts devices. */
+  /** The device's major and minor numbers. */
   get numbers(): readonly [major: number, minor: number] {
     const { rdev } = statSync(this.#device);
     return [(rdev >> 8) & 0xfff, (rdev & 0xff) | ((rdev >> 12) & 0xfff00)];

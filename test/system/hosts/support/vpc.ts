@@ -11,16 +11,16 @@ import { until } from "../../../support/process/until.ts";
 
 const execute = promisify(execFile);
 
-/** A command's output. Throws with what it said when it fails. */
+/** Runs a command and returns its stdout. If it fails, throws an error with its output. */
 export async function run(command: string, ...args: string[]): Promise<string> {
   return (await execute(command, args)).stdout;
 }
 
 const PREFIX_BITS = 20;
-/** Of the client that sends commands: within the network, and in no security group. */
+/** The address of the client that sends commands. It is inside the network, and in no security group. */
 const CLIENT_ADDRESS = "172.31.31.10";
 
-/** A network of hosts with addresses that no machine outside of it has, and one client in it. */
+/** An isolated network with hosts and one client. */
 export class Vpc {
   readonly #sandbox: Sandbox;
   readonly #switch: Running;
@@ -46,7 +46,7 @@ export class Vpc {
     return vpc;
   }
 
-  /** A network interface with an address that stays, in a namespace that outlives the machines it is given to. */
+  /** Adds a network interface with a fixed address. Its namespace outlives the machines that use it. */
   async attach(name: string, address: string): Promise<NetworkInterface> {
     const holder = namespace(this.#sandbox, `network of ${name}`);
     await isApart(holder);
@@ -77,7 +77,7 @@ export class Vpc {
     await run("nsenter", "-t", String(this.#switch.pid), "-n", "ip", ...words);
   }
 
-  /** Base URL at which this process reaches what the client reaches there. */
+  /** Returns a loopback URL that forwards to this address and port through the network's client. */
   async door(address: string, port: number): Promise<string> {
     const server = createServer({ allowHalfOpen: true }, (near) => this.#pass(near, address, port));
     await listening(server);
@@ -95,7 +95,7 @@ export class Vpc {
     near.pipe(far).pipe(near);
   }
 
-  /** What the client's curl says to a POST: the status, 000 where no server answers. */
+  /** Sends a POST with curl from the client. Returns the status, or 000 if no server answers. */
   async statusAtClient(url: string): Promise<string> {
     const words = [
       "--silent",
@@ -138,7 +138,7 @@ export class NetworkInterface {
     this.#setLink = setLink;
   }
 
-  /** Words before a command that is to run in this network. */
+  /** The command prefix that runs a command in this network namespace. */
   get enter(): readonly string[] {
     return ["nsenter", "-t", String(this.#holder.pid), "-n"];
   }
@@ -153,7 +153,7 @@ export class NetworkInterface {
     return this.#sandbox.run(name, program!, [...words, command, ...args]);
   }
 
-  /** Pulls the plug at the switch: nothing comes and nothing goes, and neither side is told. */
+  /** Takes the link down at the switch. All packets are dropped, and neither side is notified. */
   cut(): Promise<void> {
     return this.#setLink("down");
   }
@@ -162,7 +162,7 @@ export class NetworkInterface {
     return this.#setLink("up");
   }
 
-  /** Lets in what a security group of these rules would. */
+  /** Installs a firewall that acts like a security group with these rules. */
   async guard(rules: readonly { readonly port: number; readonly from: readonly string[] }[]): Promise<void> {
     const ports = rules.map(({ port }) => port).join(", ");
     await this.run(
@@ -179,7 +179,7 @@ export class NetworkInterface {
     );
   }
 
-  /** What `address` sends vanishes; what goes there arrives. */
+  /** Drops all packets from `address`. Packets to it still arrive. */
   async deafTo(address: string): Promise<void> {
     await this.run(
       "nft",
@@ -193,7 +193,7 @@ export class NetworkInterface {
   }
 }
 
-/** A network namespace, as long as the process lives that holds it: with the test it is gone. */
+/** Creates a network namespace. It exists as long as the returned process, which ends with the test. */
 function namespace(sandbox: Sandbox, name: string): Running {
   return sandbox.run(name, "unshare", ["--net", "sleep", "infinity"]);
 }

@@ -30,7 +30,7 @@ export class Wine {
     WINEPREFIX: this.#prefix,
     WINEPATH: onDriveZ(NODE_DIRECTORY),
     WINEDEBUG: "-all",
-    // Wine would offer to download .NET and a browser engine, and add entries to the user's menus.
+    // Keep Wine from offering to download .NET and a browser engine, and from adding entries to the user's menus.
     WINEDLLOVERRIDES: "mscoree,mshtml,winemenubuilder.exe=",
     LC_ALL: "C.UTF-8",
   };

@@ -2,17 +2,17 @@ import { ok } from "node:assert/strict";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import type { Random } from "../../../../sim/random.ts";
 
-/** Makes one input, and throws if the parser treats it wrongly. Gives whether the parser has accepted it. */
+/** Generates one input, and throws if the parser mishandles it. Returns whether the parser accepted the input. */
 export type Check = (random: Random) => boolean | Promise<boolean>;
 
-/** The code of an error that is documented. Throws any other. */
+/** Returns the error's code if it is one of the documented `codes`. Rethrows any other error. */
 export function codeAmong(codes: readonly string[], error: unknown): string {
   if (!(error instanceof RaftLiteError) || !codes.includes(error.code)) throw error;
   ok(error.message.length < 1000, "the message of a refusal is short");
   return error.code;
 }
 
-/** null: refused with one of `codes`. */
+/** Returns the result of `parse`, or null if it throws an error with one of `codes`. */
 export function unlessRefused<Value>(codes: readonly string[], parse: () => Value): Value | null {
   try {
     return parse();

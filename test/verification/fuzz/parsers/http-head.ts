@@ -31,10 +31,13 @@ const WORDS = [
   "\r\nContent-Length: 1\r\nA:",
 ];
 
-/** Never listens: it is handed streams. */
+/** This server never listens: the check passes streams to it directly. */
 const server = createServer();
 
-/** The lane may leave any request to node:http. One that it takes, it must read as node:http does. */
+/**
+ * Checks the fast lane's parser. It may pass any request to node:http, but must parse a request that it handles as node:http
+ * does.
+ */
 export async function httpHead(random: Random): Promise<boolean> {
   const target = random.pick(TARGETS);
   const method = target.startsWith("/v1/txn") ? "PUT" : random.pick(["GET", "PUT", "POST", "DELETE"]);

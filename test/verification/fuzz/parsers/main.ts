@@ -4,11 +4,17 @@ import { testSeed } from "../../../../scripts/test-seed.ts";
 import { isCount } from "../../../../shared/util/json.ts";
 import { fuzzParser, PARSERS, replayLine } from "./parsers.ts";
 
-/** `npm run fuzz`. The parsers run in a thread, so that an input that hangs one or fills its memory can still be named. */
+/**
+ * `npm run fuzz`. The parsers run in a worker thread, so that an input that causes a hang or exhausts memory can still be
+ * reported.
+ */
 
-/** Of processor time: at a low priority the thread may hardly run for this long. */
+/**
+ * The processor time after which an input counts as hung. Wall time is unsuitable, because a low-priority thread may be
+ * starved.
+ */
 const HANGS_AFTER_MS = 30_000;
-/** By the clock, for a hang that takes no processor time. */
+/** The wall-time limit, for a hang that uses no processor time. */
 const STALLS_AFTER_MS = 600_000;
 
 const text = { type: "string" } as const;
@@ -28,7 +34,7 @@ if (chosen.length === 0 || ![total, seed, first].every(isCount)) {
 else await fuzzAll(workerData as Uint32Array);
 
 function supervise(): void {
-  // The numbers of the parser and of the input that it has.
+  // The numbers of the current parser and input, shared with the worker thread.
   const place = new Uint32Array(new SharedArrayBuffer(8));
   const fail = (why: unknown): void => {
     console.error(`${why}\nReplay: ${replayLine(chosen[place[0]!]!, seed, place[1]!)}`);
@@ -53,7 +59,7 @@ function supervise(): void {
 
 async function fuzzAll(place: Uint32Array): Promise<void> {
   const isReplay = values.input !== undefined;
-  // Most inputs are refused, and a stack costs more than the parsing.
+  // Disable stack traces: most inputs are rejected, and a stack trace costs more than the parsing.
   if (!isReplay) Error.stackTraceLimit = 0;
   for (const [at, parser] of chosen.entries()) {
     const count = isReplay ? 1 : chosen.length === 1 ? total : Math.ceil((total * parser.percent) / 100);

@@ -16,7 +16,7 @@ export function noise(random: Random, length: number): Buffer {
   return bytes;
 }
 
-/** Mostly `valid` with a few changes, and now and then noise. `words` mean something in its format. */
+/** Returns `valid` with a few random changes, or occasionally random bytes. `words` are tokens of the format to insert. */
 export function mutate(random: Random, valid: Uint8Array, words: readonly string[] = PUNCTUATION): Buffer {
   if (random.chance(0.03)) return noise(random, random.int(0, 80));
   let bytes: Buffer = Buffer.from(valid);
@@ -56,7 +56,7 @@ export function disorder<Item>(random: Random, items: readonly Item[]): Item[] {
   return random.pick([items, others]).toSpliced(random.int(0, items.length), 0, items[at]!);
 }
 
-/** The bytes as a socket or a file might bring them. */
+/** Splits the bytes into random chunks, as a socket or a file might deliver them. */
 export function chunks(random: Random, bytes: Uint8Array): Buffer[] {
   const parts: Buffer[] = [];
   for (let at = 0; at < bytes.length; at += parts.at(-1)!.length)

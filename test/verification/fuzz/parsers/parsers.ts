@@ -11,7 +11,7 @@ import { tokenFiles } from "./token-files.ts";
 
 interface Parser {
   readonly name: string;
-  /** Its part of all inputs. Slow ones get fewer. */
+  /** The parser's share of all inputs. Slow parsers get fewer. */
   readonly percent: number;
   readonly open: (seed: number) => Check | Promise<Check>;
 }
@@ -33,7 +33,10 @@ export const PARSERS: readonly Parser[] = [
   { name: "token-files", percent: 6, open: () => tokenFiles },
 ];
 
-/** No input has more than a few thousand bytes. A parser that takes this much has believed a length in it. */
+/**
+ * Limit on memory growth per input. Inputs have at most a few thousand bytes, so a parser that exceeds it has trusted a
+ * length field.
+ */
 const MAX_GROWTH_BYTES = 32 << 20;
 
 interface Run {
@@ -47,7 +50,7 @@ export function replayLine({ name }: Parser, seed: number, input: number): strin
   return `npm run fuzz -- --parser ${name} --seed ${seed} --input ${input}`;
 }
 
-/** Gives the number of inputs that were accepted. An input follows from the seed and its number alone. */
+/** Fuzzes a parser, and returns the number of accepted inputs. Each input depends only on the seed and its number. */
 export async function fuzzParser(parser: Parser, { seed, first, count, onInput }: Run): Promise<number> {
   let accepted = 0;
   let input = first;

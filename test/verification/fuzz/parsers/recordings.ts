@@ -16,7 +16,7 @@ function withBytes(file: RecordingFile, parts: readonly Uint8Array[]): Recording
   };
 }
 
-/** Damage is never accepted. A file that is cut off is, because a node may be killed. */
+/** Checks that a damaged recording is rejected. A truncated file is accepted, because a node may be killed. */
 export function recordings(): Check {
   const files = healthy().flatMap((tape) => tape.files());
   return async (random) => {
@@ -37,7 +37,7 @@ export function recordings(): Check {
   };
 }
 
-/** With right checksums any content reaches the rules, and they must come to a verdict. */
+/** Checks that verification returns a verdict for any content that has valid checksums. */
 export function recordingsWithValidChecksums(): Check {
   const restarted = new Tape("C").open("started", healthyState("C"), { boot: 2 }).add(...hears("B", 2));
   const files = healthy()

@@ -37,13 +37,13 @@ const anyValue = (random: Random) => new Uint8Array(noise(random, random.int(0, 
 interface Format<Value> {
   make(random: Random): Value;
   encode(value: Value): Uint8Array;
-  /** null: refused. */
+  /** Returns null if the bytes are rejected. */
   decode(bytes: Uint8Array): Value | null;
-  /** A value has only one form in bytes. */
+  /** Set if each value has exactly one encoding. */
   readonly isExact?: true;
 }
 
-/** What the decoder accepts, the encoder can write, and the decoder reads that back. */
+/** Checks that every value that the decoder accepts survives being encoded and decoded again. */
 function roundTrips<Value>({ make, encode, decode, isExact }: Format<Value>): (seed: number) => Check {
   const read = (bytes: Uint8Array) => unlessRefused(REFUSED, () => decode(new Uint8Array(bytes)));
   return (seed) => {
@@ -76,7 +76,7 @@ export const operations = roundTrips<ReturnType<typeof decodeOperations>>({
   decode: decodeOperations,
 });
 
-/** Only a put has a use for its value. */
+/** Clears a step's value unless the step is a put, because other steps ignore it. */
 const essential = (step: TransactionStep): TransactionStep =>
   isPut(step) ? step : { ...step, value: new Uint8Array() };
 
@@ -165,7 +165,10 @@ export const segments = roundTrips<KeyChange[]>({
   },
 });
 
-/** A token's rights are checked for the key that is read first, and the store acts on the one that it reads from the log. */
+/**
+ * Checks that a text command parses the same from the request and from the log. A token is authorized for the first key, and
+ * the store uses the second.
+ */
 export function textCommands(random: Random): boolean {
   const valid = random.pick(["SET app/x = ü 5", " get app/x", "DEL app/x", "CAS app/x 1 2"]);
   const text = mutate(random, Buffer.from(valid)).toString();

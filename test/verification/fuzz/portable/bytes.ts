@@ -1,6 +1,6 @@
 const CHUNK = 8192;
 
-/** One character a byte, of the same code. */
+/** Converts each byte to the character with the same code. */
 export function toBinaryText(bytes: Uint8Array): string {
   let text = "";
   for (let from = 0; from < bytes.length; from += CHUNK) {

@@ -3,7 +3,7 @@ import { jsonOf } from "./checks/form.ts";
 import type { Reply, SentRequest } from "./request.ts";
 import type { Target } from "./target.ts";
 
-/** As much of GET /status as tells whether anything has changed. */
+/** The fields of GET /status that reveal whether a node's state has changed. */
 export interface NodeSample {
   readonly id: string;
   readonly state: string;
@@ -27,7 +27,7 @@ interface Status {
   readonly raft: Pick<NodeSample, "clusterId" | "storeId" | "lastIndex" | "commitIndex" | "appliedIndex">;
 }
 
-/** Generous: no request made here has to wait for anything. */
+/** Timeout for the fuzzer's own requests. It is generous, because none of them blocks. */
 const LIMIT_MS = 10_000;
 
 export class ClusterSample {
@@ -45,7 +45,7 @@ export class ClusterSample {
     return new ClusterSample(nodes, target.inside?.votes() ?? []);
   }
 
-  /** The one that leads and that all follow, with nothing on its way any more; null while there is none. */
+  /** The leader, if all nodes follow it and have applied its whole log. Otherwise null. */
   get leader(): NodeSample | null {
     const leader = this.nodes.find(({ state }) => state === "Leader");
     if (leader === undefined) return null;
@@ -68,7 +68,7 @@ export class ClusterSample {
     return Math.max(...this.nodes.map(({ commands }) => commands));
   }
 
-  /** What nothing but a write or an election moves. (Followers' logs catch up at any time.) */
+  /** The state that only a write or an election may change. Followers' logs are omitted, because they may catch up at any time. */
   get still(): string {
     const nodes = this.nodes.map(({ id, state, term, leader }) => [id, state, term, leader]);
     return JSON.stringify({ nodes, lastIndex: this.lastIndex, commands: this.commands, votes: this.#votes });
@@ -83,7 +83,7 @@ async function nodePicture(target: Target, position: number): Promise<NodeSample
   return { id, state, term, leader, clusterId, storeId, lastIndex, commitIndex, appliedIndex, commands };
 }
 
-/** A request of the fuzz's own, with every credential that it takes. */
+/** Sends one of the fuzzer's own requests, with the required credentials. */
 export async function ask(
   target: Target,
   node: number,

@@ -7,7 +7,7 @@ import type { Failure, Shrunk } from "./shrink.ts";
 import { shrink } from "./shrink.ts";
 import type { Target } from "./target.ts";
 
-/** One new cluster and what is asked of it. */
+/** One new cluster, and the steps to run against it. */
 export interface Plan extends ClusterPlan {
   readonly steps: readonly Step[];
 }
@@ -21,23 +21,23 @@ export interface ClusterPlan {
 
 export interface FuzzOptions {
   readonly seed: number;
-  /** Clusters, and the most that is asked of each. */
+  /** The number of clusters, and the maximum number of steps for each. */
   readonly runs: number;
   readonly stepsPerRun: number;
-  /** Where a failure was found, as it was printed: goes there at once. */
+  /** The fast-check path that a failure printed. It replays that failure directly. */
   readonly path?: string | undefined;
-  /** A failing run is made smaller for this long. */
+  /** The time limit for shrinking a failing run. */
   readonly shrinkMs: number;
-  /** What clusters there are to be. */
+  /** Generates the clusters to test. */
   readonly clusters: fc.Arbitrary<ClusterPlan>;
-  /** Also what only a socket takes. */
+  /** Whether to include requests that only a raw socket can send. */
   readonly raw: boolean;
   readonly open: (plan: ClusterPlan) => Promise<Target>;
 }
 
 export interface FuzzResult {
   readonly requests: number;
-  /** Replies by status; those that came late, to readers that wait, are not among them. */
+  /** The number of replies for each status, without the late replies to blocking reads. */
   readonly statuses: ReadonlyMap<number, number>;
   /** null: nothing was found. */
   readonly failure: string | null;
@@ -70,7 +70,7 @@ export async function fuzz(options: FuzzOptions): Promise<FuzzResult> {
     failed = { plan, failure };
     throw failure.error;
   });
-  // Its own way to make a run smaller knows nothing of steps.
+  // Disable fast-check's shrinking, which does not understand steps.
   const details = await fc.check(property, {
     ...{ seed, numRuns: runs, endOnFailure: true },
     ...(path !== undefined && { path }),
@@ -88,7 +88,7 @@ export async function fuzz(options: FuzzOptions): Promise<FuzzResult> {
   return { ...asked, failure: report(plan, smallest, details) };
 }
 
-/** Runs of that length. */
+/** Generates plans with `length` steps. */
 function plans(clusters: fc.Arbitrary<ClusterPlan>, length: number, raw: boolean): fc.Arbitrary<Plan> {
   return clusters.chain((cluster) =>
     fc

@@ -21,7 +21,7 @@ export interface Line {
 /** A node compacts its log for space only after this many bytes were deleted or overwritten. */
 const MIN_FREED_BYTES = 256 << 10;
 
-/** What must be so after all that was acknowledged, and was so after each write. */
+/** The expected state after all acknowledged writes, and after each earlier write. */
 export class Ledger {
   readonly #model = new ReferenceStore();
   /** What /status is to show, in order. */
@@ -39,7 +39,7 @@ export class Ledger {
     return this.#model.lastChange();
   }
 
-  /** What X-Consul-Index tells of it. */
+  /** The X-Consul-Index that corresponds to `lastChange`. */
   get index(): number {
     return Math.max(1, this.lastChange);
   }

@@ -13,18 +13,18 @@ interface Reader {
   readonly startedAt: number;
   /** When its reply was first seen. */
   answeredBy?: number;
-  /** It was seen without a reply, later than a node takes to answer at once. */
+  /** Set if the read was still pending after the time that an immediate reply takes. */
   hasWaited?: true;
   /** After a change of leader: "must" be released if the read was waiting by then, "may" if it was not waiting yet. */
   released: "no" | "may" | "must";
 }
 
-/** Within this a reader hears of what is committed: a follower may learn of it by the next heartbeat. */
+/** Time limit for a blocking read to see a commit. A follower may learn of the commit only with the next heartbeat. */
 const SOON_MS = 5_000;
-/** Most that wait at a time: the oldest go away. */
+/** The maximum number of pending blocking reads. Beyond it the oldest is abandoned. */
 const MOST = 20;
 
-/** Blocking reads: each answers when what it waits for has changed, when its time is over, and not before. */
+/** Checks blocking reads: each must return when its target changes or its wait expires, and not earlier. */
 export class Readers {
   readonly #target: Target;
   readonly #ledger: Ledger;
@@ -43,14 +43,14 @@ export class Readers {
     if (this.#readers.length > MOST) this.#readers.shift()?.pending.abandon();
   }
 
-  /** Another leader since `at`: all that wait are let go. */
+  /** Records a leader change that began at time `at`, which releases all waiting reads. */
   release(at: number): void {
     for (const reader of this.#readers) {
       reader.released = reader.startedAt + this.#target.settledMs < at ? "must" : "may";
     }
   }
 
-  /** Checks those that have answered, and demands an answer of those that must. */
+  /** Checks the reads that have returned, and fails if a read that is due does not return. */
   async settle(): Promise<void> {
     this.#noteReplies();
     for (const reader of this.#readers) {
@@ -105,7 +105,7 @@ export class Readers {
     const { read, pending, isHead } = reader;
     if (isTimeout(read, pending.reply!, isHead)) return;
     const index = checkRead(read, pending.reply!, isHead, this.#ledger);
-    // A node that lags answers what is stale at once: the index is above its own.
+    // A lagging node answers a stale read at once, because the requested index is above its own.
     demand(
       this.#isDue(reader) || read.isStale || reader.released === "may" || this.#isCompacted(reader, index),
       () => `${describe(reader)} was answered for no reason`,

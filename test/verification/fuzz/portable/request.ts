@@ -1,10 +1,10 @@
-/** A request of the fuzz as plain data: what is printed when it fails is what was sent. */
+/** A fuzzed request as plain data, so that a failure prints exactly what was sent. */
 
 export interface FuzzRequest {
-  /** Which node gets it, modulo their number. */
+  /** The position of the receiving node, modulo the number of nodes. */
   readonly node: number;
   readonly method: string;
-  /** Path and query as they are sent; what stands in `{{…}}` is filled in then (tokens.ts). */
+  /** The path and query. Placeholders in `{{…}}` are filled in when the request is sent (tokens.ts). */
   readonly target: string;
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly body: FuzzBody;
@@ -14,20 +14,20 @@ export type FuzzBody =
   | null
   | { readonly text: string }
   | { readonly bytes: Uint8Array }
-  /** Sent as JSON; a string that is a token becomes what it stands for, numbers as numbers. */
+  /** Sent as JSON. A string that is a placeholder is replaced by its value, which may be a number. */
   | { readonly json: unknown }
   /** This many bytes of the letter x. */
   | { readonly length: number };
 
-/** What a run of the fuzz consists of. */
+/** One step of a fuzzer run. */
 export type Step =
   | ({ readonly type: "request" } & FuzzRequest)
   /** Time passes: waiting requests may end. */
   | { readonly type: "pass"; readonly ms: number }
-  /** Another node takes over: one message that a leader would send. */
+  /** Transfers leadership by sending the message that a leader would send. */
   | { readonly type: "hand-over" };
 
-/** The same with everything filled in. */
+/** A `FuzzRequest` with all placeholders filled in. */
 export interface SentRequest {
   readonly method: string;
   readonly target: string;
@@ -44,7 +44,7 @@ export interface Reply {
 
 const MAX_SHOWN_LENGTH = 400;
 
-/** On one line, as close to a command line as it gets. */
+/** Formats a step on one line, similar to a command line. */
 export function describeStep(step: Step): string {
   if (step.type === "pass") return `pass ${step.ms} ms`;
   if (step.type === "hand-over") return "hand over";
@@ -53,7 +53,7 @@ export function describeStep(step: Step): string {
   return `@${node} ${method} ${cut(JSON.stringify(target))}${head}${describeBody(body)}`;
 }
 
-/** On one line, controls escaped. */
+/** Formats a reply on one line, with control characters escaped. */
 export function describeReply({ status, headers, bytes }: Reply): string {
   const names = [...headers].map(([name, value]) => `${name}: ${value}`).join(", ");
   return `${status} {${names}} ${cut(JSON.stringify(new TextDecoder().decode(bytes)))}`;

@@ -20,12 +20,12 @@ import type { Pending, Target } from "./target.ts";
 import type { Known } from "./tokens.ts";
 import { fill } from "./tokens.ts";
 
-/** A client that has said that more is coming waits so long before it goes away. */
+/** How long a client that has sent an incomplete request waits before it disconnects. */
 const BREAK_OFF_MS = 60;
-/** Beyond what a request itself asks for, in the target's time. */
+/** How long to wait for a reply beyond the request's own timeout, on the target's clock. */
 const TIMEOUT_MS = 10_000;
 
-/** One run: requests one after the other, readers waiting beside them, and what must be so after each. */
+/** One fuzzer run. It sends requests in sequence, with blocking reads in the background, and checks the state after each. */
 export class Session {
   readonly #target: Target;
   readonly #ledger = new Ledger();
@@ -97,7 +97,7 @@ export class Session {
     return expectationOf(request, this.#circumstancesAt(node));
   }
 
-  /** The client goes away before the whole of its request has been sent. What is certain by then it may be told. */
+  /** Disconnects before the whole request is sent. The node may already have rejected the part that arrived. */
   async #breakOff(
     expectation: Expectation,
     pending: Pending,
@@ -168,7 +168,8 @@ export class Session {
 
   #checkRead(read: Read, reply: Reply, isHead: boolean, node: number): void {
     const index = checkRead(read, reply, isHead, this.#ledger);
-    // It may be the index of what was read, so it may be lower than one before. But no change may lie between them.
+    // The index may be that of the keys read, and so lower than an earlier reply's. But those keys must not have changed in
+    // between.
     const least = read.isStale ? this.#seen[node]! : this.#ledger.index;
     const isOld = this.#ledger.hasChanged(
       read.key,
@@ -199,14 +200,17 @@ export class Session {
     );
   }
 
-  /** A write that gave up may have been executed, or may yet be, unless it says otherwise. */
+  /**
+   * Updates the ledger after a timeout. A write may have been executed, or may be executed later, unless its outcome is
+   * "none".
+   */
   async #reconcile(
     expectation: Expectation,
     reply: Reply,
     node: number,
     before: ClusterSample,
   ): Promise<void> {
-    // What is on its way arrives. The read waits for a node or a leader that stands still.
+    // Let messages in flight arrive. This read waits for a stalled node or leader.
     await ask(this.#target, node, "GET", "/v1/kv/?keys");
     await this.#target.pass(Math.min(3000, this.#target.maxPassMs));
     this.#sample = await converged(this.#target);
@@ -222,7 +226,7 @@ export class Session {
     demandEqual(this.#sample.commands, this.#ledger.lines.length, "commands in the log");
   }
 
-  /** Whether it is right for this read to wait; what is stale may be so far behind that it is not. */
+  /** Whether this read may block. A stale read on a lagging node may still return at once. */
   #mayWait({ key, form, blocking }: Read): boolean {
     if (blocking === null || blocking.index === 0 || blocking.index > this.#ledger.index) return false;
     return !this.#ledger.hasChanged(key, form === "rows" || form === "keys", blocking.index);
@@ -249,7 +253,7 @@ export class Session {
 
   // ---- the end ----
 
-  /** Every node holds what was acknowledged and nothing else, and the log shows it. */
+  /** Checks that every node holds exactly the acknowledged writes, and that its log shows them. */
   async end(): Promise<void> {
     this.#readers.abandon();
     this.#sample = await converged(this.#target);
@@ -275,7 +279,7 @@ export class Session {
     }
   }
 
-  // ---- how things stand ----
+  // ---- current state ----
 
   #knownAt(node: number): Known {
     const { ids } = this.#target;
@@ -303,7 +307,7 @@ export class Session {
   }
 }
 
-/** Waits until one leads that all follow, in that term at least, and all have applied all there is. */
+/** Waits until all nodes follow one leader in `term` or later, and have applied its whole log. */
 async function converged(target: Target, term = 0): Promise<ClusterSample> {
   const end = target.now() + 30 * TIMEOUT_MS;
   for (;;) {

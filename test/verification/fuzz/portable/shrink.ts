@@ -1,12 +1,12 @@
 import type { FuzzBody, FuzzRequest, Step } from "./request.ts";
 
 export interface Failure {
-  /** The step at which it came out. */
+  /** The position of the step that failed. */
   readonly at: number;
   readonly error: unknown;
 }
 
-/** Runs these steps against a new cluster. null: all was well. */
+/** Runs these steps against a new cluster. Resolves with the failure, or with null if they pass. */
 export type Play = (steps: readonly Step[]) => Promise<Failure | null>;
 
 export interface Shrunk {
@@ -14,7 +14,7 @@ export interface Shrunk {
   readonly error: unknown;
 }
 
-/** Makes a failing run smaller for as long as there is time: fewer steps first, then less in each of them. */
+/** Shrinks a failing run while time remains: first removes steps, then simplifies each step. */
 export async function shrink(
   steps: readonly Step[],
   failure: Failure,
@@ -52,7 +52,7 @@ function nextLength(length: number): number {
   return length === 1 ? 0 : Math.ceil(length / 2);
 }
 
-/** The same step with one thing less in it. */
+/** Yields variants of the step, each with one part removed. */
 function* simpler(step: Step | undefined): Generator<Step> {
   if (step?.type !== "request") return;
   const changed = (change: Partial<FuzzRequest>): Step => ({ ...step, ...change });
@@ -77,7 +77,7 @@ function* simplerBodies(body: FuzzBody): Generator<FuzzBody> {
   if ("text" in body && body.text !== "") yield { text: body.text.slice(0, -1) };
 }
 
-/** With an item or a field less, here or further down. */
+/** Yields variants of the value, each with one item or field removed at any depth. */
 function* simplerJson(value: unknown): Generator<unknown> {
   if (Array.isArray(value)) {
     for (const [at, item] of value.entries()) {

@@ -4,37 +4,37 @@ import type { Reply, SentRequest } from "./request.ts";
 export interface Target {
   /** Ids of the nodes; a request names one by its position. */
   readonly ids: readonly string[];
-  /** What the routes are guarded with; null: they are open. */
+  /** The routes' credentials. Null means that none is required. */
   readonly secret: string | null;
   readonly token: string | null;
   /** Whether a path reaches the node as it is sent, dots and backslashes and all. */
   readonly keepsPaths: boolean;
-  /** Longest time that a step may let pass, or that a reader may wait for nothing. */
+  /** The longest time that a step may advance the clock, or that a blocking read may wait without a change. */
   readonly maxPassMs: number;
-  /** So long after it was sent, a blocking read is sure to wait at its node. */
+  /** The time after which a blocking read is certain to be waiting at its node. */
   readonly settledMs: number;
   send(node: number, request: SentRequest): Pending;
-  /** Lets time pass until it is true; false when it is not within `limitMs`. */
+  /** Advances time until `isTrue`. Resolves with false if that takes longer than `limitMs`. */
   until(isTrue: () => boolean, limitMs: number): Promise<boolean>;
   pass(ms: number): Promise<void>;
   now(): number;
-  /** What this target can see beyond the routes; each may be left out. */
+  /** Optional access to the nodes' internal state. */
   readonly inside?: {
-    /** Who was voted for and in which term, of every node. */
+    /** Returns each node's vote and term. */
     votes(): readonly string[];
     /** Everything in the store of a node, in order. */
     dump(node: number): readonly unknown[];
-    /** Errors that no route foresaw, and nodes that gave up. */
+    /** Returns the routes' unexpected errors and the nodes' fatal errors. */
     faults(): readonly unknown[];
   };
 }
 
 /** A request under way. */
 export interface Pending {
-  /** null while there is none. */
+  /** Null until the reply arrives. */
   readonly reply: Reply | null;
-  /** Set when there will never be one: the connection broke, or the handler threw. */
+  /** Set if no reply will arrive, because the connection broke or the handler threw. */
   readonly failure: unknown;
-  /** The client goes away. */
+  /** Disconnects the client. */
   abandon(): void;
 }

@@ -1,8 +1,8 @@
 import type { FuzzBody, FuzzRequest, SentRequest } from "./request.ts";
 
 /**
- * What a request can only say once it is known how things stand: `{{index}}` and the like, filled in when it is sent.
- * So requests stay plain data that can be made beforehand, shrunk and printed.
+ * The current values of placeholders such as `{{index}}`, which are filled in when a request is sent. This keeps requests
+ * plain data that can be generated in advance, shrunk and printed.
  */
 export interface Known {
   /** X-Consul-Index of a read now. */

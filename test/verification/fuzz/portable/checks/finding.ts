@@ -9,7 +9,7 @@ export function demand(isSo: boolean, what: () => string): asserts isSo {
   if (!isSo) throw new Finding(what());
 }
 
-/** Equal as JSON, names of fields in any order. */
+/** Throws unless the values are equal as JSON, ignoring the order of fields. */
 export function demandEqual(found: unknown, wanted: unknown, what: string): void {
   const [one, other] = [canonical(found), canonical(wanted)];
   demand(one === other, () => `${what}: ${cut(one)}, wanted ${cut(other)}`);

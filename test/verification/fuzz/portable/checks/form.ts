@@ -3,7 +3,7 @@ import { demand } from "./finding.ts";
 
 /** Rules that hold for the reply to every request. */
 
-/** C0, DEL and C1 controls, separators of lines, and what turns the direction of reading. */
+/** C0, DEL and C1 controls, line separators, and bidirectional controls. */
 const UNPRINTABLE = /[\p{Cc}\u2028\u2029\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/u;
 const MAX_DETAIL_LENGTH = 1000;
 
@@ -13,7 +13,7 @@ export interface Problem {
   readonly [name: string]: unknown;
 }
 
-/** The text of a reply, fit to be printed. */
+/** Returns a reply's text. Throws if it is not printable. */
 function textOf(reply: Reply): string {
   let text: string;
   try {
@@ -40,7 +40,7 @@ export function jsonOf(reply: Reply): unknown {
   }
 }
 
-/** A refusal: problem details of RFC 9457, with the lab's own fields beside them. */
+/** Validates and returns an error response: problem details (RFC 9457) plus the lab's own fields. */
 export function problemOf(reply: Reply): Problem {
   const type = reply.headers.get("content-type");
   demand(type === "application/problem+json", () => `status ${reply.status} with content-type ${type}`);

@@ -5,7 +5,7 @@ import type { Reply } from "../request.ts";
 import { demand, demandEqual } from "./finding.ts";
 import { jsonOf } from "./form.ts";
 
-/** The routes that only observe. */
+/** Checks for the read-only monitoring routes. */
 
 const EXPOSITION =
   /^(# (HELP (raft_lite|process|nodejs)_[a-z_]+ .+|TYPE (raft_lite|process|nodejs)_[a-z_]+ (counter|gauge|histogram))|(raft_lite|process|nodejs)_[a-z_]+(\{([a-z]+="[\w.+-]+",?)+\})? -?[0-9.]+(e[+-]?[0-9]+)?)$/;
@@ -69,7 +69,7 @@ function checkStatus(reply: Reply, limit: number, self: NodeSample, ledger: Ledg
   for (const [position, line] of log.entries()) checkLine(line, lines[logStart + position]!);
 }
 
-/** A line of the log, exactly as it is to be shown. */
+/** Checks that a log line in /status is exactly as expected. */
 export function checkLine(
   found: { readonly term: number; readonly cmd: string },
   { text, isWhole }: Line,

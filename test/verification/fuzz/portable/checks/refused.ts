@@ -4,7 +4,7 @@ import type { Reply } from "../request.ts";
 import { demand, demandEqual } from "./finding.ts";
 import { problemOf } from "./form.ts";
 
-/** A refusal must be for something that is wrong with the request, and say it as the contract has it. */
+/** Checks that an error response names one of the request's real faults, in the contract's format. */
 export function checkRefused(
   faults: readonly Fault[],
   reply: Reply,

@@ -5,14 +5,14 @@ import type { Reply } from "../request.ts";
 import { demand, demandEqual } from "./finding.ts";
 import { jsonOf, problemOf } from "./form.ts";
 
-/** A read's reply against what the store held at the index that it names. Returns that index. */
+/** Checks a read's reply against the store's state at the reply's index. Returns that index. */
 export function checkRead(read: Read, reply: Reply, isHead: boolean, ledger: Ledger): number {
   const index = indexOf(reply);
   const rows = ledger.listAt(index, read.key);
   demand(rows !== null, () => `x-consul-index ${index}: the store is not that far`);
   const found =
     read.form === "rows" || read.form === "keys" ? rows : rows.filter(({ key }) => key === read.key);
-  // The empty prefix has keys, if none at all.
+  // Listing the keys of the empty prefix succeeds even if the store is empty.
   const isAbsent = found.length === 0 && !(read.form === "keys" && read.key === "");
   demand(reply.status === (isAbsent ? 404 : 200), () => `status ${reply.status} for ${found.length} rows`);
   if (isHead) return index;
@@ -46,7 +46,7 @@ export function shown({ key, value, flags, createRevision, modifyRevision }: Row
   };
 }
 
-/** Each up to the first separator after the prefix, and each of these once. */
+/** Returns the keys, each cut after the first separator that follows the prefix, without duplicates. */
 function keysOf(rows: readonly Row[], { key: prefix, separator }: Read): string[] {
   const cut = rows.map(({ key }) => {
     const at = separator === "" ? -1 : key.indexOf(separator, prefix.length);

@@ -2,7 +2,7 @@ import type { Expectation } from "../expect/expectation.ts";
 import type { Reply } from "../request.ts";
 import { problemOf } from "./form.ts";
 
-/** A request that gives up sooner may find that a majority cannot be asked in that time. */
+/** A request with a shorter timeout may legitimately time out before a majority responds. */
 const SHORT_TIMEOUT_MS = 1000;
 
 /** Returns whether the reply is a legitimate timeout of a request with a short time limit. */

@@ -9,14 +9,14 @@ import { demand, demandEqual } from "./finding.ts";
 import { jsonOf, problemOf } from "./form.ts";
 import { indexOf } from "./rows.ts";
 
-/** What came of a write, by the model. */
+/** The result of a write, according to the model. */
 export interface Written {
   readonly batch: BatchResult;
-  /** As /command shows it. */
+  /** The result in the form that /command returns. */
   readonly result: "OK" | 0 | 1 | boolean;
 }
 
-/** Executes it in the ledger; it is the entry of that index. */
+/** Applies a write to the ledger, as the entry with index `revision`. */
 export function enter(write: Write, revision: number, ledger: Ledger): Written {
   const before = ledger.get(write.operations[0]?.key ?? "");
   const operations = operationsOf(write, before);
@@ -31,14 +31,17 @@ export function enter(write: Write, revision: number, ledger: Ledger): Written {
   return { batch, result: operations.length > 0 };
 }
 
-/** A lone put of what is there changes nothing, unless it is a batch's and has a cas. */
+/** Whether the write is a no-op: a single put of the key's current value and flags, except in a batch with `cas`. */
 function keepsIndex({ answer, operations: [put, ...others] }: Write, before: Row): boolean {
   if (put?.type !== "put" || others.length > 0) return false;
   if (put.cas !== null && (answer !== "boolean" || put.cas !== before.modifyRevision)) return false;
   return put.flags === before.flags && toBase64(put.value) === toBase64(before.value);
 }
 
-/** A CAS of the lab compares values, which a list of operations cannot say. */
+/**
+ * Returns the operations to apply. The text command CAS compares values, which operations cannot express, so it is evaluated
+ * here.
+ */
 function operationsOf({ answer, operations }: Write, before: Row | null): readonly Operation[] {
   if (typeof answer === "string" || answer.verb !== "CAS") return operations;
   const holds =

@@ -52,7 +52,7 @@ function readBatch(body: Fields): { atomic: boolean; operations: Operation[]; fa
   return { atomic: atomic === true, operations, faults };
 }
 
-/** One operation, and everything that is wrong with it. */
+/** Parses one operation of a batch, and collects all its faults. */
 class OperationReader {
   readonly faults: Fault[] = [];
   readonly #fields: Fields;

@@ -16,7 +16,7 @@ export function readObject(bytes: Uint8Array | null): Fault | { readonly fields:
     if (typeof value === "object" && value !== null && !Array.isArray(value))
       return { fields: value as Fields };
   } catch {
-    // Told below.
+    // The fault is returned below.
   }
   return fault(400, "bad-json");
 }

@@ -89,7 +89,7 @@ function keyFaults(key: string): Fault[] {
   return keyTooLarge(key) ? [...faults, fault(413, "key-too-large")] : faults;
 }
 
-/** The same in the store's own words; a CAS is put or left out by what the store holds then. */
+/** Converts a text command to store operations. A CAS becomes a put, which is dropped later if the comparison fails. */
 function operationsOf({ verb, key }: CommandWrite, value: string | null): Operation[] {
   if (verb === "DEL") return [{ type: "delete", key, recurse: false, cas: null }];
   return [{ type: "put", key, value: encoder.encode(value ?? ""), flags: 0, cas: null }];

@@ -2,8 +2,8 @@ import type { Operation } from "../../../../../shared/store/commands/operations.
 import type { Line } from "../ledger.ts";
 
 /**
- * What a request must be answered with, as the contract reads, worked out without a look at how the routes do it: a
- * request that is wrong in several ways may be refused for any one of them.
+ * The expected response to a request, derived from the contract and not from the routes' code. A request with several faults
+ * may be rejected for any of them.
  */
 export type Expectation =
   | { readonly type: "refused"; readonly faults: readonly Fault[] }
@@ -14,7 +14,7 @@ export type Expectation =
   | CommandRead
   | { readonly type: "nodes" };
 
-/** The routes that only observe; of /status this many lines of the log at most. */
+/** The expectation for a monitoring route. `limit` is the maximum number of log lines in /status. */
 export type ObserveExpectation =
   | { readonly type: "leader" | "peers" | "health" | "metrics" }
   | { readonly type: "status"; readonly limit: number };
@@ -32,7 +32,7 @@ export interface Read {
   readonly form: "row" | "raw" | "rows" | "keys";
   readonly separator: string;
   readonly isStale: boolean;
-  /** null: answers at once. */
+  /** Null for a read that does not block. */
   readonly blocking: { readonly index: number; readonly waitMs: number } | null;
   readonly timeoutMs: number;
 }
@@ -42,16 +42,16 @@ export interface Write {
   readonly operations: readonly Operation[];
   readonly atomic: boolean;
   readonly timeoutMs: number;
-  /** How the reply tells what came of it. */
+  /** The format in which the reply reports the result. */
   readonly answer: "boolean" | "batch" | CommandWrite;
-  /** How /status shows it. */
+  /** The write's log line in /status. */
   readonly line: Line;
 }
 
 export interface CommandWrite {
   readonly verb: "SET" | "DEL" | "CAS";
   readonly key: string;
-  /** CAS alone: what must be there. */
+  /** For CAS only: the expected current value. */
   readonly expected?: string;
 }
 
@@ -61,7 +61,7 @@ export interface CommandRead {
   readonly timeoutMs: number;
 }
 
-/** What the reading of a request has to know of where it goes. */
+/** The facts about the receiving node that are needed to predict its response. */
 export interface Circumstances {
   readonly secret: string | null;
   readonly token: string | null;
@@ -70,7 +70,7 @@ export interface Circumstances {
   readonly self: string;
   readonly clusterId: string;
   readonly clusterSize: number;
-  /** Data directory of a member; null for any other id. */
+  /** Returns a member's store id, or null if `id` is not a member. */
   storeOf(id: string): string | null;
 }
 

@@ -2,24 +2,24 @@ import type { SentRequest } from "../request.ts";
 import type { Fault } from "./expectation.ts";
 import { headerOf } from "./query.ts";
 
-/** How much of a request its receiver takes for it. Of what fetch sends it is always the whole. */
+/** How the server frames a request's bytes. A request sent by fetch is always whole. */
 export type Framing =
   | { readonly type: "whole"; readonly request: SentRequest }
-  /** More is announced than ever comes: there may be a refusal, and nothing else. */
+  /** Content-Length exceeds the bytes sent. The only allowed response is an error. */
   | { readonly type: "cut" }
-  /** No HTTP. */
+  /** The request is not valid HTTP. */
   | ({ readonly type: "malformed" } & Fault);
 
-/** Methods that are none of HTTP's. */
+/** Matches methods that HTTP does not define. */
 const NO_METHOD = /[^A-Z]|^BREW$/;
 
-/** node:http's limit on a request line and headers together, less what comes with every request. */
+/** node:http's limit on the request line plus headers, minus the bytes that every request has. */
 const MAX_HEAD_LENGTH = 16_000;
 
-/** `isRaw`: bytes are sent as they are, and nothing in between has put them right. */
+/** Predicts how the server frames a request. `isRaw` means that no HTTP client normalizes its bytes. */
 export function framingOf(request: SentRequest, isRaw: boolean): Framing {
   if (NO_METHOD.test(request.method)) return { type: "malformed", status: 400, code: "bad-http" };
-  // Read byte by byte: the target comes before what follows it.
+  // The server parses in order, so it reports a bad target before any later fault.
   if (isRaw && /[^!-~]/.test(request.target)) return { type: "malformed", status: 400, code: "bad-url" };
   if (isRaw && headLength(request) > MAX_HEAD_LENGTH) {
     return { type: "malformed", status: 431, code: "headers-too-large" };

@@ -6,7 +6,7 @@ export function isGuard(name: string, isBatch: boolean): boolean {
   return [...COMPARES, ...OF_LOCKS, ...(isBatch ? ["atomic"] : [])].includes(bare(name));
 }
 
-/** Whether an object has a guard beside `read`, the one that belongs there. A second name for the same index is none. */
+/** Whether `fields` has a guard other than the expected guard `read`. An alias of `cas` with the same index does not count. */
 export function hasStrayGuard(
   fields: Readonly<Record<string, unknown>>,
   read: string | null,

@@ -86,7 +86,7 @@ function booleanWrite(operation: Operation, timeoutMs: number): Write {
   return { type: "write", operations: [operation], atomic: false, timeoutMs, answer: "boolean", line };
 }
 
-/** As /status shows it. */
+/** Returns the log line that /status shows for these operations. */
 export function lineOf(operations: readonly Operation[]): Write["line"] {
   const [operation] = operations;
   if (operation === undefined || operations.length > 1) return { text: "BATCH", isWhole: false };

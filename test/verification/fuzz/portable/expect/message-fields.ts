@@ -1,7 +1,7 @@
 import type { Fields } from "./body.ts";
 import { own } from "./body.ts";
 
-/** The fields of every message between nodes as they travel, and what else must hold between them. */
+/** The wire fields of each message between nodes, and the constraints between those fields. */
 
 type Check = (value: unknown) => boolean;
 

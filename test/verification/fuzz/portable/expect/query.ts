@@ -3,7 +3,7 @@ import type { Circumstances, Fault } from "./expectation.ts";
 import { fault } from "./expectation.ts";
 import { isGuard } from "./guards.ts";
 
-/** The parameters of a request, and everything that is wrong with those that were asked for. */
+/** Parses a request's query parameters, and collects the faults of those that are read. */
 export class Query {
   readonly faults: Fault[] = [];
   readonly #parameters: URLSearchParams;
@@ -21,7 +21,7 @@ export class Query {
     if (!decodes(this.#text)) this.faults.push(fault(400, "bad-query"));
   }
 
-  /** For a write: `reads` are the guards that its route takes. */
+  /** Records a fault if a write has a guard parameter that its route does not support. `reads` lists the supported guards. */
   checkGuards(reads: readonly string[], isBatch = false): void {
     const allowed = this.#parameters.has("wait") ? [...reads, "index"] : reads;
     if ([...this.#parameters.keys()].some((name) => !allowed.includes(name) && isGuard(name, isBatch)))
@@ -46,7 +46,7 @@ export class Query {
     return Number(text);
   }
 
-  /** A length of time; `units` by name in milliseconds, "" for none. */
+  /** Parses a duration. `units` maps each unit to milliseconds, with "" for a bare number. */
   timeMs(name: string, pattern: RegExp, units: Readonly<Record<string, number>>): number | null {
     const text = this.text(name);
     if (text === null) return null;
@@ -78,13 +78,13 @@ export function decodes(text: string): boolean {
   }
 }
 
-/** Those of one name are one list. */
+/** Returns a header's value. Repeated headers are joined into one list. */
 export function headerOf({ headers }: SentRequest, name: string): string | null {
   const found = headers.filter(([one]) => one.toLowerCase() === name);
   return found.length === 0 ? null : found.map(([, value]) => value.trim()).join(", ");
 }
 
-/** What `raft-forward` says against it. */
+/** Returns the faults that the `raft-forward` header causes. */
 export function forwardFaults(request: SentRequest, { leads }: Circumstances): Fault[] {
   const value = headerOf(request, "raft-forward");
   if (value === null) return [];
@@ -92,7 +92,7 @@ export function forwardFaults(request: SentRequest, { leads }: Circumstances): F
   return leads ? [] : [fault(403, "not-leader")];
 }
 
-/** What the size of the body says against it. */
+/** Returns a fault if the body exceeds the size limit. */
 export function sizeFaults(request: SentRequest, limitBytes: number): Fault[] {
   const announced = Number(headerOf(request, "content-length") ?? 0);
   const size = request.body?.length ?? 0;

@@ -14,7 +14,7 @@ interface Route {
   readonly expect: (request: SentRequest, at: Circumstances) => Expectation;
 }
 
-/** By path; what follows /v1/kv/ is not among them. */
+/** The routes by path, except those under /v1/kv/. */
 const ROUTES: Readonly<Record<string, Readonly<Record<string, Route>>>> = {
   "/status": observing(expectStatus),
   "/v1/status/leader": observing(() => ({ type: "leader" })),
@@ -36,7 +36,7 @@ const ROUTES: Readonly<Record<string, Readonly<Record<string, Route>>>> = {
 };
 
 export function expectationOf(request: SentRequest, at: Circumstances): Expectation {
-  // The URL class resolves dots and turns backslashes; routes are found by what it makes of a path.
+  // Routes are matched on the normalized path, in which the URL class has resolved dots and replaced backslashes.
   const { pathname } = new URL(`http://node.test${request.target}`);
   const routes = routesAt(request, pathname, at);
   if (routes === null) return { type: "refused", faults: unrouted(pathname, fault(404, "unknown-route")) };
@@ -54,7 +54,7 @@ function routesAt(request: SentRequest, pathname: string, at: Circumstances): Re
   const sent = sentKey(request);
   const resolved = encodedKey(pathname);
   if (resolved === null) {
-    // What is sent as a key's path is one, wherever a URL would lead: by those who ask for keys.
+    // For the key methods, a path that was sent under /v1/kv names a key, even if normalizing it would lead elsewhere.
     const isKey = at.keepsPaths && sent !== null && KEY_METHODS.has(request.method);
     return isKey ? keyRoutes(sent, at) : (ROUTES[pathname.replace(/\/+$/, "")] ?? null);
   }
@@ -76,7 +76,7 @@ function sentKey({ target }: SentRequest): string | null {
   return encodedKey(target.split("?")[0] ?? "");
 }
 
-/** What follows /v1/kv in a path; null where that is no key's path. */
+/** Returns the part of a path after /v1/kv, or null if the path does not name a key. */
 function encodedKey(path: string): string | null {
   const found = /^\/v1\/kv(?:\/(.*))?$/s.exec(path);
   return found === null ? null : (found[1] ?? "");
@@ -107,7 +107,10 @@ function unrouted(pathname: string, otherwise: Fault): Fault[] {
   return decodes(pathname) ? [otherwise] : [otherwise, fault(400, "bad-path")];
 }
 
-/** The secret opens every route, the token those of clients; where there is neither, a route is open. */
+/**
+ * Whether the request is authorized. The secret is valid for all routes, the token for client routes. A route without a
+ * configured credential is open.
+ */
 function isAllowed(request: SentRequest, guarded: Guarded, { secret, token }: Circumstances): boolean {
   const needed = guarded === "client" ? token : guarded === "nodes" ? secret : null;
   if (needed === null) return true;

@@ -23,7 +23,7 @@ const good: fc.Arbitrary<unknown> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ delete: prefix, recurse: fc.constant(true) }) },
 );
 
-/** A good one with a field too many, too few or of another kind; or none at all. */
+/** An invalid operation: it has an extra, missing or mistyped field, or is not an operation at all. */
 const bad: fc.Arbitrary<unknown> = fc.oneof(
   fc
     .tuple(

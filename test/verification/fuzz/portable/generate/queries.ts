@@ -47,7 +47,7 @@ const timeout: Parameter = {
 /** A parameter that no route uses. */
 const unknown: Parameter = { name: "dc", good: ["dc1", "%22", "ö", ""], bad: ["x"] };
 
-/** Guards in a spelling or a place in which no write takes them. */
+/** A guard parameter with a spelling or on a route that no write accepts. */
 const stray = (name: string): Parameter => ({ name, good: ["0", "1", ""], bad: [] });
 
 export const READ: readonly Parameter[] = [
@@ -82,7 +82,7 @@ export const PUT: readonly Parameter[] = [
   timeout,
   unknown,
   stray("CAS"),
-  // Reads' own: they mean nothing here.
+  // A parameter of reads, which a write ignores.
   { name: "raw", good: ["", "yes"], bad: [] },
 ];
 export const DELETE: readonly Parameter[] = [cas, flag("recurse"), timeout, unknown, stray("Index")];
@@ -96,7 +96,7 @@ export const STATUS: readonly Parameter[] = [
   unknown,
 ];
 
-/** `?…`, or nothing. `often`: how many of the parameters there are on average. */
+/** Generates a query string, which may be empty. `often` is the average number of parameters. */
 export function query(parameters: readonly Parameter[], often = 1): fc.Arbitrary<string> {
   const one = fc.constantFrom(...parameters).chain(({ name, good, bad }) => {
     const value = fc.oneof(
@@ -109,7 +109,7 @@ export function query(parameters: readonly Parameter[], often = 1): fc.Arbitrary
         arbitrary: fc.constantFrom(...bad, ...(bad.length > 0 ? [] : good)),
       },
     );
-    // Bare, as curl users write flags.
+    // Sometimes write an empty parameter without `=`, as curl users write flags.
     return fc
       .tuple(value, fc.boolean())
       .map(([text, isBare]) => (text === "" && isBare ? name : `${name}=${text}`));
@@ -120,7 +120,7 @@ export function query(parameters: readonly Parameter[], often = 1): fc.Arbitrary
       weight: 2 + often,
       arbitrary: fc.uniqueArray(one, { minLength: 1, maxLength: 1 + often, selector: nameOf }),
     },
-    // The same one more than once.
+    // This list may repeat a parameter.
     { weight: 1, arbitrary: fc.array(one, { minLength: 1, maxLength: 3 }) },
   );
   return list.map((parts) => (parts.length === 0 ? "" : `?${parts.join("&")}`));

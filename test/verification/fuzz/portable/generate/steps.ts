@@ -8,12 +8,12 @@ import * as parameters from "./queries.ts";
 import { query } from "./queries.ts";
 import { anything, key, plainKey, prefix, value } from "./texts.ts";
 
-/** Everything that can be asked of a node, in the shares in which it is worth asking. */
+/** Generates all kinds of requests to a node, weighted by how useful they are to test. */
 
 export interface StepOptions {
   readonly secret: string | null;
   readonly token: string | null;
-  /** What a socket takes and fetch does not make: methods, lengths that lie. */
+  /** Whether to include requests that fetch cannot send, such as unusual methods and wrong lengths. */
   readonly raw: boolean;
 }
 
@@ -27,7 +27,7 @@ const valueBody: fc.Arbitrary<FuzzBody> = fc.oneof(
   { weight: 2, arbitrary: fc.constant(null) },
 );
 
-/** Bodies that are no JSON object, of any kind. */
+/** Bodies of all kinds that are not ordinary JSON objects. */
 const oddBody: fc.Arbitrary<FuzzBody> = fc.oneof(
   fc.constantFrom<FuzzBody>(
     null,
@@ -90,7 +90,7 @@ const sketches: fc.Arbitrary<Sketch> = fc.oneof(
       fc.tuple(keyPath(fc.oneof(plainKey, prefix)), query([...parameters.BLOCKING, ...parameters.READ], 3)),
     ),
   },
-  // Readers that will have to wait, for something that is written often.
+  // Blocking reads on keys that are written often.
   {
     weight: 8,
     arbitrary: sketch(
@@ -235,7 +235,7 @@ function headers({ secret, token, raw }: StepOptions): fc.Arbitrary<Headers> {
     .map((lists) => lists.flat());
 }
 
-/** Mostly a credential that is good for something, which is not yet for this route. */
+/** Generates an Authorization header. It mostly holds a valid credential, though not necessarily for this route. */
 function authorization(credentials: readonly string[]): fc.Arbitrary<Headers> {
   const bearer = (text: string): Headers => [["authorization", text]];
   const wrong = fc.constantFrom<Headers>(

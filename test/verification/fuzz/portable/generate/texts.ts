@@ -1,6 +1,9 @@
 import fc from "fast-check";
 
-/** Any code point that UTF-8 can carry, of every length there. (The library's own unit takes a table of them all.) */
+/**
+ * Any code point that UTF-8 can encode, of every encoded length. fast-check's own generator would build a table of all code
+ * points.
+ */
 export const character: fc.Arbitrary<string> = fc
   .oneof(
     fc.integer({ min: 0, max: 0x7f }),
@@ -9,7 +12,7 @@ export const character: fc.Arbitrary<string> = fc
   )
   .map((point) => String.fromCodePoint(point).toWellFormed());
 
-/** Keys: few, so that they meet, some of them prefixes of others, and all that is odd about a key. */
+/** A few keys, so that requests collide. Some are prefixes of others. `oddKeys` has the unusual keys. */
 export const plainKey = fc.constantFrom("a", "ab", "a/b", "a/b/c", "dir/", "dir/x", "dir/y/z", "b", "ö");
 
 const oddKeys = [
@@ -45,7 +48,7 @@ const oddKeys = [
   "constructor",
 ];
 
-/** As long as a key may be, and a byte more. */
+/** Keys of the maximum length, and longer keys. */
 const longKeys = [
   "k".repeat(512),
   "é".repeat(256),
