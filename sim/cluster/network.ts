@@ -16,7 +16,7 @@ export interface Endpoint {
 }
 
 /** The callbacks for an RPC's outcome. At most one is called, and none if no response arrives. */
-interface RpcRpcbacks {
+interface RpcCallbacks {
   replied(reply: TransportReply): void;
   /** `refused` means that the RPC did not arrive, and never will. */
   failed(failure: "refused" | "broken"): void;
@@ -49,7 +49,7 @@ interface SimulatedRpc {
   readonly to: Endpoint;
   readonly body: ExchangeBody;
   readonly sentAt: number;
-  readonly end: RpcRpcbacks;
+  readonly end: RpcCallbacks;
   readonly inOrder: InOrder;
   /** Whether the request was sent twice. If one copy is refused, the other may still arrive. */
   readonly duplicated: boolean;
@@ -134,7 +134,7 @@ export class SimulatedNetwork {
     from: Endpoint,
     address: string,
     body: ExchangeBody,
-    end: RpcRpcbacks,
+    end: RpcCallbacks,
     inOrder: InOrder = (arrive) => arrive(),
   ): void {
     const to = this.#endpoints.get(address);
