@@ -9,5 +9,7 @@ import { damaged } from "../../shared/storage/entry-row.ts";
 export function withGroupAdvice(error: unknown): unknown {
   if (!(error instanceof RaftLiteError) || error.code !== "storage-damaged") return error;
   const { table, row, problem } = error.details;
+  // A program may throw this code too, with its own message and without these details.
+  if (!problem) return error;
   return damaged(`${table}`, `${row}`, `${problem}`, error.cause, `Nothing was changed. ${GROUP_ADVICE}`);
 }

@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { RaftLiteError } from "../../../shared/errors.ts";
 import { damaged } from "../../../shared/storage/entry-row.ts";
 import { withGroupAdvice } from "../../../worker/durable-object/group-advice.ts";
 import { Stage } from "../support/stage.ts";
@@ -37,4 +38,9 @@ it("the error for a group member's corrupt storage does not advise replacing the
     code: "storage-damaged",
     message: expect.stringMatching(/the row is missing\. Nothing was changed\. The group serves/),
   });
+});
+
+it("a program's own storage-damaged error keeps its message in a group", () => {
+  const error = new RaftLiteError("storage-damaged", "the ledger does not add up");
+  expect(withGroupAdvice(error)).toBe(error);
 });
