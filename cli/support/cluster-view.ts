@@ -1,3 +1,4 @@
+import { namesCause } from "../../shared/protocol/released-texts.ts";
 import type { DiskNotice } from "../../shared/text/disk-notice.ts";
 import { diskNotice } from "../../shared/text/disk-notice.ts";
 import { printable } from "../../shared/text/printable.ts";
@@ -148,7 +149,7 @@ function problemLines(report: NodeReport): string[] {
   if (report.status === null) return [];
   const { node, leader, problem, writeProblem } = report.status;
   const { healthNote = null } = report;
-  const isSaid = healthNote === writeProblem || (leader === null && !healthNote?.includes("("));
+  const isSaid = healthNote === writeProblem || (leader === null && !namesCause(healthNote ?? ""));
   const line = problem ?? (isSaid ? null : healthNote);
   return line === null ? [] : [`${node}: ${line}`];
 }

@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
+import { warnsOfExecution } from "../../shared/protocol/released-texts.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
 import type { JsonReply } from "./http-json.ts";
@@ -14,7 +15,7 @@ export function failure(url: string, { status, body }: JsonReply): RaftLiteError
   }
   const code = typeof problem.code === "string" ? problem.code : "refused";
   const notDone = problem.outcome === "none" ? " (it was not carried out)" : "";
-  const perhapsDone = said.includes("may have been carried out") ? "" : PERHAPS_DONE;
+  const perhapsDone = warnsOfExecution(said) ? "" : PERHAPS_DONE;
   const outcome = problem.outcome === "unknown" ? perhapsDone : notDone;
   return new RaftLiteError(code, `${said}${outcome}`);
 }

@@ -95,6 +95,20 @@ test.each([
   expect(message + write.mock.calls.join()).not.toMatch(denial);
 });
 
+test.each([
+  ["no-leader", "this node serves no client (its storage has lost data)"],
+  ["timeout", "the leader took no commands in time (its disk is slow)"],
+  ["storage-full", "the disk of node B is full"],
+])("%s after a lost response is printed with the node's cause", async (code, detail) => {
+  const refuses: RequestListener = (_, response) =>
+    void response
+      .writeHead(503, { "retry-after": "60" })
+      .end(JSON.stringify({ code, detail, outcome: "none" }));
+  const { send, printed } = await serve(breaks, refuses);
+  await expect(send()).rejects.toThrow(detail);
+  expect(printed()).toEqual({ code, detail, outcome: "unknown" });
+});
+
 test("a closed port is reported without retries", async () => {
   const { server, send } = await serve();
   await once(server.close(), "close");
