@@ -7,7 +7,7 @@ import { MAX_CALL_MS } from "../defaults.ts";
 import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusals.ts";
 
 /** The maximum number of unexpired call ids, in a process and in a Durable Object. Each takes about 300 bytes with its result. */
-export const MAX_CALLS = { process: 500_000, object: 100_000 } as const;
+export const MAX_CALLS = { process: 500_000, durableObject: 100_000 } as const;
 /**
  * The maximum number of calls whose `until` is too far ahead. A client learns the log's time from its first response, so
  * each client adds only a few.

@@ -93,12 +93,14 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
   test.for([
     ["echo no such library; exit 1", false],
     ["echo out of memory; exit 1", true],
+    ["exec python3 -m http.server --bind 127.0.0.1 {port}", false],
+    ["exec sleep 100", true],
   ] as const)(
-    "a lab reports whether load can explain the exit of `%s`",
+    "a lab reports whether load can explain the failure of `%s`",
     async ([script, expected], { signal }) => {
       const { argv, execArgv } = process;
       Object.assign(process, { argv: [argv[0], join(CHECKOUT, "bin/raft-lite.js")], execArgv: [] });
-      const flags = [`--cmd=: {id} {port} {addresses}; ${script}`];
+      const flags = [`--cmd=: {id} {port} {addresses}; ${script}`, "--patience=10"];
       const ended = runLabChild({ flags, sharesDirectory: false, limitMs: 100_000, signal });
       Object.assign(process, { argv, execArgv });
       const end = await ended;

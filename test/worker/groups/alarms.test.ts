@@ -110,11 +110,15 @@ describe.concurrent("the alarm of a group", () => {
   });
 
   it("an alarm handler can send many commands without increasing the RPC depth", async () => {
+    let sent = 0;
     const { stage, room } = staged(async (group) => {
-      for (let n = 1; n <= 40; n++) expect([await group.add(), await group.count()]).toEqual([n, n]);
+      for (sent = 1; sent <= 40; sent++)
+        expect([await group.add(), await group.count()]).toEqual([sent, sent]);
       await group.set(null);
     });
     await room.set(1);
+    // Each wait has a time limit, which 80 requests in a row can exceed on a busy machine.
+    for (const n of [10, 20, 30, 40]) await eventually(`the handler sends command ${n}`, () => sent >= n);
     await hasNoAlarm(stage);
     expect(await room.count()).toBe(40);
     expect(stage.calls.filter(({ from, method }) => method === "raftAsk" && from !== "Worker")).toEqual([]);
