@@ -93,7 +93,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
   test.for([
     ["echo no such library; exit 1", false],
     ["echo out of memory; exit 1", true],
-    ["exec python3 -m http.server --bind 127.0.0.1 {port}", false],
+    [`exec node -e 'http.createServer((_, r) => r.writeHead(500).end()).listen({port}, "127.0.0.1")'`, false],
     ["exec sleep 100", true],
   ] as const)(
     "a lab reports whether load can explain the failure of `%s`",
