@@ -7,7 +7,7 @@ import { extname, join } from "node:path";
 
 const EXTENSION = extname(import.meta.filename);
 
-/** False in the package. */
+/** True in a checkout, which runs the TypeScript sources. False in the published package. */
 export const RUNS_FROM_SOURCES: boolean = EXTENSION === ".ts";
 
 /** The absolute path of a file. `path` is its path in the repository; scripts/build.ts must put it into dist/. */

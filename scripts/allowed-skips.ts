@@ -1,4 +1,4 @@
-/** A test that the gate lets pass although it was skipped. */
+/** A test that may be skipped without failing CI. */
 interface AllowedSkip {
   /** Relative to the checkout. */
   readonly file: string;
@@ -11,7 +11,7 @@ const ROOT = "root may read and write every directory";
 const NO_CRASH = "this storage cannot be made to lose unsynced writes";
 const NEW_NODE = "the machine has no Node older than 22";
 
-/** Any other skipped test fails the gate: .ci/run installs what the tests need. */
+/** The tests that may be skipped. Any other skip fails CI, because .ci/run installs everything that the tests need. */
 export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
   { file: "test/ec2-node/disk/data-directory.test.ts", name: "a user who may not write", reason: ROOT },
   { file: "test/cli/start/start-options.test.ts", name: "a user who may not write", reason: ROOT },

@@ -12,7 +12,7 @@ import { plainMembers } from "./plain-members.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const SOURCES = join(ROOT, "cli/ec2/bundle");
-/** The files beside the program and the licences, with their modes. */
+/** The files that the bundle contains in addition to the program and the licences, with their modes. */
 const FILES: readonly (readonly [name: string, mode: number])[] = [
   ["fetch", 0o755],
   ["fetch-secret", 0o755],
@@ -23,7 +23,10 @@ const FILES: readonly (readonly [name: string, mode: number])[] = [
 
 /** A fixed modification time keeps the build reproducible. It is not 1970, because GNU tar warns about that date. */
 const MODIFIED = new Date("2000-01-01T00:00:00Z");
-/** RFC 1952, 2.3.1: the operating system. zlib writes the one that it runs on; the bundle says "unknown". */
+/**
+ * The offset of the gzip header's OS byte (RFC 1952, 2.3.1). zlib writes the current OS there, so the byte is set to
+ * "unknown" to keep the build reproducible.
+ */
 const GZIP_OS_AT = 9;
 const GZIP_OS_UNKNOWN = 255;
 

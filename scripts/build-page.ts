@@ -2,7 +2,10 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pageHtml } from "./page-html.ts";
 
-/** `npm run build:page`: makes both pages, as a module that both hosts import. git does not keep that module. */
+/**
+ * `npm run build:page`: builds the cluster page and the simulator page into one module, which the Node host and the Durable
+ * Object host import. The module is not checked in.
+ */
 
 const file = join(import.meta.dirname, "../shared/http/page-html.ts");
 const text = `/** Made of page/ by scripts/build-page.ts. */

@@ -4,7 +4,7 @@
  * group has exited.
  */
 const group = Number(process.argv[2]);
-// dev.ts handles the signals of the terminal.
+// Ignore the terminal's signals, because dev.ts handles them.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => undefined);
 process.stdin.once("data", () => process.exit(0));
 process.stdin.once("end", () => {

@@ -6,17 +6,17 @@ import { DatabaseSync } from "node:sqlite";
 const LOCK_FILE = "raft-lite.lock";
 const SQLITE_BUSY = 5;
 
-/** Kept open for as long as the process lives. */
+/** The lock databases stay open until the process exits, because closing one would release its lock. */
 const locks: DatabaseSync[] = [];
 
 /**
- * Locks the directory of `npm run dev`'s state for this process, for as long as it lives. Two runtimes on one state would
- * be two nodes of the same name, and workerd does not prevent that. Returns false when another process has the lock.
- * Throws when the directory cannot be made or written to.
+ * Locks the state directory of `npm run dev` until this process exits. Two workerd processes on one directory would run each
+ * node twice, and workerd does not prevent that. Returns false if another process holds the lock. Throws if the directory
+ * cannot be created or written.
  */
 export function takeState(directory: string): boolean {
   mkdirSync(directory, { recursive: true });
-  // The operating system ends SQLite's locks with the process, however it ends.
+  // Use a SQLite lock, because the operating system releases it even if the process crashes.
   const lock = new DatabaseSync(join(directory, LOCK_FILE));
   try {
     lock.exec(

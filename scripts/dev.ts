@@ -11,15 +11,15 @@ import { terminalLine } from "../cli/support/terminal-line.ts";
 import { takeState } from "./dev-state.ts";
 
 /**
- * `npm run dev`: the cluster of wrangler.toml on this machine, with timings that people can follow, and the chaos routes.
- * Arguments go to `wrangler dev`, and win over the settings here.
+ * `npm run dev`: runs the cluster of wrangler.toml locally, with the chaos routes and with timings slow enough to watch.
+ * Arguments are passed to `wrangler dev`, and override the settings here.
  */
 
 const words = process.argv.slice(2);
 const option = { type: "string" } as const;
 const { values: given } = parseArgs({
   args: words,
-  // wrangler has more options than these, and checks all of them.
+  // Allow unknown options, because wrangler has more options than these and validates them itself.
   strict: false,
   options: { port: option, ip: option, "inspector-port": option, "persist-to": option },
 });
@@ -55,7 +55,7 @@ const child = spawn(
   {
     cwd: root,
     stdio: ["ignore", "pipe", "pipe"],
-    // A process group of its own, so that wrangler can be ended with all that it starts.
+    // Give wrangler its own process group, so that it can be killed together with its children.
     detached: hasGroups,
     env: {
       ...process.env,
@@ -63,7 +63,7 @@ const child = spawn(
       WRANGLER_SEND_METRICS: "false",
       WRANGLER_HIDE_BANNER: "true",
       CLOUDFLARE_CF_FETCH_ENABLED: "false",
-      // wrangler's tracing makes an RPC between Durable Objects five to ten times slower.
+      // Turn off wrangler's tracing, which makes an RPC between Durable Objects five to ten times slower.
       X_LOCAL_OBSERVABILITY: "false",
       X_LOCAL_EXPLORER: "false",
     },

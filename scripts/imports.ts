@@ -1,7 +1,7 @@
 import { parseSync, Visitor } from "oxc-parser";
 
 export interface Import {
-  /** As written; undefined for an `import()` of a computed name. */
+  /** The module specifier as written, or undefined for an `import()` of a computed name. */
   readonly specifier: string | undefined;
   readonly typeOnly: boolean;
   readonly line: number;

@@ -1,2 +1,5 @@
-/** A TypeScript project that includes this file may make only the error codes of shared/error-codes.ts. It has no value at run time. */
+/**
+ * A compile-time switch, with no value at run time. A TypeScript project that includes this file may use only the error
+ * codes of shared/error-codes.ts.
+ */
 declare var onlyListedErrorCodes: true;

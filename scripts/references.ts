@@ -7,11 +7,11 @@ export interface Checkout {
 }
 
 const TOP = "bench|bin|cli|docs|ec2-node|examples|exports|page|scripts|shared|sim|test|worker";
-/** A path from the root: to a file with an extension, or to a folder. */
+/** Matches a path from the repository's root to a folder, or to a file with an extension. */
 const ROOT_PATH = new RegExp(`(?<![\\w./:-])(?:${TOP})/[\\w./-]*\\w(#[\\w-]+)?(?![\\w./-]*[\\w*{$<…])`, "g");
-/** A source file or a page, by the end of its path. */
+/** Matches the name or partial path of a TypeScript or Markdown file. */
 const FILE_NAME = /(?<![\w./:*}-])[a-z][\w/-]*(?:\.slow)?(?:\.test)?\.(?:tsx?|md)\b/g;
-/** Files that users make, or that the program writes. */
+/** Matches files that need not exist in the checkout, because users create them or they are generated. */
 const NOT_OURS = /^(app\.ts|src\/index\.ts|(lab-report\/)?report\.md|shared\/http\/page-html\.ts)$/;
 /** Matches a file that a guide tells its reader to create. */
 const CREATED = /[Cc]reate `[^`]+`/g;

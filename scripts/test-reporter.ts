@@ -37,7 +37,7 @@ export class TestReporter implements Reporter {
           counts[reportSkip(file, test)]++;
       }
       if (module.state() !== "failed") continue;
-      // A file can fail without a failed test: in a hook, or while it is imported.
+      // Count at least one failure, because a file can fail in a hook or during its import, without a failed test.
       counts.failed = Math.max(counts.failed, failedBefore + 1);
       for (const seed of seedSettings()) console.log(`replay: ${seed} npx vitest run ${file}`);
     }

@@ -1,7 +1,10 @@
-/** The largest seed. The simulator counts on from it, and its own seeds end at 2^31-1. */
+/**
+ * The largest TEST_SEED. It leaves room, because the simulator counts upwards from this seed and accepts seeds only up to
+ * 2^31-1.
+ */
 const MAX_SEED = 2_000_000_000;
 
-/** The seed of all tests that draw at random: TEST_SEED, or 1. Throws if the variable is not a seed. */
+/** Returns the seed for all randomised tests: TEST_SEED, or 1 by default. Throws if TEST_SEED is invalid. */
 export function testSeed(): number {
   const text = process.env.TEST_SEED;
   if (text === undefined || text === "") return 1;

@@ -5,8 +5,8 @@ const SOURCE = /^(cli|ec2-node|page|shared|sim|worker)\/.*\.tsx?$/;
 const DECLARED = /^(?:export )?(?:abstract )?(?:class|interface|type) (\w+)/gm;
 const EXPORTED = /^export (?:type )?\{([^}]*)\} from "([^"]+)"/gm;
 /**
- * This file is exempt: its class cannot be renamed, because wrangler.toml and the data of deployed Durable Objects use the
- * name.
+ * The file that is exempt from the check for duplicate type names. Its class cannot be renamed, because wrangler.toml and
+ * the data of deployed Durable Objects use the name.
  */
 const DEPLOYED = "worker/main.ts";
 

@@ -1,6 +1,6 @@
 import { registerHooks } from "node:module";
 
-/** `node --import ./scripts/use-sources.ts FILE`: `import "raft-lite"` in FILE then finds the sources. */
+/** With `node --import ./scripts/use-sources.ts FILE`, imports of "raft-lite" resolve to the TypeScript sources. */
 
 const ENTRY = /^raft-lite(?:\/([a-z-]+))?$/;
 

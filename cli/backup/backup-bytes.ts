@@ -9,7 +9,7 @@ export type Parts = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 const HEAD_BYTES = 262;
 const GZIP = Buffer.from([0x1f, 0x8b, 0x08]);
 
-/** Other kinds of files, by their first bytes as Latin-1. */
+/** File types that are not backups: how each begins (read as Latin-1), and the error text for it. */
 const OTHER_FILES: readonly (readonly [mark: string | RegExp, what: string])[] = [
   ["\x28\xb5\x2f\xfd", "it is compressed with zstd. Unpack it with zstd -d"],
   ["\xfd7zXZ", "it is compressed with xz. Unpack it with xz -d"],
@@ -63,7 +63,7 @@ async function* unpacked(parts: AsyncGenerator<Uint8Array, void>): AsyncGenerato
       yield first;
       yield* parts;
     })();
-    // The stream that `pipeline` returns throws the error of either side.
+    // The callback ignores errors, because the stream that `pipeline` returns throws both read errors and gunzip errors.
     yield* GZIP.equals(first.subarray(0, GZIP.length))
       ? pipeline(Readable.from(all, { objectMode: false }), createGunzip(), () => undefined)
       : all;

@@ -18,8 +18,8 @@ type Open = (file: string) => Parts;
 const fromDisk: Open = (file) => createReadStream(file, { highWaterMark: READ_BYTES });
 
 /**
- * The frames of a backup, which may be in gzip: a head, rows and an end. Throws `backup-unreadable`, `backup-damaged`, `backup-too-new` or `no-backup`.
- * The file is known to be whole only after the last frame.
+ * Yields the frames of a backup file, which may be gzipped: a head, rows and an end. The file is known to be complete only
+ * after the last frame. Throws `backup-unreadable`, `backup-damaged`, `backup-too-new` or `no-backup`.
  */
 export async function* readBackupFile(file: string, open: Open = fromDisk): AsyncGenerator<Frame, void> {
   const reader = new SnapshotFrameReader();
@@ -71,7 +71,7 @@ function damaged(file: string, problem: string): RaftLiteError {
 
 export interface BackupContent {
   readonly end: SnapshotEnd;
-  /** The number of keys, or null for the backup of a program's state, which has no keys. */
+  /** The number of keys, or null for the backup of a custom state machine, which has no keys. */
   readonly keys: number | null;
 }
 
@@ -125,12 +125,12 @@ function readKeys<Result>(file: string, read: () => Result): Result {
   }
 }
 
-/** Whether it is a backup of a key-value store. */
+/** Whether the backup holds a key-value store, as opposed to a custom state machine. */
 export function hasKeys({ tables, schema = [] }: SnapshotEnd): boolean {
   return tables.includes(KEYS.table) && schema.every(({ name }) => name !== KEYS.table);
 }
 
-/** Whether the backup's state is stored in tables. Otherwise it is a program's in-memory state. */
+/** Whether the backup's state is stored in tables. Otherwise it is the in-memory state of a custom state machine. */
 export function hasStateTables({ tables, schema }: SnapshotEnd): boolean {
   return schema !== undefined || !tables.every(isReserved);
 }

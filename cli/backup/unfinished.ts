@@ -3,8 +3,8 @@ import { dirname, resolve } from "node:path";
 import { makeDataDirectory } from "../../ec2-node/disk/data-directory.ts";
 
 /**
- * Runs work that makes `path` and renames it at the end. If `path` is still there afterwards, or when the process
- * exits, it is removed.
+ * Runs `work`, which creates the temporary `path` and finally renames it. Removes `path` if it still exists after the work,
+ * or when the process exits.
  */
 export function withUnfinished<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
   const remove = () => rmSync(path, { recursive: true, force: true });

@@ -19,7 +19,7 @@ const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const DAY_MS = 24 * 3_600_000;
 const CA_DAYS = 7300;
 
-/** A new CA that can sign certificates of nodes, and no further CAs. */
+/** Creates a CA that can sign node certificates, but not intermediate CAs. */
 export async function createCa(): Promise<Issued> {
   const x509 = await loadLibrary();
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
@@ -66,8 +66,8 @@ export async function issueCertificate(ca: Issued, hosts: readonly string[], day
 }
 
 /**
- * Returns a validity period that starts yesterday, for machines whose clocks are behind. Apple counts that extra day, and
- * the last second, towards its limit.
+ * Returns a validity period that starts yesterday, for machines whose clocks are behind. Apple limits a certificate's
+ * lifetime, and counts the extra day and the last second towards that limit.
  */
 function validFor(days: number): { notBefore: Date; notAfter: Date } {
   const from = Date.now() - DAY_MS;

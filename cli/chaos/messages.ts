@@ -11,7 +11,7 @@ export interface ChaosRequest {
   readonly operation: ChaosOperation;
 }
 
-/** The node's faults afterwards, or why the request was refused. */
+/** The node's injected faults after the request, or why the request was rejected. */
 export type ChaosResult = ChaosState | { readonly refused: string };
 
 export type SupervisorMessage =

@@ -7,7 +7,7 @@ import { CHAOS_ACTIONS } from "../../shared/protocol/chaos.ts";
 import type { ChaosRequest, ChaosResult, SupervisorMessage } from "./messages.ts";
 import { answerChaos } from "./routes.ts";
 
-/** Whether RAFT_CHAOS lets users cause faults. Throws a usage error for any value but 0 and 1. */
+/** Whether RAFT_CHAOS lets users inject faults. Throws a usage error for any value but 0 and 1. */
 export function allowsChaos(byDefault: boolean): boolean {
   const value = process.env.RAFT_CHAOS?.trim() ?? "";
   if (!["", "0", "1"].includes(value))
@@ -37,7 +37,10 @@ export class NodeChaos {
     });
   }
 
-  /** Returns the node's chaos routes. Call this at each start of the node, before it communicates with peers. */
+  /**
+   * Returns the node's chaos routes, and reapplies an injected partition. Call this at each start of the node, before it
+   * contacts peers, so that a cut-off node stays cut off.
+   */
   routesOf(node: RaftNode): OwnRoutes {
     this.#node = node;
     node.cutOff(this.#isCutOff);

@@ -9,8 +9,8 @@ import type { ChaosResult } from "./messages.ts";
 export type ExecuteChaos = (id: string, operation: ChaosOperation) => Promise<ChaosResult>;
 
 /**
- * Answers /chaos/… for the node `self`, and /B/chaos/… for node B, which cannot answer while it is down. undefined for any
- * other path. Throws RaftLiteErrors.
+ * Handles /chaos/… for the node `self`. Also handles /ID/chaos/… for another node, because a stopped node cannot respond
+ * itself. Returns undefined for any other path. Throws RaftLiteErrors.
  */
 export async function answerChaos(
   request: HttpRequest,

@@ -18,15 +18,19 @@ export interface ChaosTarget {
 
 interface ChaosCluster {
   readonly nodes: readonly ChaosTarget[];
-  /** The id of the queried node, or null if that node is stopped or belongs to an empty group. */
+  /** The id of the queried node, or null if that node is stopped or its Raft group has not been created yet. */
   readonly asked: string | null;
   /** The leader according to the queried node. */
   readonly leader: string | null;
 }
 
-/** Discovers the cluster of the node or Worker at `url`. If a stopped node lists no members, `named` is assumed to be a member. */
+/**
+ * Discovers the cluster of the node or Cloudflare Worker at `url`. If that node is stopped and its response lists no
+ * members, the node id `named` is assumed to be a member.
+ */
 export async function findCluster(ask: Ask, url: string, named: string | undefined): Promise<ChaosCluster> {
-  // The timeout is short, because a group's Worker retries its members for that long before it reports that all are stopped.
+  // Use a short timeout: if all members of a Raft group are stopped, the Cloudflare Worker retries until the timeout before
+  // it reports that.
   const reply = await ask(`${url}/status?log=0&timeout=3s`, { method: "GET" });
   const { code, nodes, raft } = fieldsOf(reply.body);
   if (code === "stopped" || code === "no-group") {
@@ -47,8 +51,8 @@ export async function findCluster(ask: Ask, url: string, named: string | undefin
 }
 
 /**
- * Replaces the nodes' advertised addresses by the user's URLs that reach them, because the token is sent only to the user's
- * URLs.
+ * Replaces each node's advertised address with a URL from `given` that reaches the node. The token is sent only to URLs that
+ * the user has given.
  */
 export async function atGivenUrls(
   cluster: ChaosCluster,
@@ -67,7 +71,10 @@ export async function atGivenUrls(
   return { ...cluster, nodes };
 }
 
-/** Whether `url` is a group's URL, not a member's. A group may be named like a member, but its URL has no chaos routes. */
+/**
+ * Whether `url` addresses a whole Raft group and not one member. The path is ambiguous, because a group may be named like a
+ * member. So this probes for the chaos routes, which only members have.
+ */
 async function isGroupUrl(ask: Ask, url: string): Promise<boolean> {
   return fieldsOf((await ask(`${url}/chaos`, { method: "GET" })).body).code === "unknown-node";
 }
@@ -83,8 +90,8 @@ export async function findTarget(ask: Ask, cluster: ChaosCluster, name: string):
 }
 
 /**
- * Finds the leader with a read, which wakes a quiet cluster and is confirmed by a majority. All nodes get the read, because
- * any node may be cut off.
+ * Finds the leader by sending a read, which wakes a quiet (quiesced) cluster and is confirmed by a majority. The read is
+ * sent to all nodes, because any node may be cut off.
  */
 function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string | null> {
   const reads = nodes.map(async ({ urls }) => {
@@ -96,7 +103,10 @@ function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string |
   return Promise.any(reads).catch(() => leader);
 }
 
-/** Returns a node's faults, or an empty object if the query fails. With `isNeeded`, the error `address-not-given` is rethrown. */
+/**
+ * Returns a node's injected faults, or an empty object if the query fails. With `isNeeded`, the error `address-not-given` is
+ * rethrown.
+ */
 export async function stateOf(
   ask: Ask,
   { urls }: ChaosTarget,

@@ -19,7 +19,7 @@ import { readNodeUrl } from "../support/trusted-ca.ts";
 import { withoutQuotes } from "../support/typed-words.ts";
 
 const TIMEOUT_MS = 5000;
-/** All nodes of `npm start`, because the first may be the one that was stopped. */
+/** The default lists all nodes of `npm start`, because the first node may have been stopped. */
 const DEFAULT_URLS = Array.from({ length: DEFAULT_NODES }, (_, at) => `${LOCAL_HOST}:${DEFAULT_PORT + at}`);
 
 const DONE: Readonly<Record<ChaosAction, string>> = {
@@ -30,7 +30,7 @@ const DONE: Readonly<Record<ChaosAction, string>> = {
   reconnect: "is connected again",
 };
 
-/** The fault that each of these actions ends: its field in GET /chaos, and its name. */
+/** For each action that undoes an injected fault: the fault's field in GET /chaos, and its name in messages. */
 const FAULTS = {
   start: { field: "stopped", word: "stopped" },
   reconnect: { field: "cut", word: "cut off" },
@@ -38,7 +38,7 @@ const FAULTS = {
 
 type ChaosFlags = Partial<Record<"command" | "tokenFile" | "ca", string | undefined>>;
 
-/** `raft-lite chaos cut B`: causes a fault in a cluster that allows it, or ends one. */
+/** `raft-lite chaos cut B`: injects or undoes a fault, in a cluster that allows fault injection. */
 export function chaosCommand(): Command {
   return callingCommand("chaos", "those of npm start")
     .description("crash or partition a node; needs npm start, npm run dev or RAFT_CHAOS=1")
@@ -70,7 +70,7 @@ async function run(
   const found = await firstReached(asked, (url) => findCluster(ask, url, name));
   const cluster = token === null ? found : await atGivenUrls(found, asked, { token, timeoutMs: TIMEOUT_MS });
   const target = name === undefined ? null : await findTarget(ask, cluster, name);
-  // The suggested `chaos start` line must use another node's URL, because a stopped node cannot receive the request.
+  // The suggested `chaos start` command must use another node's URL, because a stopped node cannot receive the request.
   const other = cluster.nodes.find((node) => node !== target)?.urls[0];
   const stopsAsked = action === "stop" && given.length === 1 && target?.id === cluster.asked;
   const url = (stopsAsked && other) || given.join(",");
@@ -108,7 +108,10 @@ function connectionFlags(url: string, { tokenFile, ca }: ChaosFlags): string[] {
   );
 }
 
-/** Ends a fault at `target`, or at all nodes if `target` is null. Returns the lines to print. An absent fault is not an error. */
+/**
+ * Undoes an injected fault at `target`, or at all nodes if `target` is null. Returns the lines to print. It is not an error
+ * if a node does not have the fault.
+ */
 async function endFault(
   ask: Ask,
   action: keyof typeof FAULTS,
@@ -141,7 +144,7 @@ async function cause(ask: Ask, url: string, action: ChaosAction): Promise<void> 
 function noChaos(url: string): RaftLiteError {
   return new RaftLiteError(
     "no-chaos",
-    // wrangler does not pass its environment on to a Worker.
+    // The advice uses `--var`, because wrangler does not pass its environment on to a Cloudflare Worker.
     `${url} allows no faults: start it with RAFT_CHAOS=1 if it is a process. Start a Worker with: npx wrangler dev --var RAFT_CHAOS:1`,
   );
 }

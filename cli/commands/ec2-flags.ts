@@ -5,18 +5,21 @@ import { usageError } from "../../shared/config/usage-error.ts";
 
 /** The largest gp3 volume. */
 const MAX_VOLUME_GB = 16_384;
-/** A day. */
+/** The limit of `--wait`: one day. */
 const MAX_WAIT_SECONDS = 86_400;
 const MAX_LINES = 10_000;
 
-/** Three nodes survive one failure, five two. An even number survives no more than the odd one below it. */
+/**
+ * Parses `--nodes`. Three nodes tolerate one failure, and five tolerate two. Even sizes are rejected, because they add no
+ * fault tolerance.
+ */
 export function readNodes(text: string): 3 | 5 {
   if (text === "3") return 3;
   if (text === "5") return 5;
   throw usageError(`--nodes: "${text}" is neither 3 nor 5`);
 }
 
-/** `t3.small`: a family, a dot, a size. */
+/** Validates `--instance-type`, which has the form FAMILY.SIZE, such as `t3.small`. */
 export function readInstanceType(text: string): string {
   if (/^[a-z0-9-]+\.[a-z0-9-]+$/.test(text)) return text;
   throw usageError(`--instance-type: "${text}" is not an instance type, such as t3.small`);

@@ -36,7 +36,7 @@ export function healthCommand(): Command {
 
 function targetOf(command: Command, words: readonly string[]): Target {
   const isTyped = words.length > 0 || command.getOptionValueSource("url") === "cli";
-  // In a node's container, RAFT_ADDRESS may name the whole cluster for the other commands.
+  // Ignore RAFT_ADDRESS in a node's container (RAFT_ID is set), because it may list the whole cluster for other commands.
   const urls = isTyped || variableText("RAFT_ID") === undefined ? givenUrls(command, words) : [];
   if (urls.length > 1) throw usageError("health checks one node: give one address with --url, or use status");
   if (urls[0] !== undefined) return { url: urls[0], token: givenToken(command) };

@@ -30,7 +30,7 @@ Examples:
   Grade a class that has a folder for each student (the script is in docs/start/class.md):
     raft-lite lab --each submissions --cmd "node examples/start-submission.mjs {submission} {dir} {id} {port} {peers}"`;
 
-/** `raft-lite lab`: runs the course's scenarios, and checks the program that they run on. */
+/** `raft-lite lab`: tests a Raft implementation with the scenarios of a course's lab assignment. */
 export function labCommand(): Command {
   return new Command("lab")
     .description(
@@ -84,7 +84,8 @@ async function judgeProgram(options: LabOptions, json: boolean | undefined): Pro
   const { out } = options;
   if (options.cmd === undefined) dropVariables(nodeCommand(), "lab");
   const isOfClass = isSupervised();
-  // `--each` stops its labs by disconnecting, because on Windows a signal would kill them before they end their nodes.
+  // `lab --each` stops its child processes by closing their IPC channel, because on Windows a signal would kill a child
+  // before it has stopped its nodes.
   onSupervisorGone(() => process.emit("SIGTERM") || process.exit(1));
   // Imported lazily, so that other commands do not load these modules.
   const { runLab } = await import("../lab/run-lab.ts");
@@ -93,7 +94,7 @@ async function judgeProgram(options: LabOptions, json: boolean | undefined): Pro
     if (!json && scenario.result !== "not run") print(scenarioLines(scenario));
   });
   const report = `The report: ${join(out, "report.html")} and ${join(out, "report.md")}`;
-  // Only `--each` gets this field, and removes it before it stores the result.
+  // Add `mayComeFromLoad` only for the parent process of `lab --each`, which removes the field before it stores the result.
   const printed = isOfClass ? { ...result, mayComeFromLoad } : result;
   print(json ? [JSON.stringify(printed)] : [...closingLines(result), report]);
   process.exitCode = { passed: 0, failed: 1, "not judged": 3 }[result.verdict];

@@ -42,7 +42,7 @@ function removeCommand(): Command {
     .argument("<id>", "the member")
     .option("--json", "print JSON")
     .action(async (id: string, _flags: unknown, command: Command) => {
-      // `members` has these flags too, and accepts them at any position.
+      // Read the parent's flags too, because `members` has the same flags and consumes them at any position.
       const flags = command.optsWithGlobals<{ json?: boolean }>();
       const token = givenToken(command);
       const url = await chooseNode(clusterUrls(command));

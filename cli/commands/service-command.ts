@@ -62,7 +62,7 @@ function readUser(given: string | undefined): string {
 /** Returns the paths of the running Node binary, of this script, and of their libraries. */
 function program(): Pick<Service, "node" | "script" | "libraries"> {
   const script = realpathSync(process.argv[1]!);
-  // An installed package has its dependencies beside it.
+  // For an installed package, use the whole enclosing node_modules directory, because the dependencies are there.
   const root = /^.*?\/node_modules(?=\/)/.exec(script)?.[0] ?? dirname(dirname(script));
   const libraries = [root, join(root, "node_modules"), resolve(process.execPath, "../../lib")];
   return { node: process.execPath, script, libraries: libraries.filter((path) => existsSync(path)) };

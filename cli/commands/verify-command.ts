@@ -5,7 +5,10 @@ import { print } from "../support/output.ts";
 import { checkRecordings } from "../verify/check-recordings.ts";
 import { verdictText } from "../verify/verdict-text.ts";
 
-/** `raft-lite verify`: checks the nodes' recordings. Exits with 1 if they fail the check, and with 2 if none can be checked. */
+/**
+ * `raft-lite verify`: checks the nodes' flight recordings. Exits with 1 if they fail the check, and with 2 if no recording
+ * can be checked.
+ */
 export function verifyCommand(): Command {
   return new Command("verify")
     .description("check the nodes' recordings; exit code 1 when they break a rule of Raft, or were changed")

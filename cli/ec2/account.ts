@@ -45,7 +45,7 @@ export class Account {
   readonly pace: Pace;
   readonly cluster: string;
   readonly id: string;
-  /** `aws`, `aws-cn`, `aws-us-gov`. */
+  /** The AWS partition: `aws`, `aws-cn` or `aws-us-gov`. */
   readonly partition: string;
   /** ARN of the user or role that the credentials belong to. */
   readonly caller: string;

@@ -10,12 +10,12 @@ import { findCredentials } from "./credentials.ts";
 export type AwsClients = Awaited<ReturnType<typeof openClients>>;
 
 /**
- * Clients with the credentials, the region and the endpoint that the AWS CLI would find: environment, `~/.aws`, single
- * sign-on, an instance's role. `region` overrides what the SDK finds. Throws a usage error where no region is set.
- * A request is given up after `silenceMs` without a byte, also in the middle of its response.
+ * Creates the AWS clients. Credentials, region and endpoint are found as the AWS CLI finds them: in the environment,
+ * `~/.aws`, single sign-on or an instance's role. `region` overrides the region. Throws a usage error if no region is set. A
+ * request times out after `silenceMs` without data, even in the middle of its response.
  */
 export async function openClients(region: string | undefined, silenceMs: number = 60_000) {
-  // AWS_DEFAULT_REGION is read by AWS's other SDKs, but not by the one for JavaScript.
+  // Read AWS_DEFAULT_REGION here, because the JavaScript SDK ignores it, unlike AWS's other SDKs.
   const wanted = region ?? process.env.AWS_REGION ?? process.env.AWS_DEFAULT_REGION;
   if (wanted && !/^[a-z]{2,}(?:-[a-z]+)+-\d+$/.test(wanted)) {
     throw usageError(`--region: "${wanted}" is not a region of AWS, such as us-east-1`);

@@ -5,7 +5,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 
 type CredentialProvider = ReturnType<typeof fromIni>;
 
-/** In milliseconds, as the SDK's request handler takes them. */
+/** Timeouts in milliseconds, for the AWS SDK's request handler. */
 interface Timeouts {
   readonly connectionTimeout: number;
   readonly socketTimeout: number;
@@ -49,7 +49,7 @@ async function fromFirstSource(
   const keys = keysInEnvironment();
   if (keys !== null) return keys;
   const named = process.env.AWS_PROFILE;
-  // The client for single sign-on does not inherit the caller's timeouts.
+  // Pass the timeouts explicitly, because the SDK's single sign-on client does not inherit them.
   const options = { clientConfig: { requestHandler: timeouts } };
   try {
     return await fromIni(options)(caller);
@@ -89,7 +89,7 @@ function keysInEnvironment(): Awaited<ReturnType<CredentialProvider>> | null {
 }
 
 function usesContainer(): boolean {
-  // A web identity comes before the container's endpoint.
+  // A web identity token takes precedence over the container's credentials endpoint.
   if (process.env.AWS_WEB_IDENTITY_TOKEN_FILE) return false;
   return Boolean(
     process.env.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI || process.env.AWS_CONTAINER_CREDENTIALS_FULL_URI,

@@ -14,7 +14,7 @@ export interface CommonOptions {
   /** The cluster's name. */
   readonly name: string;
   readonly region?: string | undefined;
-  /** One JSON document on stdout, and nothing else there. */
+  /** Print only one JSON document on stdout. Progress goes to stderr. */
   readonly json?: boolean;
   /** No progress is shown. */
   readonly quiet?: boolean;

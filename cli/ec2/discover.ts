@@ -93,13 +93,16 @@ export async function findRecord(account: Account): Promise<ClusterRecord | null
   return text === undefined ? null : readRecord(text, account.names.record, account.commandLine);
 }
 
-/** The value of an SSM parameter; undefined where there is none. */
+/** Returns the value of an SSM parameter, or undefined if the parameter does not exist. */
 export async function findParameter(account: Account, input: GetParameterRequest) {
   const found = await account.ask(/^ParameterNotFound$/, () => account.ssm.getParameter(input));
   return found?.Parameter?.Value;
 }
 
-/** The first line of a certificate's parameter, until the running nodes have been told to fetch it. */
+/**
+ * A marker at the start of the certificate's SSM parameter. It is removed once the running nodes have been told to fetch the
+ * new certificate.
+ */
 export const NOT_FETCHED = "Not fetched yet\n";
 
 interface StoredCertificate extends Issued {
@@ -186,11 +189,11 @@ async function findProfile(account: Account): Promise<Named<{ hasRole: boolean }
 }
 
 interface NamedGroup extends Named<FoundGroup> {
-  /** One of the foreign groups has no tag at all. */
+  /** Whether a security group with the cluster's group name has no tags at all. */
   readonly isUntagged: boolean;
 }
 
-/** Polls until every group of the name has tags. After the timeout it resolves with the last result. */
+/** Polls until every security group with the cluster's group name has tags. After the timeout, resolves with the last result. */
 function awaitTags(account: Account): Promise<NamedGroup> {
   const until = ({ isUntagged }: NamedGroup): boolean => !isUntagged;
   return poll(account.pace, () => findGroup(account), { withinMs: TAGS_WITHIN_MS, until });

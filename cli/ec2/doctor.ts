@@ -69,7 +69,7 @@ export async function examine(
 async function checkRegion(account: Account): Promise<CheckOutcome<never>> {
   const { AvailabilityZones = [] } = await account.ec2.describeAvailabilityZones();
   const zones = AvailabilityZones.filter(
-    // Local and wavelength zones lack most services of a region.
+    // Skip Local Zones and Wavelength Zones, because they lack most of a region's services.
     ({ State, ZoneType }) =>
       State === "available" && (ZoneType ?? "availability-zone") === "availability-zone",
   ).map(({ ZoneName = "" }) => ZoneName);

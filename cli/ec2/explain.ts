@@ -24,7 +24,7 @@ export function awsCode(error: unknown): string {
   return raw instanceof Error ? raw.name : "";
 }
 
-/** HTTP status of the answer that held the error; 0 where no answer came. */
+/** Returns the HTTP status of an AWS error, or 0 if there was no response. */
 export function httpStatus(error: unknown): number {
   const metadata = (rawError(error) as { $metadata?: { httpStatusCode?: number } } | null)?.$metadata;
   return metadata?.httpStatusCode ?? 0;

@@ -11,7 +11,7 @@ import { CLIENT_PORT } from "./names.ts";
 import { addressOf, instanceOf, interfaceOf } from "./plan.ts";
 import { askOnInstance } from "./remote.ts";
 
-/** How many entries a node may be behind the leader and still count as caught up: new ones come all the time. */
+/** How many entries a node may lag behind the leader and still count as caught up. Some lag is normal while writes arrive. */
 const CAUGHT_UP_LAG = 1_000;
 
 /** A node's answer, or why there is none. */
@@ -93,7 +93,10 @@ function isCaughtUp({ status, lag }: NodeHealth): boolean {
   return status !== null && status.problem === null && lag !== null && lag <= CAUGHT_UP_LAG;
 }
 
-/** Whether the node reports that its data directory was wiped or is an older copy. Those messages end with `--replace ID`. */
+/**
+ * Whether the node reports that its data directory was wiped or is an older copy. Such a report is recognised by its ending,
+ * `--replace ID`.
+ */
 export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeName): boolean {
   return nodes.some((node) => node.id === id && advisesReplacing(node.status?.problem ?? "", id));
 }

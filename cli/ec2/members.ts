@@ -43,8 +43,8 @@ async function askNode(
 }
 
 /**
- * Sets `isFounded` in the record once all of its nodes are members. Instances that start from then on are told to join.
- * Before that they may still have to found the cluster.
+ * Sets `isFounded` in the cluster's record once all of its nodes are members. Instances launched after that are told to
+ * join. Earlier instances may still have to bootstrap the cluster.
  */
 export async function markFounded(context: DeployContext, cluster: DeployedCluster): Promise<ClusterRecord> {
   const { record } = cluster;
@@ -76,7 +76,7 @@ export interface Replacement {
   readonly node: NodeName;
 }
 
-/** Puts a new node into the record, in the place of one whose data is lost. Throws `not-founded`. */
+/** Replaces the node `lost`, whose data is gone, with a new node in the cluster's record. Throws `not-founded`. */
 export async function withNewNode(
   context: DeployContext,
   cluster: DeployedCluster,
@@ -85,7 +85,7 @@ export async function withNewNode(
   const { record } = cluster;
   const members = await requireMembers(context, cluster, lost);
   const id = newId(record.nodes, members);
-  // If the lost node had not joined yet, the new one replaces the member that the lost one was to replace.
+  // The lost node may itself be a replacement that never joined. Then the new node replaces the original member.
   const isMember = (one: NodeName | null): boolean => members.some((member) => member.id === one);
   const nodes = record.nodes.map((one) => {
     if (one.id !== lost) return one;
@@ -138,7 +138,8 @@ export async function lackingMembers(
   const added = cluster.record.nodes.filter(({ id, joins, rejoin }) => (joins || rejoin) && ids.includes(id));
   const lacking: string[] = [];
   for (const { id, rejoin } of added) {
-    // Until a rejoining node has the cluster's log, the list still shows the old member with its id.
+    // Ignore the member list until a rejoining node has the cluster's log, because until then the list shows the old member
+    // under the same id.
     const own = health.nodes.find((node) => node.id === id)?.status;
     const members = rejoin && own?.clusterId === undefined ? null : await askMembers(context, cluster, id);
     if (!members?.some((one) => one.id === id && one.role === "voter")) lacking.push(`${id}: no member yet`);

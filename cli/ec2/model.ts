@@ -1,7 +1,7 @@
 import type { InstanceStateName } from "@aws-sdk/client-ec2";
 import type { NodeName } from "./names.ts";
 
-/** One release of this project as instances get it: a file in S3 named after its hash. */
+/** Identifies a bundle: the release archive that instances install. It is stored in S3 under its hash. */
 export interface BundleName {
   /** The file's SHA-256, as 64 hexadecimal digits. */
   readonly sha256: string;
@@ -9,14 +9,17 @@ export interface BundleName {
   readonly version: string;
 }
 
-/** Where a node lives. It is decided once: an interface and a volume cannot move to another zone. */
+/**
+ * A node's subnet and availability zone. They never change, because a network interface and a volume cannot move to another
+ * zone.
+ */
 export interface PlacedNode {
   readonly id: NodeName;
   readonly subnetId: string;
   readonly zone: string;
   /**
-   * The address of its network interface; null before there is one. The other nodes are told this address, so a new
-   * interface must get the same one.
+   * The IP address of the node's network interface, or null until that is created. The other nodes are configured with this
+   * address, so a new interface must reuse it.
    */
   readonly privateAddress: string | null;
   /** Set for a node that was added to a running cluster. `replaces`: the member that it replaces, or null. */
@@ -32,7 +35,7 @@ export interface PlacedNode {
 export type Rejoin = { readonly count: number } & (
   | /** The node has no data: its new volume is attached only after this stage. */
   { readonly stage: "asked"; readonly oldInstance: string | null; readonly oldVolumes: readonly string[] }
-  /** This instance alone was told to replace the earlier member. */
+  /** `instance` has been launched, and is the only instance that was told to replace the old member. */
   | { readonly stage: "launched"; readonly instance: string }
   /** The new node was seen as a voter. */
   | { readonly stage: "done" }
@@ -48,13 +51,16 @@ export interface ClusterRecord {
   readonly uid: string;
   readonly vpcId: string;
   readonly nodes: readonly PlacedNode[];
-  /** All nodes were seen as members. A node that starts from then on joins this cluster, and never founds another one. */
+  /**
+   * Set once all nodes have been seen as members. A node launched after that joins this cluster, and never bootstraps a new
+   * one.
+   */
   readonly isFounded?: boolean;
   readonly instanceType: string;
   readonly dataGb: number;
   /** No public addresses: clients come from within the network, or through a tunnel. */
   readonly isPrivate: boolean;
-  /** Both ports speak TLS. Missing in clusters that an earlier version made. */
+  /** Whether the client port and the peer port use TLS. Absent in clusters that an earlier version created. */
   readonly hasTls?: boolean;
   /** The bundle that all nodes should run. */
   readonly bundle: BundleName;
@@ -86,7 +92,7 @@ export interface FoundInterface {
   readonly instanceId: string | null;
   /** How many instances the node has been given; 0 before the first. */
   readonly generation: number;
-  /** The instance that an unfinished replacement takes out of service. */
+  /** The id of the instance that is being replaced, or null if no replacement is in progress. */
   readonly replaced: string | null;
 }
 
@@ -111,7 +117,7 @@ export interface FoundInstance {
   readonly node: NodeName | null;
   readonly state: InstanceStateName;
   readonly instanceType: string;
-  /** SHA-256 of the bundle it runs. */
+  /** The SHA-256 of the release archive that the instance runs. */
   readonly bundle: string | null;
   /** ISO 8601. */
   readonly launchedAt: string | null;
@@ -129,7 +135,7 @@ export interface FoundTls {
   readonly endsOn?: string;
 }
 
-/** The resources of a cluster, as AWS shows them, without terminated instances, which AWS shows for an hour. */
+/** A cluster's resources, as found in AWS. Terminated instances are left out, although AWS lists them for an hour. */
 export interface FoundResources {
   readonly record: ClusterRecord | null;
   readonly hasSecret: boolean;
@@ -143,7 +149,7 @@ export interface FoundResources {
   readonly volumes: readonly FoundVolume[];
   readonly addresses: readonly FoundAddress[];
   readonly instances: readonly FoundInstance[];
-  /** Descriptions of foreign resources that have a name which the cluster needs. */
+  /** Descriptions of name conflicts: resources that have one of the cluster's names, but not its tag. */
   readonly foreign: readonly string[];
 }
 

@@ -2,18 +2,21 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { commandLine } from "../support/shell-text.ts";
 
-/** On every resource of a cluster: the cluster's name. The tags are the state: no local file holds any. */
+/**
+ * The tag with the cluster's name, on each of its resources. Resources are found by their tags, so there is no local state
+ * file.
+ */
 export const CLUSTER_TAG = "raft-cluster";
-/** On the resources of one node: the node's id. */
+/** The tag with a node's id, on each resource of that node. */
 export const NODE_TAG = "raft-id";
 /**
- * On a node's network interface: how many instances the node has been given. The number is part of the token of
- * `RunInstances`, which answers a known token with the instance that was made for it, even a terminated one.
+ * The tag on a node's network interface that counts the node's instances so far. The count is part of the idempotency token
+ * of `RunInstances`. For a reused token AWS would return the old instance, even if it is terminated.
  */
 export const GENERATION_TAG = "raft-generation";
 /**
- * On a node's network interface, while the node is being replaced: the instance to be terminated. On a data volume: the
- * node that it belonged to, which was replaced.
+ * The tag that marks a replacement. On a network interface, it holds the instance to terminate while the replacement is in
+ * progress. On a data volume, it holds the id of the replaced node that owned the volume.
  */
 export const REPLACED_TAG = "raft-replaced";
 /** On an instance: SHA-256 of the bundle that it runs. */
@@ -30,7 +33,7 @@ export function isNodeId(text: unknown): text is NodeName {
   return typeof text === "string" && /^[A-Z]([1-9]\d{0,3})?$/.test(text);
 }
 
-/** The order in which ids are given: a new node has a higher one than all nodes before it. */
+/** Returns an id's position in the sequence A … Z, A1, B1 … A new node ranks higher than all earlier nodes. */
 export function rankOf(id: NodeName): number {
   return Number(id.slice(1)) * LETTERS + id.charCodeAt(0) - "A".charCodeAt(0);
 }
@@ -47,9 +50,9 @@ export function nextNodeId(ids: readonly NodeName[]): NodeName {
 
 export const DEFAULT_CLUSTER_NAME = "raft-lite";
 
-/** Clients' routes, open to the operator's address. */
+/** The port for clients, which is open to the operator's address. */
 export const CLIENT_PORT = 8000;
-/** The nodes' own routes, open within the security group. */
+/** The port for RPCs between nodes, which is open only within the security group. */
 export const PEER_PORT = 7000;
 
 /** Where bundle/fetch-secret puts the nodes' key and certificate, and the CA's certificate. */
@@ -57,12 +60,12 @@ export const CERTIFICATE_FILE = "/run/raft-lite/certificate";
 export const CA_FILE = "/run/raft-lite/ca.pem";
 
 /**
- * While this marker file exists, the instance's node replaces the old member with its id. The file is in the unit's
- * StateDirectory.
+ * While this marker file exists, the instance's node may replace the old member that has the same id. The file is in the
+ * systemd unit's StateDirectory.
  */
 export const KEEP_ID_FILE = "/var/lib/raft-lite-requests/keep-id";
 
-/** `ec2Line` for one cluster. */
+/** Builds a `raft-lite ec2` shell command, like `ec2Line` with the cluster and region filled in. */
 export type Ec2Line = (words: string) => string;
 
 /**
@@ -74,7 +77,10 @@ export function ec2Line(words: string, cluster: string, region: string, program 
   return `${program} ec2 ${words}${name} --region ${region}`;
 }
 
-/** A bucket's name has at most 63 characters: `raft-lite-`, this name, 12 of the account, up to 14 of the region. */
+/**
+ * The cluster's name must fit in an S3 bucket name of 63 characters, along with `raft-lite-`, the account id (12) and the
+ * region (up to 14).
+ */
 const MAX_NAME_LENGTH = 24;
 
 /** The names of a cluster's AWS resources. */

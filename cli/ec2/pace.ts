@@ -1,6 +1,6 @@
 /** The clock for pauses and timeouts. Tests use a virtual clock. */
 export interface Pace {
-  /** Milliseconds, from any start. */
+  /** Returns the time in milliseconds since an arbitrary origin. */
   now(): number;
   sleep(ms: number): Promise<void>;
 }

@@ -23,9 +23,8 @@ export interface PlacementRequest {
 export const MIN_ZONES = 3;
 
 /**
- * Places nodes in at least three zones, so that the loss of one zone leaves a majority. Uses one subnet of each zone,
- * the first by its id, and fills the zones in the order of their names. Throws an error of one line where there are
- * fewer than three zones.
+ * Spreads nodes over at least three zones, so that the loss of one zone leaves a majority. Fills the zones in alphabetical
+ * order, and uses the subnet with the lowest id in each. Throws a one-line error if there are fewer than three zones.
  */
 export function placeNodes({
   nodes,

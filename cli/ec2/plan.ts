@@ -18,13 +18,13 @@ import type { DeployPlan, DeployStep } from "./steps.ts";
 /** The state that `up` is to reach. */
 export interface Wanted {
   readonly record: ClusterRecord;
-  /** The blocks of addresses that clients may come from; null: as they are now. */
+  /** The CIDR blocks from which clients may connect, or null to keep the current rules. */
   readonly clientCidrs: readonly string[] | null;
   /** The inline policy of the instances' role. */
   readonly rolePolicy: string;
-  /** This node gets a volume and an instance although its data is lost. Only `replace --keep-id` names one. */
+  /** A node that gets a new volume and instance although its data is lost. Set only by `replace --keep-id`. */
   readonly rejoining?: NodeName | undefined;
-  /** For the command lines in messages. */
+  /** Builds the shell commands that messages suggest. */
   readonly line: Ec2Line;
   readonly region: string;
 }
@@ -128,8 +128,8 @@ function planGroup({ record, clientCidrs }: Wanted, found: FoundResources): Depl
 }
 
 /**
- * Whether a new node has replaced this one. A node with a higher id than all in the record is being added by another run,
- * whose record is not shown here yet.
+ * Whether `node` has been replaced by a new node. An id above all ids in the cluster's record does not count: a concurrent
+ * run is adding that node, and its update of the record is not visible yet.
  */
 export function isFormerNode(node: NodeName | null, { nodes }: ClusterRecord): node is NodeName {
   if (node === null || nodes.some(({ id }) => id === node)) return false;
@@ -179,7 +179,8 @@ function planPlace(record: ClusterRecord, placed: PlacedNode, found: FoundResour
       steps.push({ kind: "associate-address", node });
     }
   }
-  // AllocateAddress has no idempotency token, so an interrupted run may have allocated a second address.
+  // Release surplus Elastic IPs. AllocateAddress has no idempotency token, so an interrupted run may have allocated a second
+  // address.
   for (const extra of found.addresses.filter((one) => one.node === node && one !== address)) {
     steps.push({ kind: "release-address", allocationId: extra.allocationId, address: extra.address });
   }
@@ -188,8 +189,8 @@ function planPlace(record: ClusterRecord, placed: PlacedNode, found: FoundResour
 }
 
 /**
- * The node has run before, and its volume is gone or was given up. Its votes and entries are lost, so the cluster
- * refuses it.
+ * Whether the node has run before, and its volume is gone or was abandoned. The cluster rejects such a node, because its
+ * votes and entries are lost.
  */
 export function hasLostData(node: NodeName, found: FoundResources): boolean {
   if (rejoinOf(found, node)?.stage === "asked") return true;
@@ -236,8 +237,8 @@ function planInstance({ id: node }: PlacedNode, found: FoundResources): DeploySt
 }
 
 /**
- * The steps of `replace` before `planUp` gives the node a new instance. None where an earlier `replace` was interrupted
- * after it had ended the instance: `planUp` continues there.
+ * Plans the steps of `ec2 replace` that terminate the old instance. `planUp` then plans the new instance. Returns no steps
+ * if an interrupted run has already terminated the old one.
  */
 export function planReplace(node: NodeName, found: FoundResources): DeployStep[] {
   const own = interfaceOf(found, node);

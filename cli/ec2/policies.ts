@@ -3,8 +3,9 @@ import type { Account } from "./account.ts";
 import { BUNDLE_TAG, bundleKey, CLUSTER_TAG, GENERATION_TAG, REPLACED_TAG, resourceNames } from "./names.ts";
 
 /**
- * The IAM policies of a cluster. AWS's Service Authorization Reference says which resources and conditions an action
- * supports. An action that supports no resources is allowed on `*`, and then for one region only.
+ * A statement in one of the cluster's IAM policies. AWS's Service Authorization Reference lists the resources and conditions
+ * that each action supports. An action without resource-level permissions is allowed on `*`, and the operator's policy
+ * limits it to one region.
  */
 export interface PolicyStatement {
   readonly Sid: string;
@@ -19,17 +20,17 @@ export type PolicyScope = Pick<Account, "id" | "region" | "partition" | "cluster
 /** EC2's quota of vCPUs for on-demand instances of the standard families (A, C, D, H, I, M, R, T, Z). */
 export const VCPU_QUOTA = "L-1216C47A";
 
-/** AWS's own document of Systems Manager that runs shell lines. */
+/** The Systems Manager document, provided by AWS, that runs shell commands. */
 export const RUN_SHELL_DOCUMENT = "AWS-RunShellScript";
 
 /**
- * The only policy of the instances' role, as JSON text; the same cluster always gets the same text. AWS's own
- * AmazonSSMManagedInstanceCore would let every instance read every parameter of the account, other clusters' secrets
- * too.
+ * Returns the only policy of the instances' IAM role, as deterministic JSON. AWS's managed policy
+ * AmazonSSMManagedInstanceCore is not used, because it would let an instance read every parameter of the account, including
+ * other clusters' secrets.
  */
 export function instancePolicy(place: PolicyScope): string {
   const { bucket, secret, certificate } = resourceNames(place.cluster, place.id, place.region);
-  // A parameter's name begins with a slash.
+  // The ARN needs no separator, because a parameter's name begins with a slash.
   const parameters = [secret, certificate].map((name) => arn(place, "ssm", `parameter${name}`));
   return policyText([
     // What the SSM agent needs to receive commands and to report results. None of these actions supports resources.
@@ -150,7 +151,7 @@ const READ_ACTIONS = [
   "ssm:GetCommandInvocation",
 ];
 
-/** Actions that tag what they make. */
+/** The IAM actions that create a resource and tag it in the same request. */
 const CREATING = [
   "ec2:AllocateAddress",
   "ec2:CreateNetworkInterface",
@@ -206,7 +207,10 @@ const BUCKET = [
   "s3:PutBucketTagging",
 ];
 
-/** HeadObject needs s3:GetObject, and DeleteObjects the two actions that delete one object. */
+/**
+ * The IAM actions on bundles in S3. HeadObject needs s3:GetObject. DeleteObjects needs s3:DeleteObject and
+ * s3:DeleteObjectVersion.
+ */
 const BUNDLE = [
   "s3:DeleteObject",
   "s3:DeleteObjectVersion",

@@ -12,21 +12,21 @@ export async function preflight(account: Account, cluster: DeployedCluster): Pro
   const { nodes, instanceType, isPrivate } = cluster.record;
   const lacking = nodes.find(({ id }) => instanceOf(cluster, id) === null);
   if (lacking !== undefined) await tryLaunch(account, { ...lacking, instanceType });
-  // The steps release the addresses of nodes that were replaced before they ask for new ones.
+  // Subtract the Elastic IPs of replaced nodes, because the plan releases them before it allocates new ones.
   const released = cluster.addresses.filter(({ node }) => isFormerNode(node, cluster.record)).length;
   const needed = nodes.filter(({ id }) => addressOf(cluster, id) === null).length - released;
   if (isPrivate || needed <= 0) return;
   try {
     await checkAddresses(account, needed);
   } catch (error) {
-    // Where the quota cannot be read, the allocation itself will show whether the quota is reached.
+    // Continue if the quota cannot be read. The allocation itself fails later if the quota is reached.
     if (!(error instanceof RaftLiteError) || error.code === "quota-reached") throw error;
   }
 }
 
 /**
- * Checks that `needed` Elastic IP addresses are left, and says how many are used. `quota` is null where AWS does not
- * tell it. Throws `quota-reached`.
+ * Checks that `needed` Elastic IPs are left, and returns the quota and the number in use. `quota` is null if AWS does not
+ * report it. Throws `quota-reached`.
  */
 export async function checkAddresses(
   account: Account,

@@ -13,15 +13,15 @@ const PRICES_REGION = "us-east-1";
 /** A month in AWS's own calculator: a twelfth of 365 days. */
 const HOURS_PER_MONTH = 730;
 
-/** A GB of a gp3 volume a month. The first 3,000 operations and 125 MB a second are included. */
+/** The price of a gp3 volume, in US dollars per GB and month. It includes 3,000 IOPS and 125 MB/s. */
 const GP3_GB_MONTH = 0.08;
-/** A public IPv4 address an hour, in use or not. */
+/** The price of a public IPv4 address, in US dollars per hour, whether or not it is in use. */
 const PUBLIC_ADDRESS_HOUR = 0.005;
 /** EC2 bills by the second, but at least a minute. */
 const MIN_BILLED_MS = 60_000;
 const MS_PER_HOUR = 3_600_000;
 
-/** A family's sizes, US dollars an hour. */
+/** Instance prices in US dollars per hour, by family and size. */
 const FAMILIES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   t3: { nano: 0.0052, micro: 0.0104, small: 0.0208, medium: 0.0416, large: 0.0832, xlarge: 0.1664 },
   t3a: { nano: 0.0047, micro: 0.0094, small: 0.0188, medium: 0.0376, large: 0.0752, xlarge: 0.1504 },
@@ -83,7 +83,7 @@ export function estimateCost({ nodes, instanceType, dataGb, isPrivate }: Billed)
   return { items, usdPerMonth, usdPerHour: usdPerMonth / HOURS_PER_MONTH, unknown };
 }
 
-/** The estimate as lines of a plan. `region` is the cluster's. */
+/** Formats a cost estimate for the printed plan. `region` is the cluster's region. */
 export function costLines(estimate: ReturnType<typeof estimateCost>, region: string): string[] {
   const { items, unknown, usdPerMonth, usdPerHour } = estimate;
   const rows = [...items, { what: unknown.length === 0 ? "in all" : "without it", usdPerMonth }].map(

@@ -28,8 +28,8 @@ const TIME_WIDTH = 9;
 const STILL_RUNNING_AFTER_MS = 10_000;
 
 /**
- * Shows tasks and how long they take. On a terminal the running ones are at the bottom, and each moves up when it is
- * done. Elsewhere each gets a plain line when it is done. Lines that were written stay.
+ * Shows tasks and their durations. On a terminal, running tasks are redrawn at the bottom, and finished tasks are printed
+ * permanently above them. Without a terminal, a plain line is printed when a task finishes.
  */
 export class TaskDisplay {
   readonly #stream: OutputStream;
@@ -49,7 +49,7 @@ export class TaskDisplay {
     const hasColors = isTerminal && !process.env.NO_COLOR;
     this.#paint = (text, color) => (hasColors ? `${COLORS[color]}${text}${PLAIN}` : text);
     this.#view = isTerminal ? new LiveView(stream) : null;
-    // The reader of a pipe may go away (EPIPE). The command still runs to its end.
+    // Ignore write errors such as EPIPE, so that the command finishes even if the pipe's reader has exited.
     stream.on?.("error", () => {});
     this.#timer = setInterval(() => this.#tick(), DRAW_EVERY_MS);
     // The display alone must not keep the process alive.
@@ -119,7 +119,7 @@ export class TaskDisplay {
 
   #table(): string[] {
     const spinner = SPINNER[this.#frame % SPINNER.length]!;
-    // A line that the terminal wraps would take two rows and spoil the next frame.
+    // Cut lines to the terminal's width, because a wrapped line would take two rows and corrupt the next redraw.
     const width = (this.#stream.columns || Number.POSITIVE_INFINITY) - TIME_WIDTH - 5;
     return [...this.#running].map((running) => {
       const time = this.#paint(this.#elapsed(running), "dim");

@@ -7,7 +7,10 @@ import { VCPU_QUOTA } from "./policies.ts";
 /** How many types one request of `DescribeInstanceTypes` may name. */
 const TYPES_A_REQUEST = 100;
 
-/** Whether the quota of the standard families counts the type: A, C, D, H, I, M, R, T and Z, but not DL, HPC, Inf … */
+/**
+ * Whether an instance type counts towards the vCPU quota of the standard families: A, C, D, H, I, M, R, T and Z, but not DL,
+ * HPC, Inf …
+ */
 export function isStandardFamily(instanceType: string): boolean {
   return /^(?!dl\d|hpc\d|inf\d|mac\d|mac-|trn\d)[acdhimrtz]/.test(instanceType);
 }
@@ -23,7 +26,7 @@ export async function vcpuQuota(account: Account): Promise<number | string> {
   }
 }
 
-/** Returns the vCPUs that the account's instances in this region use of the standard on-demand quota. */
+/** Returns how many vCPUs of the standard on-demand quota are in use in this account and region. */
 export async function vcpusRunning(account: Account): Promise<number> {
   const Filters = [{ Name: "instance-state-name", Values: ["pending", "running"] }];
   const types = (await listInstances(account, Filters))

@@ -2,12 +2,12 @@ import type { BundleName, ClusterRecord, FoundInstance, IngressRule } from "./mo
 import type { NodeName, ResourceNames } from "./names.ts";
 import { CLIENT_PORT, PEER_PORT } from "./names.ts";
 
-/** A rule that this program makes. */
+/** A security group rule that `raft-lite ec2` creates. */
 export type OwnRule = Exclude<IngressRule, { kind: "other" }>;
 
 type NodeInstance = Pick<FoundInstance, "id" | "node">;
 
-/** One change at AWS. Each may be repeated after a crash in the middle of it. */
+/** One change to AWS resources. Every step is safe to repeat after a crash. */
 export type DeployStep =
   | { readonly kind: "write-record"; readonly record: ClusterRecord; readonly isNew: boolean }
   | { readonly kind: "create-secret" | "create-bucket" | "tag-bucket" }
@@ -39,7 +39,7 @@ export type StepOf<Kind extends DeployStep["kind"]> = DeployStep & { readonly ki
 
 export interface DeployPlan {
   readonly steps: readonly DeployStep[];
-  /** A message for each difference from the requested cluster that the plan leaves unchanged. */
+  /** Warnings about differences between the existing and the requested cluster. The plan does not correct these differences. */
   readonly notes: readonly string[];
   /** Nodes whose data is lost. They cannot restart, so the plan has no steps for them. */
   readonly lost: readonly NodeName[];

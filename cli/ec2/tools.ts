@@ -26,7 +26,7 @@ export interface Tools {
   readonly operatorCidr: () => Promise<string>;
   readonly loadBundle: typeof loadBundle;
   readonly issuer: Issuer;
-  /** From now on, nodes must have a certificate of this CA. */
+  /** Makes later requests to nodes trust only certificates that this CA has signed. */
   readonly trustCa: (pem: string) => void;
   /** Asks a node for its status; never rejects. */
   readonly report: (url: string) => Promise<NodeReport>;
@@ -42,7 +42,7 @@ export interface Tools {
   readonly stop: AbortSignal;
 }
 
-/** Enough for an answer from another continent. */
+/** The timeout for a node's status. It is long enough for a node on another continent. */
 const REPORT_WITHIN_MS = 5_000;
 
 export function realTools(stop: AbortSignal): Tools {

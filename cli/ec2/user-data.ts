@@ -30,9 +30,9 @@ export interface NodeLaunch {
   readonly peers: readonly { readonly id: NodeName; readonly address: string }[];
   /** The cluster already exists, so the node joins it, or restarts as its member. */
   readonly isFounded?: boolean | undefined;
-  /** As in the record. */
+  /** Set for a node that was added to a running cluster. Copied from the cluster's record. */
   readonly joins?: PlacedNode["joins"] | undefined;
-  /** The volume is empty, and the node may replace the old member with its id, once. */
+  /** The node starts with an empty volume, and may replace the old member that has the same id. It may do so only once. */
   readonly keepsId?: boolean | undefined;
   readonly volumeId: string;
   readonly bundle: BundleSource;
@@ -69,10 +69,10 @@ export function userData(launch: NodeLaunch): string {
   );
 }
 
-/** The shell line that gives a running node the secret and the certificate that are in SSM now, as root. */
+/** The shell command that fetches a running node's current secret and certificate from SSM. It must run as root. */
 export const FETCH_SECRET_LINE = "set -a && . /etc/raft-lite/node.env && /opt/raft-lite/current/fetch-secret";
 
-/** The shell line that installs and starts `bundle`, as root. Throws `bad-user-data`. */
+/** Returns the shell command that installs and starts `bundle`. The command must run as root. Throws `bad-user-data`. */
 export function installLine(bundle: BundleSource, region: string): string {
   return ["/opt/raft-lite/fetch", ...installArguments(bundle, region)].join(" ");
 }
@@ -85,7 +85,8 @@ function installArguments({ bucket, sha256 }: BundleSource, region: string): str
 function environmentFile(launch: NodeLaunch): string {
   const { joins, isFounded = joins !== undefined, certificateParameter } = launch;
   const scheme = certificateParameter ? "https" : "http";
-  // The founders do not list a node that was added later. They reach it at the URL that it advertises.
+  // A node that was added later advertises its private address and peer port. It is not in the initial nodes' peer lists, so
+  // they use the advertised URL.
   const url = joins
     ? `${scheme}://${launch.privateAddress}:${PEER_PORT}`
     : `${scheme}://${launch.publicAddress ?? launch.privateAddress}:${CLIENT_PORT}`;
@@ -113,7 +114,7 @@ function environmentFile(launch: NodeLaunch): string {
   return lines.join("");
 }
 
-/** Checks that a value needs no quotes, so that YAML, shells and systemd read the same. */
+/** Checks that a value needs no quotes, so that YAML, shells and systemd all read it unchanged. */
 function plain(name: string, value: string): string {
   if (/^[A-Za-z0-9_.:/=,@%+-]+$/.test(value)) return value;
   throw new RaftLiteError(

@@ -34,7 +34,10 @@ export async function readInput(file: string, maxBytes: number): Promise<Uint8Ar
   return Buffer.concat(chunks);
 }
 
-/** Returns standard input. A directory gets a file stream, which fails; `process.stdin` would read it as an empty file. */
+/**
+ * Returns standard input. If that is a directory, returns a file stream, so that reading fails. `process.stdin` would treat
+ * the directory as an empty file.
+ */
 function stdin(): AsyncIterable<Buffer> {
   return fstatSync(0).isDirectory() ? createReadStream("", { fd: 0 }) : process.stdin;
 }

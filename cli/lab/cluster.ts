@@ -16,7 +16,10 @@ import { indexOf } from "./status.ts";
 import { rolesText, seconds } from "./words.ts";
 
 const RETRY_MS = 200;
-/** Split votes, and candidates with old logs, can cost a correct program several timeouts in a row. */
+/**
+ * The lab's timeout, as a multiple of the measured election time. Split votes and candidates with stale logs can make a
+ * correct program need several elections in a row.
+ */
 const TIMEOUT_IN_ELECTIONS = 6;
 
 export interface AnsweredCommand extends SentCommand {
@@ -34,13 +37,13 @@ export class LabCluster {
   readonly findings: LabFindings;
   readonly writes: LabWrite[] = [];
   lastCommand: AnsweredCommand | null = null;
-  /** The first loss of entries or of a term that a restart has shown. */
+  /** The first violation in which a restarted node had lost entries or its term. */
   loss: LabViolation | null = null;
   /** The last term in which all connected nodes have followed a leader. */
   settledTerm = 0;
-  /** How many entries the `log_length` of a new node counts. */
+  /** The number of dummy entries (0 or 1) that the tested program counts in the `log_length` of a new node. */
   dummyEntries = 0;
-  /** A scenario has failed on this cluster. */
+  /** Set when a scenario has failed on this cluster, so that the next scenario gets a fresh cluster. */
   isDamaged = false;
   #isolated: readonly string[] = [];
   #networkChangedMs = -1;
@@ -103,8 +106,8 @@ export class LabCluster {
   }
 
   /**
-   * Returns the timeout for a rule. It is shorter once a wait for that rule has timed out, because the same fault would
-   * otherwise cost the full time in every scenario.
+   * Returns the timeout for checking a rule. It is shorter once a wait for that rule has timed out, because the same bug
+   * would otherwise cost the full timeout in every scenario.
    */
   #timeoutFor(rule: RuleName): number {
     const { waitTimeoutMs } = this.observer;
@@ -166,7 +169,7 @@ export class LabCluster {
     return await this.converge();
   }
 
-  /** Cuts the leader off. Tries again if an election has deposed it in that very moment. */
+  /** Partitions the leader from the other nodes. Retries if an election deposes the leader at the same moment. */
   async isolateLeader(): Promise<{ readonly leader: Sample; readonly cutMs: number }> {
     for (let attempt = 1; ; attempt++) {
       const leader = await this.converge();
@@ -296,8 +299,8 @@ export class LabCluster {
   }
 
   /**
-   * Whether the program may expect an unknown command format: it has never accepted a command, and its error has no
-   * Raft-related reason.
+   * Whether the tested program may expect a different command format: it has never accepted a command, and its error names
+   * no Raft-related reason.
    */
   async #isMisunderstood({ command, isUnexplained }: AnsweredCommand): Promise<boolean> {
     if (this.findings.sender.route !== null || !isUnexplained) return false;
@@ -306,7 +309,7 @@ export class LabCluster {
     return !(await this.observer.until((samples) => samples))!.some(hasEntry);
   }
 
-  /** Like `write`, but the scenario is left out if the program takes no commands. */
+  /** Like `write`, but skips the scenario (throws LeftOut) if the tested program accepts no commands. */
   async neededWrite(key: string, value: number): Promise<LabWrite> {
     const write = await this.write(key, value);
     if (write === null) throw new LeftOut("the lab found no way to send a command");
@@ -379,8 +382,8 @@ export class LabCluster {
   }
 
   /**
-   * Whether the leader needs a new write. It cannot commit older entries before an entry of its own term (§5.4.2), and need
-   * not append one itself.
+   * Whether the lab must send the leader a new write. A leader cannot commit older entries before an entry of its own term
+   * (§5.4.2), and is not required to append a no-op.
    */
   #needsOwnEntry(leader: Sample): boolean {
     const last = this.writes.at(-1);

@@ -13,8 +13,8 @@ import { Journal } from "./journal.ts";
 import { Observer } from "./observer.ts";
 
 /**
- * Which program the nodes run. For `own`, `commandOf` returns the command line of a Raft Lite node in the cluster with that
- * number.
+ * Which program the nodes run: Raft Lite on Durable Objects (`edge`), Raft Lite as processes (`own`), or the `--cmd`
+ * template. `commandOf` gets the cluster's number, and returns a node's command line.
  */
 export type NodeSource =
   | { readonly type: "edge" }
@@ -26,7 +26,7 @@ const EXAMPLE_PEERS = [
   { id: "C", address: "host:port" },
 ];
 
-/** The clusters of a lab, of which only the newest runs. */
+/** The clusters that a lab run creates one after another. Only the newest cluster is running. */
 export class Clusters {
   readonly all: LabCluster[] = [];
   readonly journal = new Journal();
@@ -107,7 +107,7 @@ export class Clusters {
     return true;
   }
 
-  /** Makes the current or the next step throw `error`. */
+  /** Interrupts the lab: its current or next operation throws `error`. */
   interrupt(error: Error): void {
     this.#interruption.abort(error);
     this.#running?.observer.fail(error);

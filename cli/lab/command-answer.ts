@@ -3,7 +3,7 @@ import type { JsonReply } from "../support/http-json.ts";
 import { messageText } from "./exchange.ts";
 
 export interface CommandAnswer {
-  /** `taken`: the node says that it has the command, and not that it is committed. */
+  /** `taken` means that the node has accepted the command, but does not claim that it is committed. */
   readonly outcome: "acknowledged" | "taken" | "failed" | "no-route";
   /** The response, formatted for display. */
   readonly text: string;
@@ -25,8 +25,8 @@ const REFUSAL =
 /** Response fields in which `false` means failure. */
 const VERDICT_FIELDS = ["ok", "success", "result", "status", "accepted", "replicated", "applied"];
 /**
- * Matches a claim of a commit. "Applied" counts too, because an entry is applied only after its commit. The words after
- * it may negate it, postpone it, or make it a field's name.
+ * Matches a response's claim that a command is committed. "Applied" counts too, because an entry is applied only after its
+ * commit. Phrases such as "committed: false", "committed later" and "applied index" do not match.
  */
 const COMMITTED =
   /(?<!last )\b(committ?ed|applied)\b(?!\W*(false|no|none|null|when|once|if|later|soon|only (when|once|if|after)|index|count|up to)\b|\s*[=:]\s*-?\d)/i;

@@ -17,8 +17,8 @@ const ROUTES = [
   ],
 ];
 /**
- * The sets of JSON fields to try for a command. The first set has all names, because a program that misses its field may
- * silently append an empty command.
+ * The sets of JSON fields to try for a command. The first set has all names, because a program may silently append an empty
+ * command if the field that it expects is absent.
  */
 const FIELDS = [
   ["cmd", "command", "key", "value"],
@@ -52,8 +52,8 @@ export class CommandSender {
   /** Why no command can be sent, or null if no obstacle is known. */
   obstacle: string | null = null;
   /**
-   * The trial requests that may have crashed a node while the command format was unknown: the last one that reached a node,
-   * and the unanswered ones directly before it.
+   * The requests with a guessed command format that may have crashed a node. These are the last request that reached a node,
+   * and the unanswered requests directly before it.
    */
   guesses: readonly string[] = [];
   #unanswered: readonly string[] = [];
@@ -158,7 +158,7 @@ function isRefused(reply: ReplyOrReason): boolean {
   return typeof reply === "string" && /nobody listens|refused/i.test(reply);
 }
 
-/** No reply came, and the node did not close the connection either. */
+/** Whether the request got no response, and the node did not close the connection either. */
 function isSilent(reply: ReplyOrReason): boolean {
   return typeof reply === "string" && !/hang up|reset/i.test(reply);
 }

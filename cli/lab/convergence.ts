@@ -97,8 +97,8 @@ export function differenceOf(
 }
 
 /**
- * Describes the first entry of the leader that a node lacks, or returns null. A longer log is not a fault: a deposed
- * leader's entries stay until they are overwritten.
+ * Describes the first of the leader's entries that `node` lacks, or returns null. A longer log is not an error, because a
+ * deposed leader's entries stay until they are overwritten.
  */
 function gapOf({ writes }: WrittenCluster, leader: Sample, node: Sample): string | null {
   if (node.isLogInferred) {

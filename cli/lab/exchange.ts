@@ -1,7 +1,7 @@
 /** A request with its reply, as the report shows it. */
 export interface Exchange {
   readonly atMs: number;
-  /** A node, or `lab`. */
+  /** The sender: a node's id, or `lab`. */
   readonly from: string;
   readonly to: string;
   /** Method, path and body. */

@@ -14,11 +14,11 @@ export type LabEvidence =
   | "longer log dropped"
   | "candidate yielded";
 
-/** What the lab has learned about a program. It outlasts each cluster. */
+/** What the lab has learned about the tested program. The findings are kept when a fresh cluster is started. */
 export class LabFindings {
   /** What the reader of the report should know, above all what could not be checked. */
   readonly notes = new Set<string>();
-  /** Decides which rules count as checked (figure-2.ts). */
+  /** The observations so far, which decide which rules count as checked (figure-2.ts). */
   readonly evidence = new Set<LabEvidence>();
   readonly sender: CommandSender;
   /** The rules for which a wait has already timed out. */
@@ -29,7 +29,7 @@ export class LabFindings {
   hasPreVote = false;
   /** A write was seen in the logs of all connected nodes. */
   hasJudgedWrite = false;
-  /** A write was seen as an entry, in /status or in an RPC, and not only as a longer log. */
+  /** Whether a write's entry itself was seen, in /status or in an RPC. A growing log length alone does not count. */
   hasSeenEntries = false;
   hasSentWrite = false;
   hasGivenUpWrites = false;

@@ -13,7 +13,7 @@ export interface RolePhase {
 }
 
 export interface Line {
-  /** null: the entry describes an action of the lab. */
+  /** The node that printed the line, or null if the line describes an action of the lab. */
   readonly id: string | null;
   readonly atMs: number;
   readonly text: string;
@@ -26,7 +26,7 @@ const ACCESS_LINE = /"(GET|POST) \S+ HTTP\/[\d.]+" 200|"GET \/status HTTP|code (
 /** Matches Raft Lite's advice after a restart. The advice is dropped, because it names a directory that the lab removes. */
 const AFRESH_ADVICE = /(?<=Resumes from .*)\. To start afresh.*/;
 
-/** What happened in a lab, by the lab's clock. */
+/** The timeline of a lab run: the nodes' roles, their output and the lab's actions, timed by the lab's clock. */
 export class Journal {
   readonly phases: RolePhase[] = [];
   readonly lines: Line[] = [];
@@ -62,7 +62,7 @@ export class Journal {
     if (at >= 0) this.lines.splice(at, 1);
   }
 
-  /** The newest of a node's last lines that names an error. */
+  /** Returns the last error message in a node's recent output. */
   lastErrorOf(id: string): string | undefined {
     return this.printedBy(id)
       .slice(-30)

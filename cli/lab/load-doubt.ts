@@ -30,7 +30,10 @@ export function mayComeFromLoad(
   );
 }
 
-/** Whether load can explain a symptom. `text` is searched only for what it quotes: a program's output and exit status. */
+/**
+ * Whether an overloaded machine can explain a symptom. `text` is the failure's description, in which only the quoted program
+ * output and exit status matter.
+ */
 export function fitsLoad(symptom: LabSymptom | undefined, text: string, isTimed = false): boolean {
   if (symptom === "wrong-answer" || CODING_ERROR.test(text)) return false;
   return symptom === "exit" ? SHORTAGE.test(text) : isTimed;

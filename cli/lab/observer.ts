@@ -24,7 +24,7 @@ const MAX_STATUS_LENGTH = 1200;
 
 interface NodeWatch {
   readonly url: string;
-  /** The time from which the node must respond. */
+  /** When the timeout for the node's response started. */
   sinceMs: number;
   sample: Sample | null;
   /** When `sample` was requested. */
@@ -69,7 +69,7 @@ export class Observer implements HarnessEvents {
   readonly #mayInfer: boolean;
   readonly #watches = new Map<string, NodeWatch>();
   #excused: string | null = null;
-  /** The first reason to end the lab. */
+  /** The first error that was reported. Every wait then throws it. */
   #failure: unknown = null;
 
   /** With `mayInfer`, the program need not have a /status route: its state is inferred from RPCs. */
@@ -242,7 +242,7 @@ export class Observer implements HarnessEvents {
     }
   }
 
-  /** Keeps checking for a while. */
+  /** Keeps polling the nodes and checking their status for `ms` milliseconds. */
   async watchFor(ms: number): Promise<void> {
     await this.until(() => false, ms);
   }
@@ -273,11 +273,12 @@ export class Observer implements HarnessEvents {
 
 /** Checks that a candidate becomes a follower once it has responded to the leader of its own term. */
 function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, before: Sample | null): void {
-  // A /status that takes no lock can show a new candidate with its old term, but only once.
+  // Require a second sign of the candidacy, because a /status handler without a lock can show a new candidate with its old
+  // term once.
   const hasStood =
     (before?.role === "Candidate" && before.term === term) ||
     traffic.ofType("vote").some(({ from, request }) => from === id && request.term === term);
-  // With pre-vote, a node may be a candidate again in the same term.
+  // Skip the check if the program uses pre-vote, because a node may then be a candidate again in the same term.
   if (!hasStood || traffic.ofType("pre-vote").length > 0) return;
   const rpc = traffic
     .appendsTo(id)

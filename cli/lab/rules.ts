@@ -62,7 +62,7 @@ export const RULES = {
 
 export type RuleName = keyof typeof RULES;
 
-/** What a node did that led to a broken rule. `rule` and `hint` replace those of the symptom. */
+/** The node behaviour that caused a violation. If set, `rule` and `hint` override the violation's own rule and hint. */
 export interface Cause {
   readonly text: string;
   readonly rule?: RuleName;
@@ -99,7 +99,7 @@ export class LabViolation extends Error {
 /** A scenario cannot be checked with this program. The message says why. */
 export class LeftOut extends Error {}
 
-/** The nodes do not call each other, or not in a way that the lab can read. No scenario can be checked. */
+/** Thrown if the nodes send each other no RPCs that the lab can parse. No scenario can be checked then. */
 export class NoRpcs extends LeftOut {
   readonly symptom: LabSymptom | undefined;
 

@@ -15,12 +15,12 @@ export class SafetyChecker {
   readonly #entries = new Map<string, Sample>();
   readonly #committed = new Map<number, { readonly entry: LabEntry; readonly by: Sample }>();
   /**
-   * The index of the first entry in the program's commitIndex: 0 or 1. A higher value means that commitIndex also counts
-   * entries that the log does not show.
+   * The index base of the tested program's commitIndex: 0 or 1. A higher value means that commitIndex also counts entries
+   * that the reported log omits.
    */
   #firstIndex = 0;
   #checksCommits = false;
-  /** By its command, the leader under which a write was first seen at a majority. */
+  /** Maps each write's command to the node that was leader when the write was first seen on a majority. */
   readonly #replicated = new Map<string, Sample>();
 
   replicated(command: string, leader: Sample): void {

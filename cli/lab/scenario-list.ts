@@ -1,6 +1,6 @@
 import { usageError } from "../../shared/config/usage-error.ts";
 
-/** The scenarios' titles by their names. A scenario's number is its place here, from 1, on every host. */
+/** Maps each scenario's name to its title. A scenario's number is its position in this list, from 1, wherever the nodes run. */
 export const TITLES = {
   election: "Normal election",
   replication: "Replication",
@@ -19,11 +19,11 @@ export type ScenarioName = keyof typeof TITLES;
 export const SCENARIO_NAMES: readonly ScenarioName[] = Object.keys(TITLES) as ScenarioName[];
 
 /**
- * Reads `--scenarios`: names, titles, numbers and ranges, with commas between them. An item with a leading minus is taken away,
- * from all scenarios if the list adds none. Returns the names in the lab's order. Throws a usage error.
+ * Parses `--scenarios`: comma-separated names, titles, numbers and ranges. A leading minus excludes an item. A list with
+ * only exclusions starts from all scenarios. Returns the names in the lab's order. Throws a usage error.
  */
 export function readScenarioList(list: string): ScenarioName[] {
-  // PowerShell passes an unquoted list on with spaces in the place of its commas.
+  // Also split at spaces, because PowerShell replaces the commas of an unquoted list with spaces.
   const items = list
     .split(",")
     .flatMap((item) => (byName(item.replace(/^\s*-/, "")) ? item.trim() : item.split(/\s+/)))

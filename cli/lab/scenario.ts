@@ -4,7 +4,7 @@ import type { RuleName } from "./rules.ts";
 import { LeftOut } from "./rules.ts";
 import type { ScenarioName } from "./scenario-list.ts";
 
-/** A scenario yields this value once its question is answered. A later, unrelated fault cannot change its result. */
+/** A scenario yields this value once its question is answered. A later, unrelated failure cannot change the scenario's result. */
 export const DECIDED: unique symbol = Symbol("decided");
 
 export type ScenarioRun = AsyncGenerator<string | typeof DECIDED, void>;
@@ -13,7 +13,7 @@ export interface Scenario {
   readonly name: ScenarioName;
   /** The question that the scenario answers. */
   readonly question: string;
-  /** The question for a program to which the lab can send no write. */
+  /** Replaces `question` if the lab cannot send writes to the tested program. */
   readonly withoutWrites?: string;
   /** The rules whose violation fails this scenario, even if an earlier scenario has already reported it. */
   readonly about: readonly RuleName[];
@@ -28,7 +28,7 @@ export interface Scenario {
 }
 
 export interface Program {
-  /** Raft Lite's own nodes, which also know GET and `?timeout`. */
+  /** Whether the nodes run Raft Lite, which also supports the GET command and `?timeout`. */
   readonly isOwn: boolean;
   /** The program need not keep anything across a restart. */
   readonly isInMemory: boolean;
@@ -53,7 +53,10 @@ export function followersOf(
   return last?.id === other ? [other, one] : [one, other];
 }
 
-/** Returns a time in which any node's election timeout expires. The measured election shows only the shorter of two timeouts. */
+/**
+ * Returns a wait that is long enough for any node's election timeout. It has a margin, because the measured election shows
+ * only the shorter of two nodes' timeouts.
+ */
 export function timeoutMs(cluster: LabCluster): number {
   return Math.max(1200, 3 * cluster.findings.electionMs);
 }
@@ -68,7 +71,10 @@ export function readsVotes({ observer: { traffic } }: LabCluster): boolean {
   return traffic.votes.length > 0 && traffic.ofType("pre-vote").length === 0;
 }
 
-/** Throws LeftOut if the lab cannot see its writes at the nodes, because unseen writes must not pass a scenario. */
+/**
+ * Skips the scenario (throws LeftOut) if the lab cannot observe its writes at the nodes. Otherwise the scenario would pass
+ * without evidence.
+ */
 export function requireSeenWrites({ writes, findings }: LabCluster): void {
   if (writes.length > 0 && !findings.hasJudgedWrite)
     throw new LeftOut("the lab sees neither in /status nor in the calls which nodes have a write");

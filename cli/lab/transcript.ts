@@ -1,7 +1,7 @@
 import { quoted } from "../support/shell-text.ts";
 import type { SentCommand } from "./command-sender.ts";
 
-/** A line that a student would type to do what the lab did, or a comment. */
+/** A shell command with which a student can repeat an action of the lab, or a shell comment. */
 export interface TranscriptStep {
   readonly line: string;
   readonly output?: string;
@@ -10,7 +10,7 @@ export interface TranscriptStep {
 /** The transcript is limited, because a failing write is retried many times. */
 const MAX_STEPS = 36;
 
-/** What the lab did to a cluster, as the course's reports show it: start lines, curl commands and their replies. */
+/** Records the lab's actions in the style of a student's report: the nodes' start commands, curl commands and their responses. */
 export class Transcript {
   /** The command line of each node. */
   readonly startLines = new Map<string, string>();
@@ -20,7 +20,10 @@ export class Transcript {
     this.#steps.push({ line: `# ${text}` });
   }
 
-  /** Reserves a step at the time when a command is sent. Returns a callback that fills in the response. */
+  /**
+   * Reserves a position in the transcript when a command is sent. Returns a callback that fills in the request and its
+   * response.
+   */
   sending(url: string): (sent: SentCommand) => void {
     const steps = this.#steps;
     const at = steps.push({ line: "" }) - 1;

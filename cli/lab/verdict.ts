@@ -3,7 +3,10 @@ import { FIGURE_2 } from "./figure-2.ts";
 import type { LabEvidence, LabFindings } from "./findings.ts";
 import type { LabResult, ScenarioResult } from "./report/result.ts";
 
-/** `hasJudgedWrites`: a write was seen in the nodes' logs, or no chosen scenario needs one. */
+/**
+ * Returns the lab's overall verdict. `hasJudgedWrites` is true if a write was seen in the nodes' logs, or if no chosen
+ * scenario needs a write.
+ */
 export function verdictOf(
   scenarios: readonly ScenarioResult[],
   hasJudgedWrites: boolean,
@@ -12,7 +15,7 @@ export function verdictOf(
   return hasJudgedWrites && scenarios.some(({ result }) => result === "held") ? "passed" : "not judged";
 }
 
-/** The rules that a program with these results may still break. */
+/** Returns the rules of the Raft paper's Figure 2 that these scenario results have not confirmed. */
 export function uncheckedRules(
   scenarios: readonly Pick<ScenarioResult, "name" | "result">[],
   evidence: ReadonlySet<LabEvidence>,

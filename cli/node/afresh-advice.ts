@@ -21,7 +21,8 @@ export function afreshAdvice(
   const isGuarded = secret !== null || token !== null || Boolean(tlsSettings);
   if (isGuarded || joins !== null || !peers.every((peer) => isLoopback(hostOf(peer)))) return null;
   if (isSupervised) {
-    // `start` keeps this file beside the directories of its nodes, and has printed the same line.
+    // cluster.json marks the directory of a `raft-lite start` cluster. Suggest the same removal command that `start` has
+    // printed.
     const cluster = dirname(dataDirectory);
     return existsSync(join(cluster, "cluster.json"))
       ? `To start afresh: CTRL+C, then ${removalLine(cluster)}`

@@ -53,7 +53,7 @@ export function followCredentials(
     try {
       const text = readValidText(flag, file);
       checkSuccessor(inForce, text);
-      // A half-written line may give other rights than the whole one, so a text counts only after two equal reads.
+      // Apply new content only after two identical reads, because a half-written line could grant the wrong permissions.
       if (text === readLast && (text !== inForce || complaint !== "")) {
         inForce = text;
         complaint = "";

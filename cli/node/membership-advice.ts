@@ -7,7 +7,10 @@ import type { ProcessSettings } from "./process-settings.ts";
 
 /** Advice for the user when the peer lists do not match the cluster's members. */
 
-/** Returns advice for a node that has founded a single-node cluster, and now lists other nodes or is listed by them. */
+/**
+ * Returns advice for a node that has bootstrapped a single-node cluster, but now has a peer list or is in another node's
+ * peer list.
+ */
 export function aloneLines({ id, dataDirectory, peers }: ProcessSettings): string[] {
   const again = peers.length > 0 ? "the same line" : "--peers";
   return [

@@ -8,7 +8,7 @@ export type Changes = Readonly<Record<string, string | number | true | null>>;
 const PLACE_FLAGS =
   "--port --client-port --advertise --trace --peers --auto-join --join --replace --learner".split(" ");
 
-/** The line with which this `node` command was started, with these changes, to be pasted into a shell. */
+/** Returns the shell command that started this node, with `changes` applied to its flags. */
 export function nodeLine(command: Command, changes: Changes): string {
   return exactLine(command, changedFlags(command, changes));
 }

@@ -32,7 +32,7 @@ const CONFLICTS: { readonly [Name in keyof GivenFlags]: (typed: GivenFlags, all:
   electionTimeout: (typed, all) => typed.labTiming ?? (typed.heartbeat && !timingsFit(all)),
 };
 
-/** A command whose flags can be given as variables: `--data-dir` as RAFT_DATA_DIR. */
+/** A command whose flags can also be set by environment variables, such as `--data-dir` by RAFT_DATA_DIR. */
 export class CommandWithVariables extends Command {
   constructor(name: string) {
     super(name);
@@ -44,7 +44,10 @@ export class CommandWithVariables extends Command {
   }
 }
 
-/** Corrects what commander has read from variables: it treats an empty one as a value, and any text as true. */
+/**
+ * Corrects the options that commander has read from environment variables. Commander treats an empty variable as a value,
+ * and any text as true for a boolean flag.
+ */
 function readVariables(command: Command): void {
   const unset = (option: Option) =>
     command.setOptionValueWithSource(option.attributeName(), option.defaultValue, "default");
@@ -66,7 +69,7 @@ function readVariables(command: Command): void {
   );
   for (const option of fromVariables(command))
     if (CONFLICTS[option.attributeName() as keyof GivenFlags]?.(typed, all)) unset(option);
-  // Accept RAFT_LOG=verbose, as a Worker does.
+  // Accept RAFT_LOG=verbose, as nodes on Cloudflare Workers do.
   if (all.log === "verbose" && typed.log === undefined)
     command.setOptionValueWithSource("log", "text", "env").setOptionValueWithSource("verbose", true, "env");
 }

@@ -10,8 +10,8 @@ import { nodeLine } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";
 
 /**
- * Prints why a restored directory does not start with the flags of `command`, and the lines to type. Returns the exit code.
- * Throws any other error again.
+ * Explains why a node cannot start from a restored directory with the given flags, and prints the shell commands to use
+ * instead. Returns the exit code. Rethrows any other error.
  */
 export function explainRestored(error: unknown, command: Command, node: ProcessSettings): number {
   if (!(error instanceof RestoredStartError)) throw error;
@@ -44,7 +44,7 @@ function restoredLines(command: Command, node: ProcessSettings, joiners: readonl
 }
 
 function changesFor(joiner: Joiner, command: Command, node: ProcessSettings): Changes {
-  // In a path that is named after this node, the other node's name is substituted.
+  // If a path contains this node's id, replace that id with the joining node's id.
   const ownName = new RegExp(`(?<![A-Za-z0-9])${node.id}(?![A-Za-z0-9])`, "g");
   const renamed = (path: string | undefined) => path?.replace(ownName, joiner.id) ?? null;
   const { trace, tlsCert, tlsKey } = command.opts<Record<string, string | undefined>>();

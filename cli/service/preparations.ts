@@ -15,7 +15,10 @@ interface UnixAccount {
   readonly groups: readonly number[];
 }
 
-/** Lines that say what would keep the service from running on this machine; none when it is ready. */
+/**
+ * Returns warnings and setup commands for anything that would prevent the service from running on this machine. Returns an
+ * empty list if the machine is ready.
+ */
 export function preparations(service: Service): string[] {
   const account = { uid: idsOf("-u", service.user)[0], groups: idsOf("-G", service.user) };
   const commands = missingSteps(service, account).map((command) => `  ${command}`);

@@ -14,7 +14,7 @@ export interface Service {
   readonly libraries: readonly string[];
   /** The arguments after `raft-lite node`. */
   readonly flags: readonly string[];
-  /** What the node reads, at its start and again later. */
+  /** The files that the node reads at its start, and rereads while it runs. */
   readonly files: readonly string[];
   /** Where the node writes. */
   readonly directories: readonly string[];
@@ -23,9 +23,9 @@ export interface Service {
 export const SERVICE_USER = "raft-lite";
 
 const EC2_UNIT = packageFile("cli/ec2/bundle/raft-lite.service");
-/** Hidden by ProtectHome. */
+/** Matches the paths that systemd's ProtectHome hides from the service. */
 const HOMES = /^\/(home|root|run\/user)(\/|$)/;
-/** Hidden by PrivateTmp. */
+/** Matches the paths that systemd's PrivateTmp hides from the service. */
 export const TEMPORARY = /^(\/var)?\/tmp(\/|$)/;
 
 /**
@@ -44,10 +44,11 @@ export function unitText(service: Service): string {
       ...settings("BindReadOnlyPaths", readOnly),
     ],
   };
-  // With `ProtectHome=true` nothing can be mounted below the hidden directories.
+  // Use `ProtectHome=tmpfs`, because `ProtectHome=true` allows no bind mounts below the hidden directories.
   if ([...readOnly, ...writable].some((path) => HOMES.test(path)))
     changed.ProtectHome = ["ProtectHome=tmpfs"];
-  // `RemoveIPC` would remove the shared memory of that user's other programs.
+  // Omit `RemoveIPC` unless the service has its own user, because it would remove the shared memory of the user's other
+  // programs.
   if (user !== SERVICE_USER) changed.RemoveIPC = [];
   const ofEc2 = readFileSync(EC2_UNIT, "utf8");
   const common = ofEc2.slice(ofEc2.search(/^Restart=/m)).split("\n");

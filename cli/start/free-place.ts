@@ -8,7 +8,10 @@ import { listenError } from "./free-ports.ts";
 import type { StartLine } from "./start-line.ts";
 import type { StartOptions } from "./start-options.ts";
 
-/** Nodes whose `start` was killed stop by themselves within two seconds, and hold their ports and directories until then. */
+/**
+ * How long to wait for ports and directories. If an earlier `raft-lite start` was killed, its nodes hold them for up to two
+ * seconds before they exit.
+ */
 const WAIT_MS = 2200;
 const RETRY_MS = 100;
 /** How many alternative port ranges are tried, to suggest a free one in the error message. */
@@ -16,8 +19,8 @@ const MAX_TRIES = 100;
 const LAST_PORT = 65535;
 
 /**
- * Resolves when the nodes' ports and directories are free. If one stays taken, throws `port-in-use` or `directory-in-use`
- * with a line that starts the cluster elsewhere.
+ * Waits until the nodes' ports and directories are free. On timeout, throws `port-in-use` or `directory-in-use`, and
+ * suggests a command that starts the cluster elsewhere.
  */
 export async function awaitFreePlace(options: StartOptions, line: StartLine): Promise<void> {
   const { host, nodes, dataDirectory } = options;

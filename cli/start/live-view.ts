@@ -6,12 +6,18 @@ export interface Terminal {
 }
 
 const CLEAR_BELOW = "\r\u001b[J";
-/** Makes the terminal cut a row of the table that wide characters or a resize have made too long. */
+/**
+ * Turns off the terminal's line wrapping. Wide characters or a resize can make a table row too long, and the row is then
+ * truncated.
+ */
 const WRAP_OFF = "\u001b[?7l";
 const WRAP_ON = "\u001b[?7h";
 /** For a terminal that does not report its size. */
 const USUAL_ROWS = 24;
-/** One row below the table, and one above it: some terminals copy a screen to their scrollback when it is erased from the top. */
+/**
+ * The table leaves one row free below it and one above it. The row above is needed because some terminals copy the screen to
+ * their scrollback when it is erased from the top.
+ */
 const FREE_ROWS = 2;
 
 /**
@@ -53,7 +59,8 @@ export class LiveView {
   #fittingRows(): string[] {
     const { rows, columns } = this.#terminal;
     const fitting = this.#table.slice(0, Math.max(0, (rows || USUAL_ROWS) - FREE_ROWS));
-    // Not every Windows console obeys WRAP_OFF, and some wrap as soon as the last column is filled.
+    // Truncate the rows here too, because some Windows consoles ignore WRAP_OFF, and some wrap as soon as the last column is
+    // filled.
     return columns ? fitting.map((row) => cut(row, columns - 1)) : fitting;
   }
 }

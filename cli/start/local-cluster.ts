@@ -11,19 +11,19 @@ import type { StartScreen } from "./start-screen.ts";
 /** The time allowed for sending a response, before a chaos request kills the process or closes the port that received it. */
 const ANSWER_MS = 50;
 
-/** The HTTP server takes long to load, and this process needs it only when all nodes are stopped. */
+/** Loads the HTTP server lazily, because it is slow to load and is needed only when all nodes are stopped. */
 const loadStoppedPorts = () => import("./stopped-ports.ts");
 
 interface LocalMember {
   readonly node: LocalNode;
   /** null if the node's process has exited. */
   child: NodeChild | null;
-  /** Ended by a user's request. */
+  /** Whether a user's chaos request has stopped the node. */
   stopped: boolean;
   cut: boolean;
 }
 
-/** The processes of `start`, and the faults that users cause in them. */
+/** Runs the node processes of `raft-lite start`, and injects the faults that users request. */
 export class LocalCluster {
   readonly #options: StartOptions;
   readonly #screen: StartScreen;
@@ -84,7 +84,10 @@ export class LocalCluster {
     }
   }
 
-  /** Executes a chaos request. `asker` is the node that received it, or null if it arrived at the held port of a stopped node. */
+  /**
+   * Executes a chaos request. `asker` is the node that received the request, or null if this process received it on a
+   * stopped node's port.
+   */
   async #execute(id: string, operation: ChaosOperation, asker: LocalMember | null): Promise<ChaosResult> {
     const member = this.#members.find(({ node }) => node.id === id);
     const ids = this.#options.nodes.map((node) => node.id);
@@ -96,7 +99,7 @@ export class LocalCluster {
       member.cut = operation === "cut";
       member.child?.send({ type: "links", isCutOff: member.cut });
     } else if (operation !== "state") {
-      // Loads the code before the node stops, so that its port is not closed for long.
+      // Load the HTTP server before the node stops, so that this process can take over the node's port quickly.
       if (operation === "stop") await loadStoppedPorts();
       const answersFirst = asker === null || asker === member;
       const done = this.#inTurn(async () => {

@@ -24,11 +24,12 @@ export class NodeChild {
       stderr && onLines(stderr, (line) => onLine(`[Node ${node.id}] ${line}`)),
     ]);
     this.#process.on("message", (request) => onRequest(request as ChaosRequest));
-    // The last lines may not have arrived yet. `close` would signal their end, but is not emitted after `disconnect`.
+    // Also wait for the child's remaining output. The `close` event cannot be used for that, because it is not emitted after
+    // `disconnect`.
     this.ended = endOf(this.#process).finally(() => read);
   }
 
-  /** A message to a process that has ended is dropped. */
+  /** Sends an IPC message to the child. The message is dropped if the child has exited. */
   send(message: SupervisorMessage): void {
     this.#process.send(message, () => undefined);
   }

@@ -7,10 +7,10 @@ import { commandLine, isNpmStart, quoted, shellDirectory } from "../support/shel
 
 /** Reconstructs how the user ran `start`: directly, or through `npm start`, which forwards only the flags after `--`. */
 
-/** `startLine` for the running command. */
+/** Returns the shell command that reruns the current `raft-lite start` with changed flags (see `startLine`). */
 export type StartLine = (changes: Changes) => string;
 
-/** The line that runs `start` again, with these changes to its flags. */
+/** Returns the shell command that reruns `raft-lite start`, with `changes` applied to its flags. */
 export function startLine(start: Command, changes: Changes): string {
   const flags = changedFlags(start, changes);
   if (!isNpmStart()) return commandLine(["start", ...flags]);
@@ -30,9 +30,9 @@ export function forShell(path: string): string {
 }
 
 /**
- * Makes `start` reject flags that were given to `npm start` without `--`, and print the correct line. npm treats such a flag
- * as its own setting, and exports it as a variable. For `--port 9000` the variable is "true", and 9000 arrives as an
- * argument.
+ * Makes `start` reject flags that were given to `npm start` without `--`, and print the correct command. npm treats such a
+ * flag as its own setting, and exports it as an environment variable. For `--port 9000` the variable is "true", and 9000
+ * arrives as an argument.
  */
 export function refuseFlagsKeptByNpm(start: Command): Command {
   const kept = start.options.flatMap(({ long, required }) => {
@@ -45,7 +45,8 @@ export function refuseFlagsKeptByNpm(start: Command): Command {
   return start.allowExcessArguments().hook("preAction", () => {
     const cause = `npm has kept ${kept.map(({ flag }) => flag).join(" and ")} for itself`;
     const needed = kept.filter(({ value }) => value === null).length;
-    // The variables do not tell which of several words belongs to which flag.
+    // With several values, the exact command cannot be suggested, because npm's variables do not show which value belongs to
+    // which flag.
     if (needed > 1 || needed !== start.args.length)
       throw usageError(`${cause}: type the same flags behind ${startLine(start, {})}`);
     const changes = Object.fromEntries(kept.map(({ flag, value }) => [flag, value ?? start.args[0]!]));

@@ -10,7 +10,7 @@ import type { StartLine } from "./start-line.ts";
 import type { StartOptions } from "./start-options.ts";
 import { droppedText, startScreen } from "./start-screen.ts";
 
-/** A node stops within two seconds. One that does not is killed, which loses no data. */
+/** A node that has not stopped after this time is killed, which loses no data. A normal stop takes at most two seconds. */
 const STOP_WITHIN_MS = 2500;
 /** The time that a slow terminal or reader gets for the last lines. */
 const FLUSH_WITHIN_MS = 5000;

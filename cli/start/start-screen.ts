@@ -12,7 +12,7 @@ export interface StartScreen {
   line(line: string): void;
   /** Shows lines of `start` itself, without a time, so that commands in them can be copied. */
   note(lines: readonly string[]): void;
-  /** Keeps the table as it is, so that it shows the running cluster and not its stop. */
+  /** Stops updating the status table, so that it keeps showing the running cluster during shutdown. */
   freezeTable(): void;
   /** Shows the last state and stops drawing. */
   close(): void;
@@ -46,12 +46,12 @@ function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen 
   let dropped = 0;
 
   const ask = async () => {
-    // Requests must not pile up at a slow node.
+    // Skip this poll while the previous one is pending, so that requests do not pile up at a slow node.
     if (asking || isFrozen) return;
     asking = true;
     const reports = await Promise.all(nodes.map(({ url }) => reportOf(url, null, ASK_TIMEOUT_MS)));
     asking = false;
-    // The cursor rests on the empty first row, where typed keys are echoed.
+    // Leave the table's first row empty, because the cursor rests there and the terminal echoes typed keys into it.
     if (!isFrozen) table = ["", ...clusterTable(reports)];
   };
   const add = (line: string) => {

@@ -11,8 +11,8 @@ import { answerChaos } from "../chaos/routes.ts";
 import type { LocalNode, StartOptions } from "./start-options.ts";
 
 /**
- * Serves the page and the chaos routes on the ports of stopped nodes. While all nodes are stopped, none of them could
- * take the request to start one. A port that another program has taken meanwhile is skipped.
+ * Serves the web page and the chaos routes on the ports of stopped nodes. Otherwise, once all nodes are stopped, no server
+ * could receive the request to restart a node. Skips a port that another program has taken meanwhile.
  */
 export async function holdPorts(
   options: StartOptions,

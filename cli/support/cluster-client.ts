@@ -4,7 +4,7 @@ import type { ClientOptions } from "../../shared/client/client.ts";
 import { clusterUrls, givenToken } from "./cluster-flags.ts";
 import { trustedCa } from "./trusted-ca.ts";
 
-/** The options of a client for the cluster that the flags of a `callingCommand` name. */
+/** Builds the client's options from the connection flags that `callingCommand` defines. */
 export function clientOptions(command: Command): ClientOptions {
   return {
     nodes: clusterUrls(command),

@@ -17,7 +17,8 @@ export interface ClusterView {
 /** Derives the cluster's state from the nodes' responses. */
 export function assessCluster(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.flatMap(({ status }) => status ?? []);
-  // A member reports an empty group only after a second member has confirmed it, and two of three are a quorum.
+  // Report a quorum for a Raft group that has never been written. A member reports that state only after a second member has
+  // confirmed it, and two of three are a quorum.
   if (answers.length === 0 && reports.some((report) => report.status === null && report.isEmptyGroup))
     return { leader: null, quorum: true, summary: "the group is empty: its first write creates it" };
   const clusters = Map.groupBy(
@@ -79,7 +80,8 @@ function assessMajority(reports: readonly NodeReport[]): ClusterView {
   if (followers.size >= needed) {
     return { leader, quorum: true, summary: `${followers.size} of ${size} nodes follow ${leader?.node}` };
   }
-  // A quiet node that was evicted from memory knows no leader until the next request.
+  // A majority of quiet (quiesced) nodes counts as a quorum, because such a node knows no leader after an eviction from
+  // memory, until the next request.
   const isQuiet = answers.filter(({ status }) => status.quiet && status.term === newest);
   const quiet = new Set(isQuiet.map(({ status }) => status.node)).size;
   if (quiet >= needed) {
@@ -184,7 +186,10 @@ function lastCell(report: NodeReport, hasVersions: boolean): string {
   return hasVersions ? (report.status.version ?? "<0.4") : "";
 }
 
-/** Raft entries behind the leader: by the leader's count, else the difference of the logs. Null without a leader. */
+/**
+ * Returns how many entries a node is behind the leader, or null if there is no leader. Uses the lag that the leader reports,
+ * or else the difference of the last indexes.
+ */
 export function lagOf(status: ReportedStatus, leader: ReportedStatus | null): number | null {
   if (leader === null) return null;
   if (leader.node === status.node) return 0;

@@ -14,13 +14,14 @@ export async function withOtherMembers(
   timeoutMs: number,
 ): Promise<readonly NodeReport[]> {
   const answers = given.filter((report) => report.status !== null);
-  // A leader has the newest list of members.
+  // Prefer the leader's response, because the leader has the newest member list.
   const source = answers.find(({ status }) => status.state === "Leader") ?? answers[0];
   if (source === undefined) return given;
   const others = source.status.peers.filter(
     ({ id, address }) => !given.some(({ url, status }) => url === address || status?.node === id),
   );
-  // A silent URL may be another address of a member, such as its public one.
+  // A given URL that does not respond may be another address of a member, such as its public one. So look further only if
+  // more members are missing than such URLs explain.
   const silent = given.filter(
     ({ url, status }) => status === null && !source.status.peers.some(({ address }) => address === url),
   );

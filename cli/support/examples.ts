@@ -1,7 +1,10 @@
 import type { Command } from "commander";
 import { pathOf } from "./typed-line.ts";
 
-/** A command's help shows the lines that begin with its name. The program's own help shows the first steps. */
+/**
+ * Example commands for the help. A subcommand's help shows the examples that begin with its name. The top-level help shows
+ * those marked `isFirstStep`.
+ */
 const EXAMPLES: readonly (readonly [purpose: string, line: string, isFirstStep?: true])[] = [
   ["Run three nodes on this machine", "start", true],
   ["Run five nodes, on ports 9000 to 9004", "start --nodes 5 --port 9000"],

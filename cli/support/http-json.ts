@@ -12,7 +12,7 @@ export interface JsonRequest {
   readonly body?: unknown;
   readonly token?: string | null;
   readonly timeoutMs: number;
-  /** Only for a request to this machine that carries no token. */
+  /** Skips certificate verification. This is safe only for a request to this machine without a token. */
   readonly acceptsAnyCertificate?: boolean;
 }
 

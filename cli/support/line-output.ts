@@ -1,9 +1,9 @@
 import type { Writable } from "node:stream";
 
 /**
- * Writes lines to stdout without ever waiting for the reader. What a slow reader does not take is kept up to a limit;
- * beyond that whole lines are dropped, and their number is written later. When the reader has gone (EPIPE, a full disk)
- * everything is dropped. A node's log must not be able to stop the node.
+ * Writes lines to stdout without waiting for the reader, because logging must never block a node. Lines for a slow reader
+ * are buffered up to a limit. Beyond that they are dropped, and their count is printed later. After a write error (EPIPE, a
+ * full disk) all lines are dropped.
  */
 export class LineOutput {
   readonly #stream: Writable;

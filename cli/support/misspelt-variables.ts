@@ -6,18 +6,21 @@ import { variableText } from "./variables.ts";
 
 /** The environment variables of a node that have no corresponding flag. */
 const NODE_VARIABLES = ["RAFT_SECRET", "RAFT_CHAOS"];
-/** Words that users add to a name or leave out, after its prefix or at its end. */
+/** Words that users often add to or omit from a variable's name, either after RAFT or at the end. */
 const OPTIONAL_WORDS = /(?<=^raft)(lite|node)+|(ms|list|urls?|path|dir|directory)$/g;
-/** From this length on, a name may have two wrong letters. */
+/** For a variable name of at least this length, two wrong letters still count as a typo. Shorter names allow one. */
 const LONG_NAME = 11;
 
-/** Warns of each variable whose name is nearly one that the command reads. No value is shown, because it may be a secret. */
+/**
+ * Warns about each environment variable that looks like a misspelling of a variable that the command reads. Values are not
+ * shown, because they may be secrets.
+ */
 export function warnOfMisspeltVariables(command: Command): void {
   const known = variablesOf(command);
   if (known.includes("RAFT_ID")) known.push(...NODE_VARIABLES);
   for (const name of Object.keys(process.env)) {
     const isRead = known.includes(process.platform === "win32" ? name.toUpperCase() : name);
-    // Names such as DRAFT_ID and KRAFT_PORT belong to other programs.
+    // Skip names that do not begin with R, because names such as DRAFT_ID and KRAFT_PORT belong to other programs.
     if (isRead || !/^[\W_]*r/i.test(name) || variableText(name) === undefined) continue;
     const meant = nearest(name, known) ?? nearest(name.replace(/_FILE$/i, ""), known);
     if (meant !== undefined) warn(`the variable ${name} is not read: did you mean ${meant}?`);

@@ -24,7 +24,7 @@ export interface ReportedStatus {
     /** Why RPCs to this peer fail. */
     readonly problem?: string;
   }[];
-  /** The cluster sends no heartbeats until the next request. */
+  /** Whether the cluster is quiet (quiesced): it sends no heartbeats until the next request. */
   readonly quiet: boolean;
   /** Why the node is not participating in the cluster, or null. */
   readonly problem: string | null;
@@ -32,7 +32,7 @@ export interface ReportedStatus {
   readonly disk?: DiskStatus | undefined;
   /** Absent while the node belongs to no cluster. */
   readonly clusterId?: string;
-  /** The cluster's level. Absent in release 0.1. */
+  /** The cluster's feature level. Absent in release 0.1. */
   readonly level?: number;
   /** The node's release. Absent before 0.4. */
   readonly version?: string;
@@ -45,7 +45,7 @@ export interface ReportedStatus {
 
 /** A node's answer, or why there is none. */
 export type NodeReport =
-  /** `healthNote`: the reason or the warning of its /health. */
+  /** The node has responded. `healthNote` is the failure reason or the warning from its /health. */
   | {
       readonly url: string;
       readonly status: ReportedStatus;
@@ -56,9 +56,9 @@ export type NodeReport =
       readonly url: string;
       readonly status: null;
       readonly reason: string;
-      /** The URL is that of a group that has never been written, or of one of its members. */
+      /** The URL addresses a Raft group that has never been written, or a member of such a group. */
       readonly isEmptyGroup?: true;
-      /** A member has named this URL, which may work only within the cluster. */
+      /** The URL came from another member and not from the user, so it may be reachable only inside the cluster's network. */
       readonly isUnconfirmed?: true;
     };
 
@@ -104,7 +104,7 @@ export function readStatus(body: unknown): ReportedStatus | null {
   if (typeof node !== "string" || typeof state !== "string") return null;
   if (!isNumber(term) || !isNumber(commitIndex) || !Array.isArray(log)) return null;
   const peers = readPeers(raft.peers);
-  // Once the cluster is founded, listed nodes that have never joined do not count towards the majority.
+  // Once the cluster is bootstrapped, nodes in the peer list that have never joined do not count towards the majority.
   const open = Number(raft.commitIndex) > 0 ? peers.filter(({ id }) => id === null).length : 0;
   return {
     node,

@@ -89,7 +89,7 @@ function listed(name: string): ListedProcess[] {
   }
 }
 
-/** POSIX `ps` does not list sessions, so process groups are used instead. */
+/** Lists processes with `ps`. POSIX `ps` does not show sessions, so each process group is treated as a session. */
 function listedByPs(): ListedProcess[] {
   const { stdout } = spawnSync("ps", ["-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid="]);
   return String(stdout)

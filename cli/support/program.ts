@@ -14,7 +14,7 @@ import { joinPeerWords } from "./typed-words.ts";
 import { meantBy } from "./usual-words.ts";
 
 const WRONG_USAGE = 2;
-/** Pipes are written to asynchronously, so the last lines get this time to leave before the process ends. */
+/** How long to wait for output to drain before the process exits. Writes to pipes are asynchronous. */
 const FLUSH_WITHIN_MS = 500;
 const HYPHEN_ADVICE = "write -- before an argument that begins with a hyphen";
 
@@ -22,7 +22,7 @@ const HYPHEN_ADVICE = "write -- before an argument that begins with a hyphen";
 export async function runProgram(commands: readonly Command[]): Promise<never> {
   const code = await runCommandLine(process.argv.slice(2), commands);
   await Promise.race([Promise.all([process.stdout, process.stderr].map(drained)), sleep(FLUSH_WITHIN_MS)]);
-  // A connection or timer that is left must not keep the process alive.
+  // Exit explicitly, so that a leftover connection or timer does not keep the process alive.
   process.exit(code);
 }
 
@@ -55,7 +55,7 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
       .showHelpAfterError(usage(command, typed));
   }
   try {
-    // A supervisor has the same variables, and has warned already.
+    // A supervised child does not warn, because its parent has the same environment and has already warned.
     if (!isSupervised()) warnOfMisspeltVariables(line.command);
     checkFlags(line);
     await program.parseAsync(asksForVersion(line) ? ["--version"] : joinPeerWords(line.words), {
@@ -72,8 +72,8 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
 }
 
 /**
- * Whether the line asks for the version. After a subcommand, the flag counts only if it cannot be an argument; a URL never
- * begins with a hyphen.
+ * Whether the command line requests the version. After a subcommand, `-V` or `--version` could be an argument. So the flag
+ * counts only if the subcommand takes nothing but URLs, which never begin with a hyphen.
  */
 function asksForVersion({ command, words, flags }: TypedLine): boolean {
   if (words[0] === "version" || words[0] === "-v") return true;
@@ -81,12 +81,15 @@ function asksForVersion({ command, words, flags }: TypedLine): boolean {
   return hasFlag && command.registeredArguments.every((argument) => argument.name() === "url");
 }
 
-/** Throws a usage error for `kv put KEY -h`: after the help, exit code 0 would tell a script that the value is stored. */
+/**
+ * Throws a usage error for `kv put KEY -h`. Printing the help would exit with 0, and a script would assume that the value
+ * was stored.
+ */
 function checkFlags({ command, operands, flags }: TypedLine): void {
   const help = flags.find(({ name }) => HELP_FLAGS.includes(name));
   if (help !== undefined && operands.length > 0 && takes(command, "value", "command"))
     throw usageError(`nothing was done, because ${help.name} may be a flag or an argument: ${HYPHEN_ADVICE}`);
-  // Earlier releases accept the flags of `lock` after its program, so this is only a warning.
+  // Warn about a flag of `lock` that follows the program to run. It is not an error, because earlier releases accept it.
   const late = command.name() === "lock" ? flags.find(({ after }) => after > 1) : undefined;
   if (late !== undefined && command.options.some(({ long }) => long === late.name))
     print(

@@ -7,7 +7,7 @@ import { requestJson } from "./http-json.ts";
  * response is valid in the cluster's network, and may belong to another program in this machine's network.
  */
 
-/** Longer than the 1.5 s for which a relaying node waits for the member. */
+/** The timeout of a relayed request. It must exceed the 1.5 s for which the relaying node waits for the member. */
 export const RELAY_TIMEOUT_MS = 3000;
 
 /** A node at a URL that the user gave, which relays requests to other members. */
@@ -15,7 +15,7 @@ export interface Relay {
   readonly url: string;
   readonly node: string;
   readonly leader: string | null;
-  /** The URL of the Worker in front of the node, if any. It serves each member under the member's id. */
+  /** The URL of the Cloudflare Worker in front of the node, if any. The Worker serves each member at /ID below this URL. */
   readonly workerUrl: string | null;
 }
 
@@ -35,7 +35,10 @@ export async function relayAt(url: string, request: JsonRequest): Promise<Relay 
   return { url, node, leader: typeof leader === "string" ? leader : null, workerUrl };
 }
 
-/** The URL at which the relay serves `path` of the member `id`. It ends with a query. */
+/**
+ * Returns the URL at which the relay serves `path` of the member `id`. The URL has a query string, so callers append
+ * parameters with `&`.
+ */
 export function relayedUrl({ url, workerUrl }: Relay, id: string, path: string): string {
   const name = encodeURIComponent(id);
   return `${workerUrl === null ? url : `${workerUrl}/${name}`}${path}?node=${name}`;

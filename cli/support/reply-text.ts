@@ -20,7 +20,7 @@ export function failure(url: string, { status, body }: JsonReply): RaftLiteError
   return new RaftLiteError(code, `${said}${outcome}`);
 }
 
-/** The result on the first line, and on the second the command's place in the log. */
+/** Formats a command's response: the result on the first line, and the index, term and leader on the second. */
 export function resultText(body: unknown): string {
   const { result, index, term, leader } = body as Record<string, unknown>;
   const shown = typeof result === "string" ? result : JSON.stringify(result);

@@ -1,7 +1,10 @@
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, relative, win32 } from "node:path";
 
-/** Lines that users paste into a shell: a POSIX one, or on Windows cmd.exe and, where one text can serve both, PowerShell. */
+/**
+ * Builds commands for users to paste into a shell. On Windows they are written for cmd.exe, and also work in PowerShell if
+ * possible. Elsewhere they are written for a POSIX shell.
+ */
 
 const NPX = "npx raft-lite";
 const BIN = join("bin", "raft-lite.js");
@@ -11,23 +14,26 @@ export function commandLine(args: readonly string[]): string {
   return [program(), ...args.map(quoted)].join(" ");
 }
 
-/** One word of a command line, for this system's shell. */
+/** Quotes one argument for this system's shell. */
 export function quoted(word: string): string {
   return process.platform === "win32" ? quotedForWindows(word) : quotedForPosix(word);
 }
 
-/** The line that removes a directory with all that is in it. */
+/** Returns the shell command that removes a directory recursively. */
 export function removalLine(directory: string, platform = process.platform): string {
   if (platform !== "win32") return `rm -r ${quotedForPosix(directory.replace(/^-/, "./-"))}`;
   // Use backslashes, because rmdir reads a forward slash as the start of a switch.
   const path = win32.normalize(directory);
   const line = `rmdir /s /q ${quotedForWindows(path)}`;
-  // PowerShell needs the `cmd /c` prefix. But it expands $ and drops the quotes around a,b or a&b, which would remove the
-  // wrong directory. So such names get no prefix, and their line works only in cmd.exe.
+  // The `cmd /c` prefix makes the command work in PowerShell too. Omit it if the path has special characters, because
+  // PowerShell expands $ and drops the quotes around a,b or a&b, and would remove the wrong directory.
   return /^[\p{L}\p{N} _.:\\-]+$/u.test(path) ? `cmd /c ${line}` : line;
 }
 
-/** The curl line of a first write. On Windows a second line follows, because PowerShell cannot run the first. */
+/**
+ * Returns a curl command for the user's first write. On Windows, adds an alternative for PowerShell, which cannot run that
+ * curl command.
+ */
 export function firstWriteLines(
   url: string,
   { caFile, raftLite }: { readonly caFile?: string | undefined; readonly raftLite?: string } = {},
@@ -42,7 +48,7 @@ export function firstWriteLines(
 }
 
 function quotedForPosix(word: string): string {
-  // zsh expands a word that begins with =.
+  // Also quote a word that begins with =, because zsh would expand it.
   return /^(?!=)[\w./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
@@ -73,7 +79,10 @@ export function isNpmStart(): boolean {
   return process.env.npm_lifecycle_event === "start" && process.env.npm_package_name === "raft-lite";
 }
 
-/** Returns a phrase that says where a printed line must be run on another machine, or "" if any directory will do. */
+/**
+ * Returns a phrase that says in which directory a suggested command must be run on another machine, or "" if any directory
+ * will do.
+ */
 export function whereItRuns(): string {
   return program() === NPX ? ", in a checkout or a project that has the package" : "";
 }
@@ -93,7 +102,8 @@ function isOnPath(file: string): boolean {
   const searched = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.includes("node_modules"));
   const found = searched.find((directory) => existsSync(join(directory, "raft-lite")));
   if (found === undefined) return false;
-  // On Windows npm makes no link, but scripts beside its node_modules.
+  // On Windows, look in the node_modules of that directory, because npm installs wrapper scripts there instead of a symbolic
+  // link.
   const target = process.platform === "win32" ? join("node_modules", "raft-lite", BIN) : "raft-lite";
   return realPath(join(found, target)) === file;
 }

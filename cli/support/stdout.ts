@@ -7,14 +7,17 @@ export interface Stdout extends Writable {
   readonly columns?: number;
 }
 
-/** Paths of the terminal. First stdout itself (Linux), which another user may not open; then the controlling terminal. */
+/**
+ * Paths for reopening the terminal. The first is stdout itself (Linux), which fails if another user owns the terminal. The
+ * second is the controlling terminal.
+ */
 const TERMINAL_PATHS = ["/proc/self/fd/1", "/dev/tty"];
 const RETRY_MS = 20;
 
 /**
- * The process's stdout as a stream that never blocks the event loop. Node writes to a terminal synchronously, except on Windows
- * ("A note on process I/O" in its manual), so CTRL+S would stop a node. So the terminal is opened a second time, without blocking.
- * Where that is not allowed, CTRL+S does stop the node, and the others go on without it.
+ * Returns stdout as a stream that does not block the event loop. Except on Windows, Node writes to a terminal synchronously
+ * ("A note on process I/O" in its manual), so CTRL+S would freeze the Raft node. To avoid that, the terminal is reopened in
+ * non-blocking mode. If reopening fails, CTRL+S does freeze the node, and the cluster continues without it.
  */
 export function openStdout(): Stdout {
   if (!process.stdout.isTTY || process.platform === "win32") return process.stdout;

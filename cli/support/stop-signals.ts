@@ -4,14 +4,14 @@ import { isatty } from "node:tty";
 const SAME_KEY_PRESS_MS = 200;
 
 /**
- * Whether SIGHUP means that this process has lost its terminal. It is asked at the start, because a terminal that has hung up
- * is no longer recognized. Windows sends SIGHUP only when the console is closed.
+ * Whether this process runs on a terminal, in which case SIGHUP means that the terminal was closed. Checked at startup,
+ * because `isatty` no longer recognises a terminal after a hangup. Windows sends SIGHUP only when the console is closed.
  */
 const IS_ON_TERMINAL = process.platform === "win32" || isatty(1) || isatty(2);
 
 /**
- * Calls `stop` at the first signal to stop, and `stopAtOnce` at each further one. SIGHUP stops only a process on a
- * terminal, because Node undoes what nohup has set.
+ * Calls `stop` at the first termination signal, and `stopAtOnce` at each further one. SIGHUP is ignored without a terminal,
+ * because Node resets the signal handling that `nohup` has set up.
  */
 export function onStopSignals(stop: () => void, stopAtOnce: () => void = () => process.exit(1)): void {
   let stoppedAt: number | null = null;

@@ -1,7 +1,10 @@
-/** `start` sets this variable of its nodes to its own process id. */
+/** The environment variable in which a supervisor, such as `raft-lite start`, passes its process id to its children. */
 const SUPERVISOR = "RAFT_LITE_SUPERVISOR";
 
-/** The exit code of a node of `start` whose data directory was wiped. The node has printed the command that brings it back. */
+/**
+ * The exit code with which a node tells `raft-lite start` that its data directory was wiped. The node has already printed
+ * the command to rejoin.
+ */
 export const WIPED_EXIT_CODE = 78;
 
 /** The environment for a child that must end with this process. The child also needs an IPC channel. */
@@ -9,14 +12,17 @@ export function supervisedEnvironment(): NodeJS.ProcessEnv {
   return { ...process.env, [SUPERVISOR]: String(process.pid) };
 }
 
-/** Whether `start` runs this process. Call it before `onSupervisorGone`. */
+/**
+ * Whether a supervisor, such as `raft-lite start`, runs this process. Call this before `onSupervisorGone`, which deletes the
+ * environment variable that is checked here.
+ */
 export function isSupervised(): boolean {
   return process.env[SUPERVISOR] !== undefined;
 }
 
 /**
- * Calls `stop` when the `start` process above this one has disconnected or died, even by kill -9, so that its nodes do
- * not run on alone. Never calls it in a node that the user started.
+ * Calls `stop` when the supervising parent process disconnects or dies, even by kill -9, so that no orphaned node keeps
+ * running. Does nothing in a process that the user started directly.
  */
 export function onSupervisorGone(stop: () => void): void {
   const supervisor = process.env[SUPERVISOR];

@@ -1,9 +1,9 @@
 import { readUrl } from "../../ec2-node/options/checks.ts";
 
-/** Module-level state is enough, because a process runs one command against one cluster. */
+/** The trusted CA certificates. Module-level state is enough, because a process runs one command against one cluster. */
 let trusted: string[] | undefined;
 
-/** The CAs that this command trusts, as PEM; undefined: Node's own. */
+/** Returns the trusted CA certificates as PEM, or undefined to use Node's built-in CAs. */
 export function trustedCa(): string[] | undefined {
   return trusted;
 }
@@ -12,7 +12,7 @@ export function trustCa(...certificates: string[]): void {
   trusted = certificates;
 }
 
-/** Reads the URL of a node to call. Without a scheme it means https where a CA is given. Throws a usage error. */
+/** Parses a node's URL. If a CA was given, the default scheme is https. Throws a usage error. */
 export function readNodeUrl(flag: string, text: string): string {
   const url = readUrl(flag, text);
   return trusted === undefined || text.includes("://") ? url : readUrl(flag, `https://${text}`);

@@ -1,13 +1,13 @@
 /**
- * Adds the words after `--peers`, up to the next flag, to its value. The lab's own command line has a space after the
- * comma (`--peers h:p, h:p`), so the shell passes two words. `node` takes no words of its own, so a mistyped peer is
- * reported as a wrong peer.
+ * Joins the arguments after `--peers`, up to the next flag, into one value. The lab assignment's command has a space after
+ * the comma (`--peers h:p, h:p`), so the shell passes two arguments. `node` has no positional arguments, so a mistyped word
+ * is reported as an invalid peer.
  */
 export function joinPeerWords(argv: readonly string[]): string[] {
   const joined: string[] = [];
   let open = false;
   for (const [at, word] of argv.entries()) {
-    // The rest is another program's command line.
+    // Leave the arguments after `--` unchanged, because they are another program's command line.
     if (word === "--") return [...joined, ...argv.slice(at)];
     if (open && !word.startsWith("-")) {
       const value = joined.pop();

@@ -1,7 +1,10 @@
 import type { TypedLine } from "./typed-line.ts";
 import { pathOf } from "./typed-line.ts";
 
-/** Lines that users know from other stores, and the line that does the same here. Exact synonyms are commander's aliases. */
+/**
+ * Maps commands that users know from other stores to the equivalent `raft-lite` command, for suggestions. Exact synonyms are
+ * defined as commander aliases instead.
+ */
 const USUAL: readonly (readonly [typed: RegExp, meant: string])[] = [
   [/^(get|(kv )?(read|cat|show))$/, "kv get KEY"],
   [/^(put|set|(kv )?(write|add|create|update))$/, "kv put KEY VALUE"],
@@ -28,7 +31,7 @@ const USUAL: readonly (readonly [typed: RegExp, meant: string])[] = [
   [/^ec2 upgrade$/, "ec2 update"],
 ];
 
-/** Returns the command that a rejected line probably meant, without the program's name. */
+/** Returns the command that the user probably meant by an invalid command line, without the program's name. */
 export function meantBy({ command, operands, flags }: TypedLine): string | undefined {
   const ends = [operands.slice(0, 2), operands.slice(0, 1), ...flags.map(({ name }) => [name])];
   const lines = ends.map((end) => [...pathOf(command), ...end].join(" ").toLowerCase());

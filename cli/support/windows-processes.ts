@@ -5,18 +5,18 @@ import { delimiter, extname, resolve } from "node:path";
 import { finished } from "node:stream/promises";
 import { quotedForWindows } from "./shell-text.ts";
 
-/** Windows has no process groups and no signals, and runs batch files only through cmd.exe. */
+/** Process helpers for Windows, which has no process groups or signals, and runs batch files only through cmd.exe. */
 
 const READ_WITHIN_MS = 100;
 
 /**
- * Kills a process that still runs, and its descendants. It does not block: taskkill takes some tenths of a second. The id of a
- * process that has ended must not be given, because Windows soon uses it again.
+ * Kills a running process and its descendants. It is asynchronous, because taskkill takes some tenths of a second. Never
+ * pass the id of an exited process, because Windows soon reuses process ids.
  */
 export async function killWindowsTree(root: number): Promise<void> {
   const { hasFailed } = await run("taskkill", "/pid", String(root), "/t", "/f");
   if (!hasFailed || /\/t\b/i.test((await run("taskkill", "/?")).output)) return;
-  // Wine's taskkill has no /t.
+  // Find the descendants with wmic, because Wine's taskkill has no /t option.
   const { output } = await run("wmic", "process", "get", "ParentProcessId,ProcessId");
   const rows = [...output.matchAll(/^(\d+) +(\d+)/gm)];
   const tree = new Set([root]);
@@ -39,7 +39,7 @@ async function run(program: string, ...args: string[]): Promise<{ hasFailed: boo
     output += text.replaceAll("\0", "");
   });
   const [code] = await once(child, "exit").catch(() => []);
-  // Under Wine the desktop's process may inherit the pipe, and never close it.
+  // Limit the wait for the output, because under Wine the desktop's process may inherit the pipe and never close it.
   await finished(child.stdout, { signal: AbortSignal.timeout(READ_WITHIN_MS) }).catch(() =>
     child.stdout.destroy(),
   );
@@ -57,7 +57,7 @@ export function batchLine(program: string, args: readonly string[], env: NodeJS.
     .flatMap((directory) => endings.map((ending) => resolve(directory.replaceAll('"', ""), program + ending)))
     .find(isFile);
   if (file === undefined || !/\.(bat|cmd)$/i.test(file)) return null;
-  // cmd.exe would drop the rest of the line.
+  // Reject line breaks, because cmd.exe would drop everything after them.
   if (args.some((word) => /[\r\n]/.test(word)))
     throw new Error("a batch file takes no line break in an argument");
   return [file, ...args].map(quotedForWindows).join(" ");

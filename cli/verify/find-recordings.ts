@@ -5,14 +5,17 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { RecordingFile } from "../../shared/recording/read-recording.ts";
 import { parseSegmentFileName } from "../../shared/recording/segment-name.ts";
 
-/** Depth of the search: a cluster's directory holds those of its nodes, which hold the recordings. */
+/**
+ * The maximum depth of the directory search. Recordings are nested in node directories, which are inside a cluster's
+ * directory.
+ */
 const MAX_LEVELS = 5;
 const CHUNK_BYTES = 1 << 18;
 
 /**
- * The files of all recordings in `paths`: single files, directories of recordings, or directories above them. A file that
- * two paths lead to counts once. Throws `recording-not-found` and `recording-unreadable`. Reading a file throws
- * `recording-unreadable`, and `recording-gone` when it was removed in the meantime.
+ * Finds the flight recording files in `paths`, without duplicates. A path may be a file, a directory of recordings, or a
+ * parent directory. Throws `recording-not-found` or `recording-unreadable`. Reading a returned file may throw
+ * `recording-unreadable`, or `recording-gone` if the file has been removed meanwhile.
  */
 export async function findRecordings(paths: readonly string[]): Promise<RecordingFile[]> {
   const files = new Map<string, RecordingFile>();
@@ -32,7 +35,7 @@ async function filesOf(path: string): Promise<string[]> {
   try {
     const found = await stat(path);
     if (found.isDirectory()) return await filesIn(path, 0);
-    // A pipe or a device may have no end.
+    // Reject pipes and devices, because reading them may never end.
     if (!found.isFile()) throw new Error("it is neither a file nor a directory");
     return [path];
   } catch (error) {

@@ -3,7 +3,7 @@ import type { ClusterSummary, Finding, RecordingSummary, Verdict } from "../../s
 import { printable } from "../../shared/text/printable.ts";
 import { textTable } from "../support/text-table.ts";
 
-/** Longer than any record that a node writes. */
+/** The length limit for printing a record. No record that a node writes is this long. */
 const MAX_RECORD_LENGTH = 4000;
 
 /** A verdict as text: the recordings, the gaps, the findings, and the verdict in the last line. */

@@ -13,8 +13,9 @@ import type { ApplyContext } from "./work.ts";
 const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
 
 /**
- * Makes one certificate for all nodes: they share a role, so each could read the others' keys anyway. A running node is
- * told to fetch it only if the previous certificate did not name that node, or expires soon.
+ * Issues one certificate for all nodes. Separate keys would not help, because the nodes share an IAM role and could read
+ * each other's keys. A running node is told to fetch the new certificate only if the old one did not name that node, or
+ * expires soon.
  */
 export async function writeCertificate(work: ApplyContext): Promise<string> {
   const { account, found } = work;

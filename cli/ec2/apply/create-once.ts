@@ -3,9 +3,9 @@ import { awsCode } from "../explain.ts";
 import { poll } from "../pace.ts";
 import type { ApplyContext } from "./work.ts";
 
-/** How long a new resource may stay invisible. */
+/** How long AWS may take to list a newly created resource. */
 export const SEEN_WITHIN_MS = 60_000;
-/** How many tokens are tried, because earlier ones may belong to resources that were deleted since. */
+/** How many idempotency tokens are tried. An earlier token may belong to a resource that has since been deleted. */
 const TOKENS = 4;
 
 export interface Creation<T> {
@@ -32,7 +32,7 @@ export async function createOnce<T>(work: ApplyContext, creation: Creation<T>): 
     try {
       id = await creation.create(account.token(uid, ...creation.words, attempt));
     } catch (error) {
-      // An earlier run used this token with other parameters.
+      // An earlier run used this idempotency token with other parameters, so try the next token.
       if (awsCode(error) === "IdempotentParameterMismatch") continue;
       throw error;
     }

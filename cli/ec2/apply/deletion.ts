@@ -3,8 +3,8 @@ import type { StepOf } from "../steps.ts";
 import type { ApplyContext } from "./work.ts";
 
 /**
- * Errors for a resource that briefly stays in use after its user is gone. EC2 has two different errors for an interface in
- * use.
+ * Errors to retry, because a resource stays "in use" briefly after the resource that used it is deleted. EC2 has two such
+ * errors for a network interface.
  */
 const IN_USE = {
   notYet:
@@ -68,7 +68,7 @@ export async function deleteRole({ account }: ApplyContext): Promise<void> {
   });
 }
 
-/** Deletes all versions of all objects too, because a user may have turned versioning on. */
+/** Deletes the S3 bucket with all versions of all its objects, because a user may have turned versioning on. */
 export async function deleteBucket({ account }: ApplyContext): Promise<void> {
   const { bucket } = account;
   for (;;) {

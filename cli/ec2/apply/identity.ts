@@ -14,10 +14,10 @@ import { tags } from "./work.ts";
 /** Bytes of the cluster's secret, before it is written in hexadecimal. */
 const SECRET_BYTES = 32;
 
-/** The code of the error for a record that another run has written since the plan was made. */
+/** The error code for a conflict: another run has changed the cluster's record since this run made its plan. */
 export const CHANGED_MEANWHILE = "changed-meanwhile";
 
-/** A new resource may not be known in all parts of AWS yet. */
+/** Errors to retry, because a new resource may not be visible in all parts of AWS yet. */
 const IAM_NOT_YET = { notYet: /^NoSuchEntity/ };
 const BUCKET_NOT_YET = { notYet: /^NoSuchBucket$/ };
 

@@ -21,7 +21,7 @@ const STATE_WITHIN_MS = 300_000;
 /** The maximum number of launch attempts. An attempt fails if its instance terminates at once, or was terminated long ago. */
 const LAUNCHES = 3;
 
-/** One attempt to give a node an instance on its own interface. */
+/** One attempt to launch an EC2 instance for a node, on the node's network interface. */
 type Launch = Readonly<{ record: ClusterRecord; own: FoundInterface; node: NodeName; generation: number }>;
 
 export async function runInstance(work: ApplyContext, { node }: StepOf<"run-instance">): Promise<string> {
@@ -47,8 +47,8 @@ export async function runInstance(work: ApplyContext, { node }: StepOf<"run-inst
 }
 
 /**
- * Launches an instance with this generation's token. Returns null if the token's instance, perhaps from an earlier crashed
- * run, is gone.
+ * Launches an instance, with an idempotency token derived from `generation`. Returns null if the instance for that token is
+ * terminated. An earlier, crashed run may have used the token.
  */
 async function launchOnce(work: ApplyContext, launch: Launch): Promise<FoundInstance | null> {
   const { account } = work;
@@ -140,7 +140,7 @@ export async function startInstance(
   work.found.instances = changed(work.found.instances, instanceId, { state: "pending" });
 }
 
-/** Waits until the instances are terminated, because their interfaces and volumes are free only then. */
+/** Terminates instances and waits until they are gone, because their network interfaces and volumes are free only then. */
 export async function terminateInstances(
   work: ApplyContext,
   step: StepOf<"terminate-instances">,

@@ -12,7 +12,7 @@ export interface ApplyContext {
   readonly account: Account;
   /** Steps add the record, addresses and ids that later steps need. */
   found: { -readonly [Part in keyof FoundResources]: FoundResources[Part] };
-  /** Called only if a bundle must be uploaded. */
+  /** Loads the release archive. Called only if the archive must be uploaded. */
   readonly loadBundle: () => Promise<Bundle>;
   readonly issuer: Issuer;
 }

@@ -12,7 +12,10 @@ export interface Bundle extends BundleName {
 
 let loaded: Promise<Bundle> | undefined;
 
-/** The bundle of this version: built with the package, or in the repository built now from the sources. */
+/**
+ * Returns this version's release archive. The npm package contains a prebuilt archive. In a checkout, the archive is built
+ * from the sources.
+ */
 export function loadBundle(): Promise<Bundle> {
   loaded ??= load();
   return loaded;

@@ -11,7 +11,7 @@ import type { ManagedMachine } from "../../node/node-process.ts";
 import { runProgram } from "../../support/program.ts";
 import { ec2Line, KEEP_ID_FILE } from "../names.ts";
 
-/** The command line on instances: runs a node, and inspects one. */
+/** The `raft-lite` program on EC2 instances. It has only the subcommands that run, inspect, back up and restore a node. */
 await runProgram([
   nodeCommand(thisInstance(process.env)),
   statusCommand(),
@@ -22,16 +22,16 @@ await runProgram([
 ]);
 
 /**
- * Describes the EC2 instance that runs this process, or returns undefined if the user data's variables are not set. A marker
- * file allows the node to replace the earlier member with its id. The file is deleted once the node is a voter, so the node
- * is rejected again after a later loss of data.
+ * Describes the EC2 instance that runs this process, or returns undefined if the variables from its user data are not set.
+ * While KEEP_ID_FILE exists, the node may replace the old member that has the same id. The file is deleted once the node is
+ * a voter, so that the cluster rejects the node if it loses its data again.
  */
 function thisInstance(environment: NodeJS.ProcessEnv): ManagedMachine | undefined {
   const { RAFT_CLUSTER: cluster, RAFT_ID: id, AWS_REGION: region } = environment;
   if (!cluster || !id || !region) return undefined;
   return {
     keepsId: existsSync(KEEP_ID_FILE),
-    // The operator runs this line on their own machine, where `raft-lite` is installed.
+    // The operator runs this command on their own machine, where `raft-lite` is installed.
     keepIdLine: ec2Line(`replace ${id} --keep-id`, cluster, region, "raft-lite"),
     onMember() {
       if (!existsSync(KEEP_ID_FILE)) return;

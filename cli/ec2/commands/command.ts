@@ -10,7 +10,7 @@ export interface CommandOptions extends CommonOptions {
 
 /** `raft-lite ec2 command "SET x=5"`: sends one command to the leader, or to any node that answers. */
 export function command(options: CommandOptions, tools: Tools): Promise<number> {
-  // The node's own response is the JSON document, so the context writes none.
+  // Turn off the context's JSON output, because with `--json` the node's own response is printed instead.
   return DeployContext.run({ ...options, json: false, quiet: true }, tools, async (context) => {
     const { nodes, view } = await showHealth(context, await context.existing());
     const answering = nodes.filter(({ status }) => status !== null);

@@ -19,8 +19,8 @@ const INTRODUCTION =
   "The least that the user of these commands must be allowed, as an IAM policy (doctor --policy prints it alone):";
 
 /**
- * `raft-lite ec2 doctor`: checks that credentials, region, quotas and permissions are as a cluster needs them, and
- * prints the policy that allows what is needed. Changes nothing. Exit code 1 where a check fails.
+ * `raft-lite ec2 doctor`: checks the credentials, region, quotas and permissions that a cluster needs, and prints the
+ * required IAM policy. Changes nothing. Exits with 1 if a check fails.
  */
 export async function doctor(options: DoctorOptions, tools: Tools): Promise<number> {
   const { name: cluster, requested } = options;

@@ -12,7 +12,7 @@ import { requireNode } from "./replace.ts";
 export interface LogsOptions extends CommonOptions {
   readonly node?: string | undefined;
   readonly follow?: boolean;
-  /** How many of the newest lines of each node to begin with. */
+  /** How many recent log lines of each node are shown at the start. */
   readonly lines: number;
 }
 
@@ -23,7 +23,10 @@ export interface LogsOptions extends CommonOptions {
 const UNITS = "-u raft-lite.service -u raft-lite-boot.service -u cloud-final.service";
 const READ_WITHIN_SECONDS = 30;
 const ASK_AGAIN_MS = 3_000;
-/** Systems Manager returns the first 24,000 characters. The newest lines, and the cursor after them, must fit in. */
+/**
+ * Systems Manager truncates output at 24,000 characters. This lower limit makes sure that the newest lines and the journal
+ * cursor after them fit.
+ */
 const MAX_OUTPUT_LENGTH = 23_000;
 
 /** `raft-lite ec2 logs`: the journals of the nodes, through Systems Manager. */

@@ -14,7 +14,10 @@ import { awaitHealth, nodeLines } from "./ready.ts";
 import type { ReplaceOptions } from "./replacing.ts";
 import { refuseSecondReplacement, stepsFor, USUAL_WAIT_SECONDS, withInstanceType } from "./replacing.ts";
 
-/** How long to wait for the node of a new instance to answer. After that, the same command starts the replacement again. */
+/**
+ * How long the node on a new instance may take to respond. After that time, rerunning `replace --keep-id` starts the
+ * replacement over.
+ */
 const STARTS_WITHIN_MS = 600_000;
 /** A member that the leader has heard within this time is healthy, even if it does not answer this machine. */
 const HEARD_WITHIN_MS = 2_000;
@@ -100,7 +103,7 @@ async function finish(
   return 0;
 }
 
-/** Whether the instance that an earlier run has launched has brought the node back, or still may. */
+/** Whether an earlier run's replacement can be resumed: the node has rejoined on the instance `launched`, or may still do so. */
 function isUnderWay(
   context: DeployContext,
   found: DeployedCluster,
@@ -179,7 +182,10 @@ function requireMajority(context: DeployContext, health: ClusterHealth, node: No
   );
 }
 
-/** Creates a rejoin request. It retires all volumes with the node's id, because a copy from a snapshot may have that id too. */
+/**
+ * Creates a rejoin request. The request retires every volume tagged with the node's id, because a copy from an EBS snapshot
+ * may have that tag too.
+ */
 function newRequest(found: DeployedCluster, node: NodeName): Asked {
   return {
     count: (rejoinOf(found, node)?.count ?? 0) + 1,

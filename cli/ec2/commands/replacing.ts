@@ -25,7 +25,10 @@ export interface ReplaceOptions extends CommonOptions {
 
 export const USUAL_WAIT_SECONDS = 300;
 
-/** The steps of `up` for these nodes and for the cluster as a whole. Steps for the other nodes are left to `up`. */
+/**
+ * Plans the steps of `ec2 up` for `nodes` and for the cluster's shared resources. Steps for other nodes are omitted, and
+ * left to a later `ec2 up`.
+ */
 export function stepsFor(
   { account }: DeployContext,
   record: ClusterRecord,

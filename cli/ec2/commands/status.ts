@@ -68,7 +68,7 @@ function describe(node: NodeHealth, cluster: DeployedCluster, now: number): Stat
   };
 }
 
-/** The version that the instance was last given. */
+/** Formats the version and hash of the release that was last installed on an instance. */
 function versionOf(sha256: string | null, { bundle, previousBundle }: ClusterRecord): string | null {
   if (sha256 === null) return null;
   const known = [bundle, previousBundle].find((one) => one?.sha256 === sha256);

@@ -20,7 +20,7 @@ import { awaitHealth, describeNodes, nodeLines } from "./ready.ts";
 
 export interface UpOptions extends CommonOptions {
   readonly requested: RequestedCluster;
-  /** `auto`, or blocks of addresses. Undefined: the blocks that are allowed now, and `auto` for a new cluster. */
+  /** `auto`, or CIDR blocks. If undefined, an existing cluster keeps its allowed blocks, and a new cluster uses `auto`. */
   readonly clientCidr?: string | undefined;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
@@ -33,7 +33,7 @@ const PLANS = 3;
 
 /** `raft-lite ec2 up`: creates the cluster's missing resources, and waits until the cluster is ready. */
 export function up(options: UpOptions, tools: Tools): Promise<number> {
-  // Checked before the first request to AWS.
+  // Parse `--client-cidr` now, so that a bad value fails before the first request to AWS.
   const given = givenCidrs(options.clientCidr);
   return DeployContext.run(options, tools, async (context) => {
     for (let attempt = 1; ; attempt++) {
@@ -67,7 +67,8 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
       found,
     );
   const first = planFor(decided);
-  // Before a launch, check whether the cluster is founded, because an instance's user data says whether its node joins.
+  // Before launching an instance, check whether the cluster is already founded (bootstrapped). If so, the instance's user
+  // data must tell its node to join.
   const launches = first.steps.some(({ kind }) => kind === "run-instance");
   const record =
     found.record !== null && launches ? await markFounded(context, { ...found, record: decided }) : decided;

@@ -24,7 +24,7 @@ export interface UpdateOptions extends CommonOptions {
   readonly wait: number;
 }
 
-/** Long enough to install Node from the distribution too. */
+/** The installation's timeout. It allows for installing Node from the Linux distribution's packages too. */
 const INSTALL_WITHIN_SECONDS = 300;
 /** How long to wait for the other nodes. With `--wait 0`, the previously updated node may still be starting. */
 const OTHERS_WITHIN_MS = 30_000;
@@ -79,8 +79,8 @@ async function updated(context: DeployContext, cluster: DeployedCluster): Promis
 }
 
 /**
- * Chooses the bundle for a later rollback: the one that most nodes run. So an update that stopped at the first node is not
- * chosen.
+ * Chooses the release that a later rollback returns to: the one that most nodes run. So a release whose rollout stopped at
+ * the first node is not chosen.
  */
 function bundleBefore(cluster: DeployedCluster, next: string): BundleName {
   const { nodes, bundle, previousBundle } = cluster.record;
@@ -101,7 +101,7 @@ function rolledBack(record: ClusterRecord): ClusterRecord {
   return { ...record, bundle: record.previousBundle, previousBundle: record.bundle, isRolledBack: true };
 }
 
-/** Uploads the bundle before the record names it. */
+/** Plans the steps before an update. The bundle is uploaded first, so that the cluster's record never names a missing bundle. */
 function preparation({ record, bucket }: DeployedCluster, wanted: ClusterRecord): DeployStep[] {
   const steps: DeployStep[] = [];
   if (!bucket?.bundles.includes(wanted.bundle.sha256)) {

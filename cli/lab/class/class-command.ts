@@ -18,7 +18,7 @@ export interface ClassFlags {
 
 const MAX_JOBS = 64;
 
-/** `raft-lite lab --each`. If interrupted, writes the table and then throws. */
+/** `raft-lite lab --each`: grades all submissions of a class. If interrupted, writes the results so far and then throws. */
 export async function judgeClass({ each, jobs, json }: ClassFlags, lab: LabOptions): Promise<void> {
   const { out, waitTimeoutMs, scenarios, commandRoute } = lab;
   if (each === "") throw usageError("--each is empty");

@@ -12,7 +12,10 @@ const NUMBER_OR_DATE = new RegExp(
   "iu",
 );
 
-/** RFC 4180 in UTF-8. It has no byte order mark, which most programs would read as a part of the first heading. */
+/**
+ * Formats the results as CSV (RFC 4180) in UTF-8. The byte order mark is omitted, because most programs would read it as
+ * part of the first heading.
+ */
 export function classCsv(rows: readonly ClassRow[]): string {
   return table(rows, ",");
 }

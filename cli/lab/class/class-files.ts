@@ -9,7 +9,10 @@ import type { ClassResult, ClassRow } from "./class-result.ts";
 
 export const CSV_FILE = "class.csv";
 export const OVERVIEW_FILE = "index.html";
-/** The folders that a run writes reports to, one a line and percent-encoded. The next run removes those reports, and no other file. */
+/**
+ * The file that lists a run's report folders, one per line and percent-encoded. The next run uses it to remove those reports
+ * without touching other files.
+ */
 export const REPORT_LIST = ".raft-lite-reports";
 const REPORT_FILES = ["report.html", "report.md", "result.json"];
 
@@ -21,7 +24,10 @@ export class ClassFiles {
     this.#out = out;
   }
 
-  /** Replaces an earlier run's files with the table of this one. Throws at once if the table cannot be written. */
+  /**
+   * Removes an earlier run's reports, and writes this run's initial results table. Throws at once if the table cannot be
+   * written.
+   */
   begin(folders: readonly string[], result: ClassResult): void {
     try {
       makeDirectory(this.#out);

@@ -25,7 +25,7 @@ td code, .verdict, .count { white-space: nowrap; }
 @media print { body { margin: 0; } table { font-size: 11px; } code { font-size: 10px; } a { text-decoration: none; } nav { display: none; } }
 `;
 
-/** The overview of a class, self-contained. */
+/** Returns a self-contained HTML page with the results of all submissions. */
 export function overviewHtml(result: ClassResult): string {
   const { summary, date, program, flags, notes, faults, submissions } = result;
   const excel = `data:text/csv;base64,${excelCsv(submissions).toString("base64")}`;
@@ -49,7 +49,7 @@ export function overviewHtml(result: ClassResult): string {
   ]);
 }
 
-/** The report of a submission whose lab wrote none. */
+/** Returns a fallback HTML report, for a submission whose lab run wrote no report. */
 export function unjudgedHtml({ submission, summary }: ClassRow): string {
   return page(`Raft lab report: ${submission}`, [`<p><b>Not judged.</b> ${escapeHtml(summary)}</p>`]);
 }

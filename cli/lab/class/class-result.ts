@@ -4,7 +4,7 @@ import type { RuleName } from "../rules.ts";
 export interface Submission {
   /** The name of the submission's folder. */
   readonly name: string;
-  /** Absolute, so that the template may change the directory. */
+  /** The submission's folder. The path is absolute, so that the `--cmd` template may change the working directory. */
   readonly path: string;
   /** The report's folder below `--out`. It has the submission's name, unless that name is taken. */
   readonly reportFolder: string;
@@ -12,7 +12,7 @@ export interface Submission {
   readonly obstacle: string | null;
 }
 
-/** The result of a class as plain data, which `--each --json` prints. */
+/** The results of all submissions as plain data, which `lab --each --json` prints. */
 export interface ClassResult {
   /** false if the run is still in progress, or was interrupted. */
   readonly complete: boolean;
@@ -23,7 +23,7 @@ export interface ClassResult {
   readonly date: string;
   readonly summary: string;
   readonly notes: readonly string[];
-  /** Each code with the number of submissions that have it, the most frequent first. */
+  /** Each violated rule with the number of submissions that violate it, the most frequent first. */
   readonly faults: readonly (readonly [RuleName, number])[];
   readonly submissions: readonly ClassRow[];
 }
@@ -32,7 +32,7 @@ export interface ClassRow {
   readonly submission: string;
   readonly verdict: LabResult["verdict"];
   readonly faults: number;
-  /** The codes of its faults, without duplicates, in alphabetical order. */
+  /** The rules that the submission violates, without duplicates, in alphabetical order. */
   readonly codes: readonly RuleName[];
   readonly summary: string;
   /** The report's path relative to `--out`, with a forward slash, or null if there is no report. */

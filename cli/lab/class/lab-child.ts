@@ -30,8 +30,9 @@ export interface LabChildEnd {
 const STOPS_WITHIN_MS = 3000;
 
 /**
- * Runs one lab in a process of its own, so that a submission that floods or kills its lab disturbs no other. Resolves with the
- * result, or with a sentence that says why there is none. The lab ends its nodes when this process disconnects or dies.
+ * Runs the lab for one submission in a child process, so that a submission that floods or kills its lab cannot affect other
+ * submissions. Resolves with the result, or with the reason why there is none. The child stops its nodes when this process
+ * disconnects or dies.
  */
 export async function runLabChild(options: LabChildOptions): Promise<LabChildEnd> {
   let scratch: string | undefined;
@@ -41,7 +42,7 @@ export async function runLabChild(options: LabChildOptions): Promise<LabChildEnd
   } catch (error) {
     return exited(`The lab could not be started: ${(error as Error).message}`);
   } finally {
-    // A submission may have made files that cannot be removed.
+    // Ignore errors, because a submission may have created files that cannot be removed.
     if (scratch) await rm(scratch, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined);
   }
 }

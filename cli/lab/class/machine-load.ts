@@ -1,7 +1,7 @@
 const PROBE_EVERY_MS = 1000;
 const PROBE_CPU_MS = 15;
 const PROBES = 5;
-/** A process that gets less of a core than this may miss its election timeouts. */
+/** A process that gets a smaller share of a CPU core than this may miss its election timeouts. */
 const MIN_SHARE = 1 / 5;
 /** A probe that is this late shows that the machine was suspended, or swapping. */
 const MAX_DELAY_MS = 2000;

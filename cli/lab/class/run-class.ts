@@ -27,7 +27,10 @@ const MAX_DEFAULT_JOBS = 8;
 const PORT_IN_USE = /EADDRINUSE|address already in use|only one usage of each socket|WinError 10048/i;
 const STARVED = "the machine was overloaded";
 
-/** Judges each folder of a directory, and writes the table. After an interruption the table has what was judged until then. */
+/**
+ * Grades each submission folder of a directory, and writes the results table. After an interruption, the table has the
+ * results so far.
+ */
 export async function runClass(options: ClassOptions): Promise<ClassResult> {
   const load = new MachineLoad();
   try {
@@ -121,7 +124,7 @@ class ClassRun {
   #runLab({ name, path, reportFolder }: Submission): Promise<LabChildEnd> {
     const { template, out, flags, waitTimeoutMs, signal } = this.#options;
     return runLabChild({
-      // With the equals sign a value may begin with a hyphen.
+      // Use the form `--flag=value`, so that a value may begin with a hyphen.
       flags: [
         `--cmd=${withSubmission(template, path)}`,
         `--name=${name}`,
@@ -129,7 +132,7 @@ class ClassRun {
         ...flags,
       ],
       sharesDirectory: this.#sharesDirectory,
-      // Each wait of a lab has its own limit. This limit is for a lab that hangs.
+      // This overall timeout only catches a hung lab process. Each wait inside the lab has its own timeout.
       limitMs: 300_000 + 50 * waitTimeoutMs,
       signal,
     });

@@ -19,7 +19,10 @@ export function withSubmission(template: string, path: string, platform = proces
   return template.replace(PLACEHOLDER, (_, at: number) => write(path, template.slice(0, at)));
 }
 
-/** Puts quotes around the `id` of a folder named `{id}`. The shell removes them, and the lab sees no placeholder. */
+/**
+ * Rewrites `{id}` in a path as `{'id'}`, so that the lab does not mistake it for a placeholder. The shell removes the quotes
+ * again.
+ */
 function withoutPlaceholders(word: string, quote: string): string {
   return word.replace(/\{([a-z-]+)\}/g, `{${quote}$1${quote}}`);
 }
@@ -58,7 +61,7 @@ export function localWord(template: string): string | undefined {
   for (const [, redirection, ...forms] of words) {
     const word = forms.join("");
     if (isAbsolute(word) || /^(\{(submission|dir)\}|[$%~]|(nul|\.)$)/i.test(word)) continue;
-    // Within quotes there may be a whole command, as for `sh -c`.
+    // Also check each part of a quoted word, because it may be a whole command, as for `sh -c`.
     if (redirection || [word, ...word.split(/\s+/)].some((path) => !isAbsolute(path) && existsSync(path)))
       return word;
   }

@@ -54,7 +54,10 @@ export function faultyAppend(cluster: LabCluster): Cause | undefined {
   return behind && isCommitted ? causeOfOldCommit(cluster, behind, appendsTo(behind)) : undefined;
 }
 
-/** Explains a write that was not acknowledged to its client, when the followers have it or their logs are not visible. */
+/**
+ * Explains why a write was not acknowledged to the client. Applies if the followers have the write, or if their logs are not
+ * visible.
+ */
 export function unansweredWrite(cluster: LabCluster): Cause | undefined {
   const { observer, lastCommand } = cluster;
   if (lastCommand === null) return undefined;

@@ -6,14 +6,17 @@ import { TITLES } from "../scenario-list.ts";
 /** How far a scenario had come when it ended. */
 export type ScenarioProgress = "preparing" | "playing" | "decided";
 
-/** Decides which scenarios fail because of a fault: the first scenario that shows the fault, and those that test for it. */
+/**
+ * Decides which scenarios fail because of a bug in the tested program: the first scenario that reveals the bug, and the
+ * scenarios that test for it.
+ */
 export class Blame {
   readonly #unchosen: readonly Scenario[];
   readonly #notes: Set<string>;
   #coming: readonly Scenario[];
-  /** By code, the number of the first scenario that has failed with it. */
+  /** For each violated rule, the number of the first scenario that failed because of it. */
   readonly #known = new Map<RuleName, number>();
-  /** Failures that are deferred to the scenario which owns their rule. */
+  /** Failures that are reported later, under the scenario that is dedicated to the violated rule. */
   readonly #handedOn = new Map<Scenario, ScenarioResult>();
 
   constructor(chosen: readonly Scenario[], unchosen: readonly Scenario[], notes: Set<string>) {
@@ -22,7 +25,10 @@ export class Blame {
     this.#notes = notes;
   }
 
-  /** Returns a scenario's final result. Call this once for each chosen scenario, in order. */
+  /**
+   * Returns a scenario's final result. Call this once for each chosen scenario, in order, because earlier failures affect
+   * later results.
+   */
   assign(scenario: Scenario, result: ScenarioResult, progress: ScenarioProgress): ScenarioResult {
     this.#coming = this.#coming.filter((one) => one !== scenario);
     const own = this.#judge(scenario, result, progress);

@@ -73,8 +73,8 @@ function findCause(cluster: LabCluster, rule: RuleName): Cause | undefined {
 }
 
 /**
- * Returns the requests that the report shows: the cause's RPCs, or else the last RPC relevant to the rule, plus the lab's
- * request that showed the symptom.
+ * Returns the requests that the report shows for a failure. These are the RPCs that show the cause, or else the last RPC
+ * relevant to the rule. The lab's own request that revealed the failure is added.
  */
 function exchangesOf(
   { observer, lastCommand }: LabCluster,

@@ -21,7 +21,7 @@ export const CODING_ERROR = /\b(Name|UnboundLocal|Reference|Syntax|Indentation|I
 
 /** Returns the printed error that most likely explains a failure. Ties go to errors of `node`, and then to the newest. */
 export function printedError({ journal, traffic }: Observer, node?: string): PrintedError | undefined {
-  // The journal also has the lines of earlier clusters.
+  // Consider only output since this cluster started, because the journal also has the output of earlier clusters.
   const sinceMs = Math.min(traffic.rpcs[0]?.atMs ?? journal.now, ...IDS.map((id) => traffic.startedAt(id)));
   const weight = ({ id, text, hasEndedThread }: PrintedError): number =>
     4 * Number(hasEndedThread) + 2 * Number(EXCEPTION.test(text)) + Number(id === node);
@@ -30,7 +30,10 @@ export function printedError({ journal, traffic }: Observer, node?: string): Pri
     .at(-1);
 }
 
-/** Adds a printed error to a reason that has no full stop, unless the reason quotes it already. */
+/**
+ * Appends an error from the nodes' output to `reason`, unless `reason` already quotes it. `reason` must not end with a full
+ * stop.
+ */
 export function withPrintedError(reason: string, observer: Observer, node?: string): string {
   const error = printedError(observer, node);
   return !error || reason.includes(error.text) ? reason : `${reason}. ${error.id} printed: ${error.text}`;

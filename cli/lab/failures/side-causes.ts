@@ -18,7 +18,8 @@ export function guessedRequest(cluster: LabCluster, { rule }: LabViolation): Cau
   const isInLog =
     [...observer.last.values()].some((node) => !node.isLogInferred && indexOf(node, command) !== null) ||
     observer.traffic.rpcs.some(({ request }) => request.entries.some((entry) => isCommand(entry, command)));
-  // A program may append any text, and exit when it applies it.
+  // A command in the log was understood, unless a node has exited: a program may append any text, and crash when applying
+  // it.
   if (isInLog && !observer.hasExit) return undefined;
   return {
     text: `The lab only guessed the form of a command, and sent ${guesses.join(", then ")}.`,

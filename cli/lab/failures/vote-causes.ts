@@ -48,7 +48,7 @@ export function leaderWithoutVote({ observer: { traffic, last } }: LabCluster): 
   };
 }
 
-/** Detects lasting split votes. Candidates of one term are right to reject each other, so the fault is in the election timer. */
+/** Detects persistent split votes. Candidates of one term are right to reject each other, so the bug is in the election timer. */
 export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | undefined {
   const { traffic, journal, waitTimeoutMs } = observer;
   const requests = traffic.ofType("vote");

@@ -18,7 +18,10 @@ import { runInShell } from "./shell-run.ts";
 const READY_WITHIN_MS = 60_000;
 const CHAOS_TIMEOUT_MS = 20_000;
 
-/** The cluster of `npm run dev`, which never goes quiet, and whose first election waits for a timeout. */
+/**
+ * The wrangler configuration. It is like that of `npm run dev`, but the cluster never becomes quiet (quiesced), and the
+ * first election waits for an election timeout.
+ */
 const CONFIGURATION = {
   name: "raft-lite-lab",
   main: "worker.js",
@@ -47,7 +50,7 @@ const ENVIRONMENT = {
   X_LOCAL_EXPLORER: "false",
 };
 
-/** Nodes as Durable Objects under `wrangler dev`. Throws `no-wrangler` where it is not installed or does not start. */
+/** Runs the nodes as Durable Objects under `wrangler dev`. Throws `no-wrangler` if wrangler is not installed or does not start. */
 export async function openEdgeHarness(scratch: string, events: HarnessEvents): Promise<LabHarness> {
   const { ports, release } = await reservePorts(1);
   const port = ports[0]!;

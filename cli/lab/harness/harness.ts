@@ -13,9 +13,9 @@ export const WAYS: readonly RpcDirection[] = IDS.flatMap((from) =>
 export interface HarnessEvents {
   /** A node has connected to a peer. */
   connected(): void;
-  /** `to` has sent bytes on a connection of `from`. */
+  /** Reports that node `to` has sent bytes on a connection that node `from` opened. */
   answered(from: string, to: string): void;
-  /** This command line runs the node. */
+  /** Reports the shell command that started a node. */
   ran(id: string, line: string): void;
   /** Reports an RPC. Returns a callback for the response, which gets null if the connection closes without one. */
   recordRpc(from: string, to: string, request: HttpMessage): (reply: HttpMessage | null) => void;
@@ -24,7 +24,7 @@ export interface HarnessEvents {
   ended(id: string, how: string): void;
 }
 
-/** Where the nodes run, and what can be done to them from outside. */
+/** Runs the lab's nodes, and injects crashes and partitions. */
 export interface LabHarness {
   urlOf(id: string): string;
   /** Starts a node, without waiting until it responds. */
@@ -36,7 +36,7 @@ export interface LabHarness {
   isolate(ids: readonly string[]): Promise<void>;
   /** Until the next `isolate`, RPCs pass only in these directions. */
   openOnly?(ways: readonly RpcDirection[]): Promise<void>;
-  /** Absent if the host does not support steering. */
+  /** Controls the order of events in an election. Absent if this harness cannot do that. */
   readonly steering?: Steering | undefined;
   close(): Promise<void>;
 }

@@ -17,7 +17,7 @@ export interface LinkEvents {
   readonly recordRpc?: ((request: HttpMessage) => (reply: HttpMessage | null) => void) | undefined;
 }
 
-/** `silent`: connections are accepted, and nothing passes. */
+/** The state of a proxy between two nodes. A `silent` proxy accepts connections, but forwards nothing. */
 export type LinkState = "open" | "refusing" | "silent";
 
 const RPC_ENDS_WITHIN_MS = 2000;
@@ -84,7 +84,7 @@ export class Link {
       this.#events.answered?.();
       const onReply = this.#onReply;
       if (onReply === null) return;
-      // This reply must still pass, also on a connection that the link cannot read.
+      // Forward this response before closing, even if the proxy cannot parse the connection's protocol.
       connection.finishAfterData();
       void this.set("refusing");
       onReply();
@@ -107,7 +107,7 @@ class LinkConnection {
     this.#caller = caller;
     this.#target = target;
     this.#requests = onRpc && new HttpReader((request) => this.#awaited.push(onRpc(request)));
-    // A message is recorded before its receiver can act on it.
+    // Add the parsers before the pipes, so that a message is recorded before its receiver can act on it.
     if (this.#requests !== undefined) {
       caller.on("data", (chunk: Buffer) => this.#requests?.push(chunk));
       target.on("data", (chunk: Buffer) => this.#replies.push(chunk)).on("end", () => this.#replies.end());

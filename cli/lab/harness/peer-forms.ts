@@ -19,7 +19,7 @@ export interface FormTrial {
 const POLL_EVERY_MS = 20;
 /** A node contacts its second peer at most this long after its first. */
 const SECOND_RPC_MS = 1000;
-/** The share of the time in which only the forms with a host are tried. */
+/** For this fraction of the time limit, only peer list formats that include a host are tried. */
 const HEAD_START = 1 / 6;
 const REFUSAL = JSON.stringify({
   term: 0,
@@ -57,8 +57,8 @@ export async function tryPeerForms(
     let endMs = startMs + ms;
     for (let hadRpc = false; isOpen() && performance.now() < endMs; await sleep(POLL_EVERY_MS)) {
       signal.throwIfAborted();
-      // Keep waiting after the first RPC: a half-understood format reaches one peer, and the node with the right format may
-      // have drawn an election timeout twice as long.
+      // Keep waiting after the first RPC. A node that misparses its peer list may still reach one peer, while the node with
+      // the right format may have an election timeout twice as long.
       if (!hadRpc && hasRpc()) endMs = 2 * performance.now() - startMs + SECOND_RPC_MS;
       hadRpc = hasRpc();
     }

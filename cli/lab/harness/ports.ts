@@ -20,9 +20,9 @@ const FIRST = 10_240;
 const HOST = process.platform === "linux" ? "0.0.0.0" : LOCAL_HOST;
 
 /**
- * Takes `count` consecutive ports below the kernel's ephemeral ones, so that no outgoing connection takes one while its
- * node is down. The UDP port of the same number is held as a token that keeps other labs and tests away. The token is
- * freed when this process ends, also by a crash.
+ * Reserves `count` consecutive TCP ports. They are below the ephemeral range, so that no outgoing connection takes a port
+ * while its node is down. The UDP port with the same number is bound as a lock against other labs and tests. The kernel
+ * releases that lock when this process exits or crashes.
  */
 export async function reservePorts(count: number): Promise<ReservedPorts> {
   const end = firstEphemeralPort();

@@ -17,8 +17,8 @@ const STOPPED_WITHIN_MS = 5;
 export interface ProcessProgram {
   readonly commandOf: (place: NodePlace) => string;
   /**
-   * Whether the nodes run Raft Lite, which treats a refused connection as a crash. Its partitions therefore drop traffic
-   * silently, so that the election timeout is visible.
+   * Whether the nodes run Raft Lite, which treats a refused connection as a crash. If so, partitions drop traffic silently,
+   * so that elections wait for the election timeout.
    */
   readonly isOwn: boolean;
 }
@@ -51,8 +51,8 @@ export async function openProcessHarness(
   }
 
   /**
-   * Applies the links' states. Closing a port resets connections that are not yet accepted, so the calling nodes are paused
-   * meanwhile.
+   * Opens or closes each proxy between the nodes. Closing a port resets connections that are not yet accepted, so the
+   * sending nodes are paused meanwhile.
    */
   async function setLinks(): Promise<void> {
     const closing = links.filter(

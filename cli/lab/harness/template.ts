@@ -5,7 +5,7 @@ import { quoted } from "../../support/shell-text.ts";
 export interface NodePlace {
   readonly id: string;
   readonly port: number;
-  /** Empty at first, and kept over the node's restarts. */
+  /** The node's data directory. It starts empty, and is kept across restarts. */
   readonly directory: string;
   /** `address`: host and port. */
   readonly peers: readonly { readonly id: string; readonly address: string }[];
@@ -43,7 +43,7 @@ export function peerList({ write, separator }: PeerForm, peers: NodePlace["peers
   return peers.map(({ id, address }) => write(id, address)).join(separator);
 }
 
-/** The form that a template asks for. null: it has no placeholder for the peers. */
+/** Returns the peer list format that a `--cmd` template uses, or null if the template has no placeholder for peers. */
 export function formOf(template: string): PeerForm | null {
   return PEER_FORMS.find(({ placeholder }) => placeholder && template.includes(`{${placeholder}}`)) ?? null;
 }

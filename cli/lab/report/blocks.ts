@@ -22,7 +22,7 @@ export interface OverviewRow {
   readonly name: string;
   readonly result: ScenarioResult["result"];
   readonly why: string;
-  /** The heading of its section. null: it has no section. */
+  /** The heading of the scenario's section in the report, or null if it has no section. */
   readonly heading: string | null;
 }
 

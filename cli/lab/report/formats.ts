@@ -39,7 +39,7 @@ svg, tr { break-inside: avoid; }
 @media (max-width: 600px) { table { font-size: 12px; } th, td { padding-right: 6px; } td:not(:last-child) { white-space: normal; } .overview td:not(:last-child) { overflow-wrap: normal; } td:nth-child(2) { white-space: nowrap; } }
 `;
 
-/** A self-contained page. */
+/** Renders the report as a self-contained HTML page. */
 export function toHtml(blocks: readonly ReportBlock[]): string {
   const name = blocks.find((block) => block.type === "byline")?.name;
   return `<!doctype html>
@@ -82,7 +82,7 @@ function blockHtml(block: ReportBlock): string {
   }
 }
 
-/** The report without its pictures. */
+/** Renders the report as Markdown, without its pictures. */
 export function toMarkdown(blocks: readonly ReportBlock[]): string {
   return `${blocks.flatMap(blockMarkdown).join("\n\n")}\n`;
 }

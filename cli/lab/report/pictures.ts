@@ -3,7 +3,7 @@ import type { RolePhase } from "../journal.ts";
 import { escapeHtml, shortened } from "../words.ts";
 import type { NodeResult } from "./result.ts";
 
-/** As on the page of a node, colour shows the term, and leaders and committed entries are solid. */
+/** Each term has a colour, as on a node's web page. Leaders and committed entries are drawn as filled boxes. */
 const TERM_COLOURS = ["#12306b", "#2e6fb3", "#b0550f", "#54307c", "#5f6e17", "#b0245f", "#0b706c", "#5c3a1e"];
 const GREY = "#4b5d67";
 const WIDTH = 880;

@@ -47,7 +47,7 @@ export interface ScenarioResult {
   readonly toMs: number;
   /** The nodes as they were last seen, at the scenario's end. */
   readonly nodes: readonly NodeResult[];
-  /** The command lines of its nodes. */
+  /** The shell commands that started the scenario's nodes. */
   readonly startLines: readonly string[];
   /** What the lab did, as curl commands with their replies. */
   readonly steps: readonly TranscriptStep[];

@@ -32,7 +32,10 @@ interface KnownCommand {
   hasCopy: boolean;
 }
 
-/** A deposed leader's thread may send one round of heartbeats with the new term. More than that is a claim to lead. */
+/**
+ * How many AppendEntries a node may send in a term without counting as its leader. A deposed leader's thread may still send
+ * one round of heartbeats with the new term.
+ */
 const STRAY_APPENDS = 2;
 
 /**
@@ -51,7 +54,10 @@ export class Inference {
   #hasAppends = false;
   #hasCarried = false;
   #hasUnreadable = false;
-  /** `leaderCommit` minus `prevLogIndex` while the log is empty. Programs count one of them from 0, and one from 1. */
+  /**
+   * `leaderCommit` minus `prevLogIndex` while the log is empty. A program may count one of these fields from 0 and the other
+   * from 1.
+   */
   #commitOffset: number | null = null;
   /** The values that the program sends in these fields while its log is empty. */
   readonly #empty: { prevLogIndex?: number; lastLogIndex?: number } = {};
@@ -163,7 +169,7 @@ export class Inference {
     if (node.term !== null && term <= node.term) return;
     this.#enter(node, "Candidate", term);
     const { confirmed } = node;
-    // Programs that do not compare logs send 0.
+    // Ignore a `lastLogTerm` of 0, because programs that do not compare logs always send 0.
     const lastLogTerm = request.lastLogTerm ?? 0;
     if (confirmed === null || lastLogTerm <= 0 || lastLogTerm >= confirmed.entryTerm) return;
     const shown = `its RequestVote at ${seconds(atMs)} has lastLogTerm ${lastLogTerm}`;
@@ -194,7 +200,7 @@ export class Inference {
     if (request.entries.length === 0) node.logLength = this.entriesBefore(request) ?? node.logLength;
   }
 
-  /** Checks that a node which has acknowledged a newer leader's log no longer holds an older entry that was never replicated. */
+  /** Checks that a node has dropped its old, unreplicated entries after acknowledging a newer leader's log. */
   #checkReplaced({ confirmed }: InferredNode, { from, request, atMs }: PeerRpc): void {
     if (confirmed === null || request.term! <= confirmed.term) return;
     const kept = this.#carriedBy(request).find(

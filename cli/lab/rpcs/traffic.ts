@@ -66,7 +66,7 @@ export class Traffic {
     this.#answeredMs.set(`${from} ${to}`, this.#now());
   }
 
-  /** When `to` has last sent bytes on a connection of `from`, in any protocol. */
+  /** Returns when node `to` last sent bytes, in any protocol, on a connection that node `from` opened. */
   answeredAt(from: string, to: string): number {
     return this.#answeredMs.get(`${from} ${to}`) ?? -1;
   }

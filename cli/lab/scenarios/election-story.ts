@@ -6,7 +6,10 @@ import { inTerm } from "../words.ts";
 /** A node's lines may arrive a moment after its status. */
 const LINES_WITHIN_MS = 200;
 
-/** Words in the line that Raft Lite prints before an early candidacy, and what the report says then. */
+/**
+ * Reasons why Raft Lite campaigns before its election timeout. Each pair is a fragment of the node's log line and the
+ * explanation for the report.
+ */
 const EARLY_CAUSES = [
   [
     "is gone: its port refuses",

@@ -8,7 +8,10 @@ import { electedAt } from "./election-story.ts";
 /** The time allowed between a candidate's new term and its first RPC. */
 const RPCS_WITHIN_MS = 1000;
 
-/** Starts a fresh cluster, and resolves with its first leader. The lab's first election also shows what the program is like. */
+/**
+ * Starts a fresh cluster, and resolves with its first leader. For the lab's first cluster, it also measures the election
+ * time and notes what /status lacks.
+ */
 export async function foundCluster(cluster: LabCluster): Promise<Sample> {
   const { findings, observer } = cluster;
   if (findings.hasElected) return await cluster.found();
@@ -26,8 +29,8 @@ export async function foundCluster(cluster: LabCluster): Promise<Sample> {
 }
 
 /**
- * Waits for the first sign that the nodes reach each other. Throws `NoRpcs` without one, unless /status shows that no node
- * has even tried.
+ * Waits until the nodes are seen to contact each other. Throws `NoRpcs` on timeout, except when /status shows that all nodes
+ * have stayed followers.
  */
 async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise<void> {
   const { observer, findings, harness } = cluster;

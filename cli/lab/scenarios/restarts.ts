@@ -8,7 +8,10 @@ import type { Sample } from "../status.ts";
 import { indexOf } from "../status.ts";
 import { inTerm, logText, seconds } from "../words.ts";
 
-/** Starts nodes again, and records in `cluster.loss` what they have forgotten. They hear no leader until that is known. */
+/**
+ * Restarts nodes, and records any lost state in `cluster.loss`. The nodes stay cut off until then, so that a leader cannot
+ * hide the loss by repairing their logs.
+ */
 export async function restart(
   cluster: LabCluster,
   ids: readonly string[],
