@@ -6,13 +6,16 @@ import type { NodeTrace } from "../../shared/node/observe/events.ts";
 
 const time = { now: 0 };
 
-/** The node is stopped after ten minutes. */
+/** Advances the fake clock. Returns false after ten minutes, to simulate that the node was stopped. */
 async function pause(ms: number): Promise<boolean> {
   time.now += ms;
   return time.now <= 600_000;
 }
 
-/** Seconds after its start at which a node hears a leader, has the data, has a vote, and loses its leader. Absent: never. */
+/**
+ * The times, in seconds after its start, at which a node hears from a leader, catches up, becomes a voter, and loses the
+ * leader. An omitted event never happens.
+ */
 type Course = Partial<Record<"leader" | "data" | "vote" | "cut", number>>;
 
 async function reported(course: Course, { stays = false, lag = 0 } = {}): Promise<NodeTrace[]> {
@@ -50,7 +53,7 @@ test("a joining node keeps waiting for a snapshot that takes more than 30 s", as
   expect(await reported({ leader: 1, data: 120, vote: 120 })).toEqual([{ type: "joined", role: "voter" }]);
 });
 
-test("a node whose leader dies during the snapshot gives up 30 s later", async () => {
+test("a joining node gives up 30 s after its leader dies during the snapshot transfer", async () => {
   await expect(reported({ leader: 1, cut: 50 })).rejects.toMatchObject({ code: "no-cluster" });
   expect(Math.round(time.now / 1000)).toBe(80);
 });

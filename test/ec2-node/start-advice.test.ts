@@ -13,7 +13,9 @@ test("startNode's errors name its options, not command-line flags", async ({ san
   await expect(atSamePort).rejects.toThrow(/choose another with the option port$/);
 });
 
-test("startNode names the directory that was first started without peers", async ({ sandbox }) => {
+test("`startNode` with peers warns, naming the data directory, if that directory was first started without peers", async ({
+  sandbox,
+}) => {
   const options = { id: "A", port: 0, dataDir: join(sandbox.directory, "A") };
   const alone = await startNode(options);
   await alone.execute("SET x=1");

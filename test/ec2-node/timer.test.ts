@@ -8,7 +8,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** A timer over the faked clock; `skew` is how far that runs ahead of the deadlines' clock. */
+/** Creates a timer on the fake clock. `skew` is how far that clock runs ahead of the clock that deadlines refer to. */
 function timerWith(skew = 0): { timer: SystemTimer; now: () => number } {
   const start = performance.now();
   const now = () => performance.now() - start - skew;

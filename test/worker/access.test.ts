@@ -36,7 +36,7 @@ describe("the peer routes", () => {
   });
 });
 
-/** A node of its own, alone in its cluster, under other settings than the tests' Worker. */
+/** Runs a separate single-node cluster with its own settings, instead of those of the tests' Cloudflare Worker. */
 function nodeUnder<Result>(
   name: string,
   settings: Settings,
@@ -45,7 +45,7 @@ function nodeUnder<Result>(
   return runInDurableObject(testEnv.PLAIN.getByName(name), async (_, state) => {
     const env = { RAFT: testEnv.RAFT, RAFT_NODES: `${name}=do`, ...settings };
     const object = new RaftObject(state as never, env as never);
-    // Made by hand, it is asked before it has opened its storage.
+    // Wait for startup, because a directly constructed Durable Object can get requests before its storage is open.
     await until("it has started, or will not", async () => {
       const reply = await object.fetch(new Request("http://h/metrics"));
       await reply.text();
@@ -63,7 +63,7 @@ function nodeUnder<Result>(
 
 const bearer = (credential: string) => ({ authorization: `Bearer ${credential}` });
 
-it("a client cannot change the addresses that it is shown with a raft-lite-path header", async () => {
+it("a forged raft-lite-path header does not change the peer addresses in a response", async () => {
   await leaderOf();
   const before = await ask("/A/v1/status/peers");
   const headers = { "raft-lite-path": "/elsewhere" };
@@ -90,7 +90,7 @@ describe("a secret", () => {
 });
 
 describe("a token", () => {
-  it("a token for app/ can access no other keys, but can use the page's routes", async () => {
+  it("a token for app/ cannot access other keys, but can use the web page's routes", async () => {
     const [admin, app] = ["a".repeat(25), "b".repeat(25)];
     const settings = { RAFT_TOKEN: `admin ${admin} all\napp ${app} write:app/`, RAFT_CHAOS: "1" };
     await nodeUnder("limited", settings, async (ask) => {

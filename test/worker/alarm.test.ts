@@ -6,7 +6,7 @@ import { faultsOf } from "./support/faulty-object.ts";
 
 const alarmOf = (id: string) => runInDurableObject(stubOf(id), (_, { storage }) => storage.getAlarm());
 
-/** Rows that the object has written since it was made. */
+/** Returns the number of rows that the Durable Object has written since it was constructed. */
 const changesOf = (id: string) =>
   runInDurableObject(
     stubOf(id),
@@ -17,7 +17,7 @@ describe("a Durable Object's storage", () => {
   it("heartbeats write no rows and do not change the Durable Object's alarm", async () => {
     await leaderOf();
     expect((await command("SET x=1")).status).toBe(200);
-    // The followers hear of the commit, and say what they have to.
+    // Wait for a few messages, so that the followers have learned of the commit and responded.
     const messages = await Promise.all(ids.map((id) => metricOf(id, "messages_total")));
     const beaten = (by: number) =>
       until(`${by} messages have come in everywhere`, async () => {
@@ -30,7 +30,7 @@ describe("a Durable Object's storage", () => {
     await beaten(30);
     expect(await Promise.all(ids.map(changesOf))).toEqual(before);
     expect(await Promise.all(ids.map(alarmOf))).toEqual(alarms);
-    // The figures do move when something is written.
+    // Control: the row count does increase after a write.
     expect((await command("SET x=2")).status).toBe(200);
     expect(await changesOf(await leaderOf())).toBeGreaterThan(Math.min(...before));
   });
@@ -96,7 +96,7 @@ describe("the alarm", () => {
   });
 
   it("the alarm restarts a crashed node without any request or RPC", async () => {
-    // Its peers call it as long as they run.
+    // Stop A's peers, because their RPCs would restart A before its alarm does.
     for (const id of ["B", "C"]) await ask(`/${id}/chaos/stop`, { method: "POST" });
     const log = vi.spyOn(console, "log");
     expect((await ask("/A/chaos/crash", { method: "POST" })).status).toBe(200);

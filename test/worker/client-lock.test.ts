@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { createClient } from "../../shared/client/client.ts";
 import { ask, leaderOf, ORIGIN } from "./support/cluster.ts";
 
-it("the client's lock works inside a Worker", async () => {
+it("`client.lock` works inside a Cloudflare Worker", async () => {
   await leaderOf();
   const worker = (exports as unknown as { default: Fetcher }).default;
   const client = createClient({ nodes: [ORIGIN], fetch: (request) => worker.fetch(request) });
@@ -19,7 +19,7 @@ it("the client's lock works inside a Worker", async () => {
   expect((await ask(`/v1/session/info/${second.session}`)).json()).toEqual([]);
 });
 
-it("lock contenders inside a Worker get the lock in order", async () => {
+it("lock contenders inside a Cloudflare Worker get the lock in order", async () => {
   await leaderOf();
   const worker = (exports as unknown as { default: Fetcher }).default;
   const client = createClient({ nodes: [ORIGIN], fetch: (request) => worker.fetch(request) });

@@ -9,7 +9,7 @@ import { runSteps } from "../../shared/util/run-steps.ts";
 import { command } from "../shared/storage/entries.ts";
 import { testEnv } from "./support/cluster.ts";
 
-/** As long as one statement has not been read to its end, SQLite refuses to drop any table. */
+/** Asserts that no SQL cursor is open, by dropping a table. SQLite refuses that while any statement is unfinished. */
 function expectNoneOpen({ sql }: DurableStorage): void {
   sql.exec("CREATE TABLE passing (x)");
   expect(() => sql.exec("DROP TABLE passing")).not.toThrow();

@@ -24,7 +24,7 @@ describe("invalid options are refused in one line", () => {
     [{ routes: "tally" as never }, /routes must be a list/],
     [{ token: "t0ken" } as never, /token is no option, and would protect nothing/],
     [{ binding: "" }, /binding must be the name/],
-  ])("createRaftWorker rejects the options %o", (options, message) => {
+  ])("`createRaftWorker` rejects the options %o", (options, message) => {
     expect(() => createRaftWorker(options)).toThrow(wrongUsage(message));
   });
 
@@ -34,20 +34,20 @@ describe("invalid options are refused in one line", () => {
     [{ stateMachine: {} }, /stateMachine must be a function/],
     [{ fetch: "tally" }, /fetch must be a function/],
     [{ alarm: 5 }, /alarm must be a function/],
-  ])("createRaftObject rejects the options %o", (options, message) => {
+  ])("`createRaftObject` rejects the options %o", (options, message) => {
     expect(() => createRaftObject(DurableObject, options)).toThrow(wrongUsage(message));
   });
 
-  it("createRaftObject throws without the DurableObject base class", () => {
+  it("`createRaftObject` throws without the DurableObject base class", () => {
     expect(() => createRaftObject(undefined as never)).toThrow(wrongUsage(/takes DurableObject/));
   });
 });
 
-it("a path of several segments, and the program's own routes, are accepted", () => {
+it("`createRaftWorker` accepts a path of several segments, and custom routes", () => {
   for (const path of ["", "/raft", "/a/b-c/d.e~f"]) createRaftWorker({ path, routes: ["tally", "x.json"] });
 });
 
-it("a node with the name of a route is a bad configuration", async () => {
+it("a node id that equals a custom route's name causes a `bad-configuration` error", async () => {
   const said = vi.spyOn(console, "error").mockImplementation(() => undefined);
   const worker = createRaftWorker({ routes: ["B"] });
   const reply = await worker.fetch(new Request("http://h/A/status"), { RAFT: testEnv.RAFT });

@@ -8,8 +8,8 @@ import { testEnv } from "./support/cluster.ts";
 import { fuzzedTarget, SECRET } from "./support/fuzzed-target.ts";
 
 /**
- * The fuzz of test/verification/fuzz against objects, through the Worker: every request crosses from one to the other as the platform
- * brings it. (The nodes' routes are open to those who know the secret; access.test.ts sees them closed.)
+ * Runs the fuzzer of test/verification/fuzz against Durable Objects. Every request goes through the Cloudflare Worker, as on
+ * the real platform. The peer routes are open to callers with the secret; access.test.ts tests them when closed.
  */
 const RUNS = 2;
 const STEPS_PER_RUN = 400;
@@ -37,7 +37,7 @@ it("no fuzzed request breaks a Durable Object, and no rejected request changes a
       raw: false,
       shrinkMs: 30_000,
       open: async (plan) => {
-        // One at a time: those of the run before are as good as switched off.
+        // Abort the previous run's Durable Objects, so that only one cluster runs at a time.
         if (count > 0) await abortAllDurableObjects();
         return fuzzedTarget(testEnv.FUZZED, ++count, plan);
       },

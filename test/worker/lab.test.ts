@@ -12,7 +12,7 @@ import {
   until,
 } from "./support/cluster.ts";
 
-/** The lab's scenarios, one after the other on one cluster. */
+/** Runs the lab assignment's scenarios in order, on one shared cluster. */
 describe("three Durable Objects", () => {
   const commands: string[] = [];
   const set = async (text: string) => {

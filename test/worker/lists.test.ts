@@ -25,7 +25,7 @@ function counted(storage: DurableObjectStorage): StorageCounts {
   return counts;
 }
 
-it("a member with a small cache reads as many rows after an unsorted import as after a sorted one", async () => {
+it("with a small cache, listing keys reads as many rows after an unsorted import as after a sorted import", async () => {
   const rowsAfter = (name: string, keys: readonly string[]) =>
     runInDurableObject(testEnv.PLAIN.getByName(name), async (_, { storage }) => {
       const log = LogStore.open(storage, { id: "A", mintStoreId: () => "a1" });

@@ -6,7 +6,7 @@ import { ORIGIN, testEnv } from "./support/cluster.ts";
 
 const Node = createRaftObject(class {}) as unknown as new (state: object, env: object) => RaftObject;
 
-it("a node that was opened by its id finds its name in RAFT_NODES, or in its storage", async () => {
+it("a node opened by its Durable Object id finds its name in RAFT_NODES, or in its storage", async () => {
   await runInDurableObject(testEnv.PLAIN.getByName("solo"), async (_, state) => {
     for (const RAFT_NODES of ["solo=do", "other=do"]) {
       let held: Promise<unknown> | undefined;

@@ -2,12 +2,12 @@ import { describe, expect, it, vi } from "vitest";
 import type { Settings } from "../../worker/config/settings.ts";
 import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
 
-/** What the Worker makes of browsers' requests, and what its nodes get to see of them. */
+/** Tests how the Cloudflare Worker checks browser requests, and what it forwards to the nodes. */
 
 const EVIL = { origin: "http://evil.example", "sec-fetch-site": "cross-site" };
 const MIXED = { RAFT_NODES: "A=do,C=https://c.example/raft", RAFT_SECRET: "s3cret" };
 
-/** A Worker whose objects answer everything, and what they were asked. */
+/** Creates a Worker whose fake Durable Objects accept and record every request. */
 function workerUnder(settings: Settings) {
   const asked: Request[] = [];
   const object = {

@@ -16,16 +16,16 @@ it("a Durable Object above 90 percent of its quota rejects new values, and serve
   } while (reply.status === 200 && puts < 100);
   expect(reply.status).toBe(507);
   expect(await reply.json()).toMatchObject({ code: "storage-full", outcome: "none" });
-  // Two megabytes, of which nine tenths are for values.
+  // The quota is 2 MB and values may use 90 percent of it, so at most 18 values fit.
   expect(puts).toBeGreaterThan(10);
   expect(puts).toBeLessThan(19);
-  // Under another URL the object has another handler.
+  // Use a different URL, so that a different HTTP handler of the same Durable Object serves the metrics.
   const scrape = async () =>
     (await testEnv.FAULTY.getByName("quota").fetch("http://other.test/metrics")).text();
   const metrics = await scrape();
   expect(metrics).toContain('raft_lite_refused_requests_total{code="storage-full"} 1\n');
   expect(metrics).toContain("raft_lite_disk_full 1\n");
-  // The node checks its disk only every 100 ms.
+  // Poll, because the node checks its disk only every 100 ms.
   await until(
     "the size has all values",
     async () => /^raft_lite_database_size_bytes 1\d{6}$/m.exec(await scrape())?.[0],

@@ -13,7 +13,7 @@ import { BACKUP_FORMATS, contentOf, FORMATS, restoredKeys } from "../system/comp
 import { ledgerObject } from "../system/compat/support/ledger-object.ts";
 import { testEnv } from "./support/cluster.ts";
 
-/** Given by test/system/compat/support/provide-tables.ts. */
+/** A table dump, as provided by test/system/compat/support/provide-tables.ts. */
 interface Table {
   readonly name: string;
   readonly sql: string;
@@ -103,7 +103,7 @@ it.each(BACKUP_FORMATS)(
 );
 
 it.each(["tables", "backup"])(
-  "a Durable Object opens the %s of a defineObject in format 8 intact",
+  "a Durable Object opens the %s of a `defineObject` state machine in format 8 without data loss",
   async (kind) => {
     await runInDurableObject(testEnv.PLAIN.getByName(`${kind}-8`), async (_, { storage }) => {
       const { create, reads } = ledgerObject(false);

@@ -26,7 +26,7 @@ function open(storage: DurableStorage, id: string) {
   return { log, store, applier };
 }
 
-/** With `count` commands, all applied. */
+/** Fills a storage with `count` commands, and applies them all. */
 function fill(storage: DurableStorage, id: string, count: number) {
   const entries = Array.from({ length: count }, (_, at): UncountedEntry => {
     const bytes = new TextEncoder().encode(`SET k${at}=${id}`);

@@ -7,8 +7,8 @@ import { storageChecks } from "../shared/storage/storage-conformance.ts";
 import { testEnv } from "./support/cluster.ts";
 
 /**
- * The suite of the storage port inside an object, on `ctx.storage` as it is. A test cannot restart an object from within:
- * here a restart finds the same storage; lab.test.ts evicts and kills.
+ * Runs the storage conformance suite on a Durable Object's `ctx.storage`. A test cannot restart a Durable Object from
+ * inside, so a restart here just reuses the storage. lab.test.ts covers real evictions and crashes.
  */
 describe("ctx.storage", () => {
   for (const [number, check] of storageChecks.entries()) {

@@ -45,7 +45,7 @@ test.each<[string, SurveyResult[], boolean, Decision]>([
   expect(decide(findings, isListed)).toEqual(decision);
 });
 
-test("autoJoin needs a list of three nodes, which may include the node itself", () => {
+test("`autoJoin` needs a list of three nodes, which may include the node itself", () => {
   const read = (...peers: string[]) =>
     readStartNodeOptions({ id: "A", dataDir: "data", autoJoin: true, peers }).autoJoin;
   expect(read("A=a:1", "b:1", "c:1")).toEqual({ isListed: true });

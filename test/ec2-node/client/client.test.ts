@@ -53,7 +53,7 @@ test("the client sends path prefix, token and body, and reads a chunked response
   expect(seen).toEqual(["/A/v1/kv", "Bearer secret", [{ put: "ä", value: "€" }]]);
 });
 
-test("clients share their connections, and a call creates no Request or signal", async () => {
+test("clients share their connections, and `get` creates no Request or AbortController", async () => {
   const { url, sockets } = await listen(
     createServer((_request, response) => response.writeHead(404, { "X-Consul-Index": 3 }).end()),
   );
@@ -152,7 +152,7 @@ test.each([
   [{ ca: "certs/ca.pem" }, "not its path"],
   [{ ca: 5 as never }, "no PEM certificate"],
   [{ ca: "", fetch }, "only one of the two"],
-])("a ca that cannot work is refused: %j", (options, words) => {
+])("`createClient` rejects an unusable `ca` option: %j", (options, words) => {
   expect(() => createClient({ nodes: ["https://127.0.0.1"], ...options })).toThrow(
     expect.objectContaining({ code: "bad-ca", message: expect.stringContaining(words) }),
   );

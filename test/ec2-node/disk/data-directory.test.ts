@@ -31,7 +31,7 @@ async function opened(work: (directory: string, storage: NodeStorage) => Promise
   });
 }
 
-/** A process that has `directory` open and appends until it is killed. */
+/** Starts a process that opens `directory` and appends to the log until it is killed. */
 async function startWriter(directory: string) {
   const child = spawn(process.execPath, [WRITER, directory], { stdio: ["ignore", "pipe", "inherit"] });
   onTestFinished(() => {
@@ -62,7 +62,7 @@ describe("a data directory", () => {
     opened(async (directory, storage) => {
       expect(() => openNodeStorage(directory)).toThrow(withCode("directory-in-use"));
       expect(() => openNodeStorage(directory)).toThrow(/in use by this process\. Stop .*--data-dir/);
-      // The refused attempt must not have taken the first one's lock with it.
+      // The failed second open must not have released the lock of the first open.
       const other = spawnSync(process.execPath, [WRITER, directory], { encoding: "utf8" });
       expect(other.stdout).toBe(`refused directory-in-use\n`);
       storage.sql.exec("CREATE TABLE t (v)");
@@ -157,7 +157,7 @@ describe("kill -9", () => {
         const writer = await startWriter(directory);
         const found = Number(await writer.next());
         expect(found).toBeGreaterThanOrEqual(acknowledged);
-        // Somewhere in the middle of its writes; where is up to the scheduler.
+        // Kill the writer in the middle of its writes. The exact point depends on the OS scheduler.
         for (let lines = 1 + round * 37; lines > 0; lines--) acknowledged = Number(await writer.next());
         for (const line of await writer.kill()) acknowledged = Number(line);
       }
@@ -177,7 +177,7 @@ describe("kill -9", () => {
     }));
 });
 
-/** Runs `work` with a small file system of its own mounted there; false where this user may not mount one. */
+/** Runs `work` with a small file system mounted at `path`. Returns false if this user may not mount file systems. */
 async function mounted(path: string, options: string, work: () => Promise<void>): Promise<boolean> {
   mkdirSync(path);
   if (process.platform !== "linux" || process.getuid?.() !== 0) return false;
@@ -185,7 +185,7 @@ async function mounted(path: string, options: string, work: () => Promise<void>)
   try {
     await work();
   } finally {
-    // A storage that failed stays open: the mount goes when this process does.
+    // Unmount lazily, because a failed storage keeps its files open until this process exits.
     spawnSync("/bin/umount", ["-l", path]);
   }
   return true;

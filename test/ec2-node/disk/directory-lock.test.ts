@@ -19,7 +19,7 @@ const OPENER = fileURLToPath(new URL("./opener-process.ts", import.meta.url));
 const IN_USE = expect.objectContaining({ code: "directory-in-use" });
 const IS_LINUX = process.platform === "linux";
 
-/** What another process says when it opens and closes the directory. This process is blocked meanwhile. */
+/** Opens and closes the directory in a child process, and returns the child's output. Blocks this process meanwhile. */
 function openElsewhere(directory: string, how: "today" | "earlier", env = process.env): string {
   return spawnSync(process.execPath, [OPENER, directory, how], { encoding: "utf8", env }).stdout.trim();
 }
@@ -36,7 +36,7 @@ function rowsIn(storage: NodeStorage): unknown {
 /** Runs `work` in the same tick in which the process has copied the directory of its open storage. */
 function afterCopy(work: (directory: string, storage: NodeStorage, root: string) => Promise<void> | void) {
   return withDirectory(async (root) => {
-    // Longer than the path of a socket may be.
+    // The directory's path is deliberately longer than the limit for a Unix socket's path.
     const directory = join(root, "d".repeat(150));
     const storage = openNodeStorage(directory, SHORT_WAL);
     storage.keepPosixLock();
@@ -52,7 +52,7 @@ function afterCopy(work: (directory: string, storage: NodeStorage, root: string)
 }
 
 describe("a directory that its process has copied", () => {
-  it("after its process copies it, a data directory stays locked under every path until it is closed", () =>
+  it("a data directory stays locked under every path until it is closed, even if the lock holder copies its files", () =>
     afterCopy(async (directory, storage, root) => {
       symlinkSync(directory, join(root, "link"), "junction");
       for (const path of [directory, join(root, "link"), relative(".", directory)])
@@ -68,7 +68,7 @@ describe("a directory that its process has copied", () => {
       await copy.close();
     }));
 
-  it("after its process copies it, a data directory stays locked against worker threads and backups", () =>
+  it("a data directory stays locked against worker threads and backups after the lock holder copies its files", () =>
     afterCopy(async (directory, _storage, root) => {
       const worker = new Worker(OPENER, { argv: [directory, "today"], stdout: true });
       expect(String(await once(worker.stdout, "data")).trim()).toBe("directory-in-use");
@@ -135,7 +135,7 @@ describe.runIf(IS_LINUX)("on Linux", () => {
   ])("%s fails and changes nothing if an earlier release has opened the directory meanwhile", (_, step) =>
     afterCopy(async (directory, storage) => {
       expect(openElsewhere(directory, "earlier")).toBe("opened");
-      // Longer than the interval of the checks, however quick that process was.
+      // Block for longer than the interval between lock checks, in case the child process finished sooner.
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 110);
       const before = readFileSync(join(directory, "raft.sqlite"));
       await expect(step(storage)).rejects.toThrow(IN_USE);

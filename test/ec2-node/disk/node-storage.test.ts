@@ -15,7 +15,7 @@ const A = { id: "A", mintStoreId: () => "store-1" };
 
 const withCode = (code: string) => expect.objectContaining({ code });
 
-/** Syncs that the test finishes, or fails, itself. */
+/** Fake file syncs that stay pending until the test completes or fails them. */
 class HeldSyncs implements FileSyncs {
   readonly calls: { path: string; finish: () => void; fail: (error: Error) => void }[] = [];
   now = 0;
@@ -34,7 +34,7 @@ class HeldSyncs implements FileSyncs {
 
   rewrite(): void {}
 
-  /** Ends the test: nothing waits any more. */
+  /** Stops holding syncs back, so that the test can end. */
   letGo(): void {
     this.#holds = false;
     for (const { finish } of this.calls) finish();
@@ -68,7 +68,7 @@ describe("sync", () => {
     ]);
   };
 
-  it("sync() does not touch the disk if nothing was written", () => {
+  it("`sync()` does not touch the disk if nothing was written", () => {
     const syncs = new HeldSyncs();
     return opened(async (_, storage) => {
       await storage.sync();
@@ -76,7 +76,7 @@ describe("sync", () => {
     }, syncs);
   });
 
-  it("concurrent sync() calls share one fdatasync, and a write after its start needs another", () => {
+  it("concurrent `sync()` calls share one fdatasync, and a write after its start needs another", () => {
     const syncs = new HeldSyncs();
     return opened(async (_, storage) => {
       storage.sql.exec("CREATE TABLE t (v)");
@@ -93,7 +93,7 @@ describe("sync", () => {
       expect(await settle(second[0]!)).toBe("pending");
       expect(syncs.calls).toHaveLength(2);
       syncs.calls[1]!.finish();
-      // One fdatasync that began after all of these writes.
+      // A single fdatasync resolves all the waiting `sync()` calls, because it began after all their writes.
       await Promise.all([...second, third]);
       await storage.sync();
       expect(syncs.calls).toHaveLength(2);
@@ -198,7 +198,7 @@ describe("a checkpoint", () => {
       syncs.calls.shift()!.finish();
       await again;
       await untilCheckpoint(storage, syncs);
-      // The next one has begun: the log was measured by its new header, and not by the void one.
+      // The next checkpoint has begun, so the WAL's size was measured with its new header, not the invalidated header.
       expect(syncs.calls.map(({ path }) => basename(path))).toEqual(["raft.sqlite"]);
       expect(storage.sql.exec("SELECT count(*) AS n FROM t").one()).toEqual({ n: 2 });
     }, syncs);
@@ -263,7 +263,7 @@ describe("a checkpoint", () => {
 describe("a failed storage leaves its files as they are", () => {
   const run = (directory: string, mode: string) =>
     spawnSync(process.execPath, [WRITER, directory, mode], { encoding: "utf8" });
-  /** SQLite, had it closed the database, would have removed the log. */
+  /** Checks that the WAL and its entry still exist. SQLite would have removed the WAL if it had closed the database. */
   const expectWhole = async (directory: string) => {
     expect(statSync(join(directory, "raft.sqlite-wal")).size).toBeGreaterThan(0);
     const storage = openNodeStorage(directory);
@@ -304,7 +304,7 @@ describe("free space", () => {
   const shrink = async (storage: NodeStorage): Promise<number> => {
     let steps = 1;
     while (storage.transactionSync(() => storage.shrinkSome())) steps++;
-    // A checkpoint makes the file smaller.
+    // Write enough to trigger a checkpoint, because the file shrinks only then.
     for (let row = 0; row < 20; row++)
       storage.sql.exec("INSERT OR REPLACE INTO t VALUES (?, ?)", -1 - row, new Uint8Array(4000));
     await storage.sync();

@@ -31,7 +31,7 @@ test("SQLite runs with fullfsync, so that its syncs are durable on macOS", () =>
 test.each([
   ["frsize, as on Docker Desktop's mounts", { bsize: 1 << 20, frsize: 4096 }],
   ["bsize, where Node gives no frsize", { bsize: 4096 }],
-])("free space is counted in %s", (_, sizes) =>
+])("free disk space is computed with the statfs block size %s", (_, sizes) =>
   withStorage((storage) => {
     const stats = { blocks: 1000, bavail: 10, ...sizes };
     const statfs = vi.spyOn(fs, "statfsSync").mockReturnValue(stats as fs.StatsFs);

@@ -16,33 +16,33 @@ import { seeds } from "../../support/seed.ts";
 import { PowerLossDisk } from "./power-loss.ts";
 
 const A = { id: "A", mintStoreId: () => "store-1" };
-/** About eight pages: a checkpoint every few transactions. */
+/** A WAL limit of about eight pages, so that a checkpoint runs every few transactions. */
 const WAL_LIMIT_BYTES = 32 * 1024;
 const STEPS = 140;
-/** More of them: RAFT_POWER_LOSS_SEEDS=500 npx vitest run test/ec2-node/disk/power-loss.slow.test.ts */
+/** To run more seeds: RAFT_POWER_LOSS_SEEDS=500 npx vitest run test/ec2-node/disk/power-loss.slow.test.ts */
 const SEEDS = Number(process.env.RAFT_POWER_LOSS_SEEDS ?? 10);
-/** Within how many seeds a mutant must be caught. */
+/** Each deliberately broken storage (mutant) must be caught within this number of seeds. */
 const MUTANT_SEEDS = 60;
 
 interface Broken {
-  /** Which syncs are left out; made again for each run. */
+  /** Creates, for each run, a predicate that selects the syncs to skip. */
   readonly lies?: () => (file: SyncedFile, now: boolean) => boolean;
   readonly patch?: (storage: NodeStorage) => void;
-  /** Files that a start does not write again. */
+  /** Selects the files whose rewrite at startup is skipped. */
   readonly trusts?: (file: SyncedFile) => boolean;
 }
 
 interface Coverage {
   images: number;
-  /** Images taken while a checkpoint waited for the database, or for its void header. */
+  /** Number of disk images taken while a checkpoint was syncing the database, or the invalidated WAL header. */
   inCopy: number;
   inVoid: number;
-  /** Transactions written then. */
+  /** Number of transactions written while a checkpoint was waiting for a sync. */
   hasty: number;
   /** Transactions that made the database smaller. */
   shrunk: number;
   kills: number;
-  /** Syncs that failed, and starts whose first one did. */
+  /** Number of failed syncs, and number of starts whose first sync failed. */
   failures: number;
   failedStarts: number;
 }
@@ -58,18 +58,18 @@ const nothingYet = (): Coverage => ({
   failedStarts: 0,
 });
 
-/** No sync of these tests need reach a disk. */
+/** Use an in-memory file system if there is one, because these tests need no real durability. */
 const IN_MEMORY = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
 
 const DISK_FAILED = /^The disk of data directory \S+ failed/;
 const isDatabase = (file: SyncedFile): boolean => file.path.endsWith("sqlite");
-/** The image is checked, not made durable. */
+/** Syncs that do nothing, because a disk image is only checked and need not be durable. */
 const noSyncs: FileSyncs = { fdatasync: async () => {}, fdatasyncNow: () => {}, rewrite: () => {} };
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /**
- * One machine under a random load, in an order drawn from the seed: transactions, syncs, syncs that finish, kills, and
- * after any of these a look at what a power failure would leave. Throws at the first image that is not right.
+ * Runs one machine through a seeded random sequence of transactions, sync requests, sync completions and kills. After any of
+ * these it can check the disk image that a power failure would leave. Throws at the first incorrect image.
  */
 class Machine {
   readonly coverage = nothingYet();
@@ -86,9 +86,9 @@ class Machine {
   #storage: NodeStorage;
   #log: LogStore;
   #synced: SyncedFile | null = null;
-  /** The log after transaction n; the term is n, so that every state names itself. */
+  /** Element n is the log after transaction n. That transaction sets the term to n, so the term identifies the state. */
   readonly #states: (readonly LogEntry[])[] = [[]];
-  /** Every sync of this transaction, or a later one, has resolved. */
+  /** The number of the last transaction that was acknowledged as durable. */
   #acknowledged = 0;
 
   constructor(seed: number, broken: Broken = {}) {
@@ -143,7 +143,7 @@ class Machine {
     return this.#restart();
   }
 
-  /** Where a checkpoint waits, if it does. */
+  /** The sync that a checkpoint is waiting for, or null if no checkpoint is waiting. */
   get #waiting(): "database" | "void header" | null {
     const [held] = this.#held;
     if (held === undefined) return null;
@@ -157,7 +157,7 @@ class Machine {
     const before = this.#states.at(-1)!;
     const term = this.#states.length;
     const back = this.#random() < 0.2 ? Math.floor(this.#random() * 4) : 0;
-    // Now and then most of the file becomes free, and is given back in the next transactions.
+    // Occasionally truncate most of the log, so that the following transactions shrink the file.
     const kept = before.slice(0, this.#random() < 0.05 ? 3 : Math.max(0, before.length - back));
     const entries = Array.from(
       { length: 1 + Math.floor(this.#random() * 5) },
@@ -184,7 +184,7 @@ class Machine {
 
   #sync(): void {
     const target = this.#states.length - 1;
-    // A held sync may never finish; a failed one shows in the next call.
+    // Do not await the sync, because it may never finish. If it fails, the next storage operation reports that.
     this.#storage.sync().then(
       () => {
         this.#acknowledged = Math.max(this.#acknowledged, target);
@@ -198,14 +198,14 @@ class Machine {
     await settled();
   }
 
-  /** The disk fails from now on, which ends the process. It is well again when the next one starts, or the one after. */
+  /** Makes the disk fail, which ends the process. The disk works again at the first or second restart. */
   async #fail(): Promise<void> {
     this.coverage.failures++;
     this.#fails = true;
     try {
       this.#write();
     } catch (error) {
-      // It had to finish a checkpoint first.
+      // The write failed because it had to finish a checkpoint first.
       expect(error).toMatchObject({ code: "storage-failed" });
     }
     const failed = expect(this.#storage.sync()).rejects.toThrow(DISK_FAILED);
@@ -232,12 +232,12 @@ class Machine {
     this.coverage.kills++;
     this.#storage = this.#restart();
     this.#log = LogStore.open(this.#storage, A);
-    // Opening makes everything durable that it read, and that is everything.
+    // Opening the storage reads all transactions and makes them durable, so all count as acknowledged.
     this.#acknowledged = this.#states.length - 1;
     expect(this.#log.hardState.term).toBe(this.#acknowledged);
   }
 
-  /** Cuts the power in a copy of this world. */
+  /** Simulates a power failure on a copy of the files, and checks the result. */
   async #look(): Promise<void> {
     this.coverage.images++;
     if (this.#waiting === "database") this.coverage.inCopy++;

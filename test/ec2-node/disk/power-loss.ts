@@ -7,7 +7,7 @@ interface Version {
   readonly content: Uint8Array;
 }
 
-/** The kernel writes, and remembers as written or not, whole pages. */
+/** The kernel writes data, and tracks it as dirty or clean, in pages of this size. */
 const PAGE_BYTES = 4096;
 
 /** A page that a failed sync did not write. The kernel marks it clean, and writes it only when it changes again. */
@@ -19,9 +19,9 @@ interface LostPage {
 interface RecordedFile {
   /** Null until the current process has passed the file to this disk. */
   readonly file: SyncedFile | null;
-  /** The content that a read returns. The versions below are what the disk has, or is given with the next sync. */
+  /** The content that a read returns. In contrast, `durable` is on the disk, and `later` gets there with the next sync. */
   shown: Uint8Array;
-  /** The lost pages, by page number. */
+  /** The pages that a failed sync did not write, by page number. */
   readonly lost: Map<number, LostPage>;
   /** The content that the file's last completed sync made durable. */
   durable: Version;

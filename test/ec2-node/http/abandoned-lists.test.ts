@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 
-/** An open list holds back the store's compaction, so its stream must be cancelled however its client leaves. */
+/** A list request. An open list blocks the store's compaction, so any kind of disconnect must cancel its stream. */
 
 const REQUEST = "GET /v1/kv/?recurse HTTP/1.1\r\nhost: x\r\n\r\n";
 

@@ -10,7 +10,10 @@ import type { CommandOutcome, NodeApi } from "../../../shared/node/api.ts";
 import { EMPTY_STORE, fakeNode } from "../../shared/http/support.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** Tests the fast lane for simple requests. Every route test (support.ts) checks that it responds as node:http does. */
+/**
+ * Tests the fast lane, which serves simple requests without node:http. Every route test (support.ts) also checks that it
+ * responds as node:http does.
+ */
 
 const servers: HttpServer[] = [];
 const clients: RawClient[] = [];
@@ -41,7 +44,7 @@ const command = (cmd: string, ...headers: string[]) => {
 const put = (path: string, body = "v") =>
   `PUT ${path} HTTP/1.1\r\nHost: 127.0.0.1:8000\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`;
 
-/** A node whose commands wait until they are let go, and say which they were. */
+/** Creates a fake node whose commands stay pending until the test answers them. A command's result is its own text. */
 function slowNode() {
   const asked: { readonly text: string; answer(): void }[] = [];
   const node = fakeNode({
@@ -90,7 +93,9 @@ describe("which requests use the fast lane", () => {
     ],
     ["Node's fetch", get("/v1/kv/x", "accept-language: *", "sec-fetch-mode: cors")],
     ["the host as an address", get("/v1/kv/x").replace("host: n", "host: [::1]:8000")],
-  ])("the fast lane handles: %s", (_what, text) => expect(head(text)).toBe("request"));
+  ])("the HTTP fast lane handles this request itself: %s", (_what, text) =>
+    expect(head(text)).toBe("request"),
+  );
 
   test.each([
     ["another route", get("/status")],
@@ -135,7 +140,9 @@ describe("which requests use the fast lane", () => {
     ["control characters", get("/v1/kv/x", "a: \u0000")],
     ["half a head", "GET /v1/kv/x HTTP/1.1\r\nhost: n\r\n"],
     ["a long head", get("/v1/kv/x", `a: ${"b".repeat(5000)}`)],
-  ])("the fast lane leaves to node:http: %s", (_what, text) => expect(head(text)).toBe("other"));
+  ])("the HTTP fast lane passes this request to node:http: %s", (_what, text) =>
+    expect(head(text)).toBe("other"),
+  );
 });
 
 test("the fast lane and node:http send the same response", async () => {

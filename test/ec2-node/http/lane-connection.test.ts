@@ -10,7 +10,7 @@ import { PlainResponse } from "../../../ec2-node/http/plain-response.ts";
 import { UnreadAnswers } from "../../../ec2-node/http/unread-answers.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** How long a connection of the fast lane lives, and what it costs, for any behaviour of its client. */
+/** Tests the lifetime and resource use of an HTTP fast lane connection under various client behaviours. */
 
 const GET = "GET /v1/kv/x HTTP/1.1\r\nhost: n\r\n\r\n";
 const LONG_MS = 60_000;
@@ -24,7 +24,10 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-/** A server of nothing but the lane; `open` are its connections, `sockets` what the lane made of all there were. */
+/**
+ * Starts a server with only the fast lane. `open` holds the open connections, and `sockets` the fast lane's socket for every
+ * connection so far.
+ */
 async function serve(options: Partial<FastLaneOptions> = {}, answer = "5") {
   const lane = new FastLane({
     handler: async () => new PlainResponse(answer, { status: 200, headers: {} }) as unknown as Response,
@@ -39,7 +42,7 @@ async function serve(options: Partial<FastLaneOptions> = {}, answer = "5") {
   });
   const open = new Set<Socket>();
   const sockets: Socket[] = [];
-  // As node:http's own sockets are.
+  // Allow half-open sockets, as node:http does.
   const server = createServer({ allowHalfOpen: true }, (accepted) => {
     lane.take(accepted);
     const socket = accepted;
@@ -76,7 +79,7 @@ describe("closing fast lane connections", () => {
   });
 
   test("a connection stays open until its idle timeout, counted from its last bytes", async () => {
-    // Connections are looked at by an interval; all else goes by the real clock.
+    // Fake only `setInterval`, which drives the idle check. Everything else uses the real clock.
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     const { open, dial } = await serve({ firstWithinMs: 4_000, keepAliveMs: 8_000 });
     const silent = dial();
@@ -153,7 +156,7 @@ test("any amount of input after the last response is dropped", async () => {
   await expect.poll(() => client.socket.writableLength, { timeout: 20_000 }).toBe(0);
 });
 
-test("the unread bytes of a connection that leaves the lane are not changed by other connections", async () => {
+test("when a connection moves to node:http, other connections do not overwrite its unread bytes", async () => {
   const left: Socket[] = [];
   const { dial } = await serve({
     leave: (socket) => {
@@ -201,12 +204,12 @@ test("an empty line after a body does not end the connection", async () => {
   const client = dial();
   client.send("PUT /v1/kv/x HTTP/1.1\r\nhost: n\r\ncontent-length: 1\r\n\r\nv\r\n");
   await client.receive(/connection: keep-alive/);
-  // node:http takes it from there.
+  // The next request moves the connection to node:http.
   client.send(GET);
   await client.receive(/left$/);
 });
 
-test("a body is not changed by what arrives on other connections meanwhile", async () => {
+test("a pending request's body is not overwritten by data that arrives on other connections", async () => {
   const asked: LaneRequest[] = [];
   let answer = (): void => undefined;
   const mayAnswer = new Promise<void>((resolve) => {
@@ -221,7 +224,7 @@ test("a body is not changed by what arrives on other connections meanwhile", asy
   });
   const put = (body: string) =>
     `PUT /v1/kv/x HTTP/1.1\r\nhost: n\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
-  // Short ones share memory, long ones do not; what comes behind a body has to wait.
+  // Use several sizes, because short bodies share memory and long ones do not. Bytes that follow a body have to wait.
   const bodies = ["first", "second", "x".repeat(5_000), "y".repeat(5_000), "z".repeat(200_000)];
   const conversations = [];
   for (const [at, body] of bodies.entries()) {
@@ -252,7 +255,7 @@ test("a body that arrives in many chunks is concatenated only once", async () =>
   expect(concat.mock.calls.length).toBeLessThan(10);
 });
 
-/** A pattern that tries every split of the blanks takes some 20 ms for each of these. */
+/** A regular expression that backtracks over the spaces would take about 20 ms per header, and time the test out. */
 test("a header with thousands of spaces is parsed without a slowdown", () => {
   const head = Buffer.from(`GET /v1/kv/x HTTP/1.1\r\nhost: n\r\nx: a${" ".repeat(3900)}b \t\r\n\r\n`);
   for (let round = 0; round < 5_000; round++) {

@@ -203,7 +203,7 @@ test.each([
   "x?index=2&index=2",
   "x?index=&wait=",
   "x?index=2&keys&separator=%ff",
-])("the response to %s is the same from the lane and from node:http", async (target) => {
+])("the response to %s is the same from the HTTP fast lane and from node:http", async (target) => {
   const answer = async (hasFastLane: boolean) => {
     const { solo, ask, requests } = await serve({ hasFastLane });
     const client = ask(get(target));
@@ -240,7 +240,7 @@ test("repeated blocking reads keep a connection in the fast lane and leak no lis
 describe("a transaction's long answer", () => {
   const TRANSACTION = put("/v1/txn", "[]");
 
-  /** Its answers never end, and are ready when `ready` resolves. */
+  /** Starts a server whose responses begin when `ready` resolves, and never end. */
   async function endless(ready?: Promise<void>) {
     const cancel = vi.fn();
     const pull = vi.fn((controller: ReadableStreamDefaultController) =>
@@ -294,7 +294,7 @@ test("the idle timeout closes a watcher's connection whose graceful close is stu
   expect(stuck.mock.calls[0]?.[0].destroyed).toBe(true);
 });
 
-test("the pacer yields to the event loop without a timer", async () => {
+test("responding to 500 blocking reads at once yields to the event loop without using a timer", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout"] });
   onTestFinished(() => void vi.useRealTimers());
   const solo = new SoloNode({}, 500);

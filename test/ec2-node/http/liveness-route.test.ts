@@ -25,7 +25,9 @@ test.for(["peers", "join"])(
   },
 );
 
-test("a program's own /livez answers callers with the token, unless it is 404", async ({ sandbox }) => {
+test("an application's own /livez route serves authenticated requests, unless that route returns 404", async ({
+  sandbox,
+}) => {
   let status = 503;
   await using node = await startNode({
     ...LOCAL,
@@ -47,7 +49,7 @@ test("/livez is served beyond the limit of connections", async ({ sandbox }) => 
   expect((await call(`${server.url}/livez`)).text).toBe("served");
 });
 
-test("/livez is 200 while a node with autoJoin waits", async ({ sandbox }) => {
+test("/livez returns 200 while a node with `autoJoin` waits for its peers", async ({ sandbox }) => {
   const peers = (await sandbox.ports(3)).map((port) => `127.0.0.1:${port}`);
   await using node = await startNode({ ...LOCAL, dataDir: sandbox.folder("A"), peers, autoJoin: true });
   expect((await call(`${node.url}/health`)).status).toBe(503);

@@ -33,7 +33,7 @@ async function serve(
   return server;
 }
 
-/** An exchange over a kept-open connection. */
+/** Sends a GET request over a keep-alive connection. */
 function get(agent: Agent, url: string): Promise<{ status: number; connection: string | undefined }> {
   return new Promise((resolve, reject) => {
     const call = request(url, { agent }, (reply) => {
@@ -175,14 +175,14 @@ describe("an invalid request", () => {
 });
 
 /**
- * Node takes the answer to a request that comes on a connection after its last answer for one to an earlier request, and
- * ends the process. More than 64 KiB are more than one read brings: what is behind comes that much later.
+ * If a request arrives after a connection's final response, Node mistakes the response to it for the response to an earlier
+ * request, and the process crashes. One socket read returns at most 64 KiB, so a larger body delays the requests after it.
  */
 describe("requests pipelined behind a connection's final response", () => {
   const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`;
   const put = (bytes: number) =>
     `PUT /v1/kv/y HTTP/1.1\r\nhost: x\r\ncontent-length: ${bytes}\r\n\r\n${"x".repeat(bytes)}`;
-  /** Reads that take a few turns of the event loop, each time another number. */
+  /** Creates a fake node whose reads take a varying number of event loop turns. */
   function slowNode(): NodeApi {
     let asked = 0;
     const { read } = fakeNode();
@@ -225,7 +225,7 @@ describe("requests pipelined behind a connection's final response", () => {
 });
 
 describe("invalid bytes after a request", () => {
-  /** Both announce three bytes and send five: as much as is announced is a request, and the rest is not. */
+  /** Both cases declare a body of three bytes and send five, so two invalid bytes follow a valid request. */
   test.each(["connection: close\r\n", "x: y\r\n"])(
     "invalid bytes after a request do not affect its response (%j)",
     async (header) => {
@@ -244,7 +244,8 @@ describe("invalid bytes after a request", () => {
       const server = await serve(node);
       const client = new RawClient(server.port);
       client.send(`PUT /v1/kv/x HTTP/1.1\r\nhost: x\r\ncontent-length: 3\r\n${header}\r\nvalue`);
-      // A reply to the rest would be here by now: it waits for no other node.
+      // Wait for an error response on a second connection. By then, any response to the extra bytes would have arrived too,
+      // because it waits for no other node.
       const witness = new RawClient(server.port);
       witness.send("nonsense\r\n\r\n");
       await witness.end();
@@ -281,20 +282,20 @@ describe("a request that is answered before its body has come", () => {
 });
 
 describe("close", () => {
-  test("close() immediately drops idle connections, including unused ones", async () => {
+  test("`close()` immediately drops idle connections, including unused ones", async () => {
     const server = await serve();
     const agent = new Agent({ keepAlive: true });
     await get(agent, `${server.url}/status`);
     const unused = new RawClient(server.port);
     await new Promise((resolve) => unused.socket.once("connect", resolve));
-    // The server has taken the connection in once it answers a later one.
+    // Make a request on a later connection, to be sure that the server has accepted the unused connection.
     await fetch(`${server.url}/status`, { headers: { connection: "close" } });
     await server.close(60_000);
     await unused.end();
     agent.destroy();
   });
 
-  test("close() lets a request in flight finish, then closes its connection", async () => {
+  test("`close()` lets a request in flight finish, then closes its connection", async () => {
     const asked = Promise.withResolvers<void>();
     const answer = Promise.withResolvers<void>();
     const execute: NodeApi["execute"] = async () => {
@@ -314,7 +315,7 @@ describe("close", () => {
     await expect(fetch(`${server.url}/status`)).rejects.toThrow();
   });
 
-  test("close() aborts requests that outlast the grace period", async () => {
+  test("`close()` aborts requests that outlast the grace period", async () => {
     const asked = Promise.withResolvers<void>();
     const execute = (): Promise<never> => {
       asked.resolve();
@@ -328,7 +329,7 @@ describe("close", () => {
     await expect(reply).rejects.toThrow();
   });
 
-  test("close() is idempotent", async () => {
+  test("`close()` is idempotent", async () => {
     const server = await serve();
     await Promise.all([server.close(), server.close()]);
     await server.close();

@@ -6,7 +6,7 @@ import { listen } from "../../../ec2-node/http/server.ts";
 import { UnreadAnswers } from "../../../ec2-node/http/unread-answers.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** More than the kernel keeps for a connection that its client does not read. */
+/** A body larger than the kernel's socket buffers, so sending it stalls if the client does not read. */
 const LARGE = new Uint8Array(16_000_000).fill(0x20);
 let piecesMade = 0;
 const FORMS = {
@@ -40,7 +40,7 @@ async function serve(hasFastLane: boolean, shortTimeoutMs: number): Promise<void
   server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastLane, unread });
 }
 
-/** Ask, and read nothing. */
+/** Sends `count` requests and never reads the responses. */
 function askAndLeave(path: string, count: number): void {
   for (let asked = 0; asked < count; asked++) {
     const client = new RawClient(server.port);
@@ -77,7 +77,7 @@ test("streamed responses pause while clients do not read them, and no new stream
 describe.each([
   ["the fast lane", true],
   ["node:http", false],
-])("answers that clients do not read, by %s", (_name, hasFastLane) => {
+])("unread responses, served by %s", (_name, hasFastLane) => {
   test("while too many bytes are unread, large responses are refused with 429 and small ones are sent", async () => {
     await serve(hasFastLane, 60_000);
     askAndLeave("/v1/kv/whole", 4);

@@ -11,7 +11,10 @@ beforeEach(() => {
 });
 afterEach(() => void vi.useRealTimers());
 
-/** Readers of `count` lists of one piece, with memory for five pieces. `made` has the lists whose piece was made. */
+/**
+ * Starts reading `count` list responses of one chunk each, with memory for five chunks. `made` records the lists that have
+ * produced their chunk.
+ */
 function lists(count: number) {
   const unread = new UnreadAnswers({ maxBytes: 16 * PIECE });
   const made: number[] = [];
@@ -56,13 +59,13 @@ function connection(writableLength: number, rest: { readonly encrypted?: true } 
   return socket as typeof socket & Socket;
 }
 
-test("while memory is short, only a client with unread bytes has the short timeout", async () => {
+test("under memory pressure, the short timeout applies only to clients with unread response bytes", async () => {
   const unread = new UnreadAnswers({ maxBytes: 16 * PIECE, timeoutMs: 120_000, shortTimeoutMs: 5000 });
   const [stalled, reading, queued] = [connection(8 * PIECE), connection(PIECE), connection(0)];
   for (const socket of [stalled, reading, queued]) unread.begin(socket, new ReadableStream());
   await vi.advanceTimersByTimeAsync(1000);
   expect([stalled.timeout, reading.timeout, queued.timeout]).toEqual([5000, 5000, 120_000]);
-  // It has read its piece, and waits for memory for the next.
+  // The reading client has consumed its chunk, and now waits for memory for the next chunk.
   Object.assign(reading, { writableLength: 0 });
   await vi.advanceTimersByTimeAsync(1000);
   expect([stalled.timeout, reading.timeout]).toEqual([5000, 120_000]);

@@ -61,7 +61,7 @@ describe("every notation of --peers is read", () => {
     ["names with underscores", ["node_a:8000"], plain("http://node_a:8000")],
     ["the same peer twice", ["h:1,http://h:1/"], plain("http://h:1")],
     ["the same peer with and without its id", ["h:1,B=h:1"], [{ id: "B", address: "http://h:1" }]],
-  ])("%s", (_name, words, expected) => {
+  ])("`parsePeers` accepts this notation: %s", (_name, words, expected) => {
     expect(parsePeers(words)).toEqual(expected);
   });
 });
@@ -92,7 +92,7 @@ describe("an invalid peer is refused by name", () => {
     [" , ", "no peer", "single node"],
     ["B=h:1,C=h:1", "B and C", "same address"],
     ["B=h:1,B=h:2", "B is listed", "two addresses"],
-  ])("%j", (text, piece, reason) => {
+  ])("the invalid peer list %j gets a one-line error that names the bad peer", (text, piece, reason) => {
     const error = refusal(text);
     expect(error.message).toContain(piece);
     expect(error.message).toContain(reason);
@@ -107,7 +107,7 @@ describe("an invalid peer is refused by name", () => {
   });
 });
 
-test("parsePeers returns peers or throws a usage error, for any input", () => {
+test("`parsePeers` returns peers or throws a usage error, for any input", () => {
   const piece = fc.oneof(
     fc.string(),
     fc.string({ unit: "binary" }),
@@ -127,7 +127,7 @@ test("parsePeers returns peers or throws a usage error, for any input", () => {
         return;
       }
       for (const { address } of peers) {
-        // Normalising is idempotent: read again, it stays as it is.
+        // Normalising is idempotent: parsing a parsed address returns the same address.
         expect(parsePeers([address])).toEqual([{ id: null, address }]);
         expect(address).toMatch(/^https?:\/\/\S+[^/]$/);
       }
@@ -158,7 +158,7 @@ describe("arguments after --peers are joined into one list", () => {
       ["node", "--id", "A"],
       ["node", "--id", "A"],
     ],
-  ])("%j", (argv, expected) => {
+  ])("the arguments after --peers are joined into one list: %j", (argv, expected) => {
     expect(joinPeerWords(argv)).toEqual(expected);
   });
 });

@@ -25,7 +25,7 @@ describe("a node removes itself from its peer list", () => {
     ["an address of this machine", "172.31.28.165:8000,h:2"],
     ["the wildcard address", "0.0.0.0:8000,h:2"],
     ["no other node", "localhost:8000"],
-  ])("%s", (_name, list) => {
+  ])("a node recognises itself in its peer list and removes the entry: %s", (_name, list) => {
     expect(kept(list)).toEqual(list.includes(",") ? ["http://h:2"] : []);
   });
 
@@ -49,7 +49,7 @@ describe("addresses that may be other nodes stay in the peer list", () => {
     ["https, which a node does not speak", "https://127.0.0.1:8000", {}],
     ["an interface it does not listen on", "172.31.28.165:8000", { host: "127.0.0.1" }],
     ["IPv6, when it listens on IPv4 alone", "[::1]:8000", {}],
-  ])("%s", (_name, list, changes) => {
+  ])("an address that may be another node's stays in the peer list: %s", (_name, list, changes) => {
     expect(kept(list, changes)).toHaveLength(1);
   });
 });

@@ -10,7 +10,7 @@ import { testTransport } from "./transport-conformance.ts";
 
 const LONG_MS = 20_000;
 
-/** Servers and transports of one test, and their end. */
+/** Creates the servers and transports of one test, and closes them afterwards. */
 class Harness {
   readonly #ends: (() => Promise<void> | void)[] = [];
 
@@ -84,7 +84,7 @@ describe("HttpTransport", () => {
     ["/A", "/A/raft"],
     ["/A/", "/A/raft"],
     ["/cluster/A", "/cluster/A/raft"],
-  ])("base path %j posts to %s", async (base, path) => {
+  ])("an RPC to an address with the base path %j is posted to %s", async (base, path) => {
     const address = await harness.http((req, res) => res.end(`${req.method} ${req.url}`));
     expect((await harness.transport().post(address + base, "{}", LONG_MS)).body).toBe(`POST ${path}`);
   });
@@ -191,7 +191,7 @@ describe("HttpTransport", () => {
     });
   });
 
-  test("close() aborts RPCs in flight and rejects later RPCs", async () => {
+  test("`close()` aborts RPCs in flight and rejects later RPCs", async () => {
     const asked = Promise.withResolvers<Socket>();
     const address = await harness.http((req) => asked.resolve(req.socket));
     const transport = harness.transport();

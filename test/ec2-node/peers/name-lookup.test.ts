@@ -5,7 +5,7 @@ import { NameLookup } from "../../../ec2-node/peers/name-lookup.ts";
 const ONE: readonly LookupAddress[] = [{ address: "10.0.0.1", family: 4 }];
 const TWO: readonly LookupAddress[] = [{ address: "10.0.0.2", family: 4 }];
 
-/** A resolver that is answered by hand, in a time that passes by hand. */
+/** A fake DNS resolver and clock. The test supplies each result and advances the time. */
 class Desk {
   now = 0;
   readonly asked: string[] = [];

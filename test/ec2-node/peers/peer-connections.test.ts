@@ -22,7 +22,7 @@ describe("connections of a peer", () => {
     server = undefined;
   });
 
-  /** A server whose callers name themselves in the body, and what it reports. */
+  /** Starts a server that takes the peer's id from the request body, and records the peers reported as disconnected. */
   async function setUp(exchange = async (peer: string) => ({ status: 200, body: "", peer: peer || null })) {
     const closed: string[] = [];
     const waiting = new Set<() => void>();
@@ -46,7 +46,7 @@ describe("connections of a peer", () => {
     return transport;
   }
 
-  test("closing a peer's only connection is reported once", async () => {
+  test("a peer is reported as disconnected once when its only connection closes", async () => {
     const { address, closed, someClosed } = await setUp();
     const peer = dial();
     await peer.post(address, "B", LONG_MS);
@@ -57,7 +57,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["B"]);
   });
 
-  test("closing one of a peer's several connections is not reported", async () => {
+  test("a peer is not reported as disconnected while it has another open connection", async () => {
     const { address, closed, someClosed } = await setUp();
     const [first, second, other] = [dial(), dial(), dial()];
     await first.post(address, "B", LONG_MS);
@@ -74,7 +74,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["C", "B"]);
   });
 
-  test("closing a connection that carried two peers (a proxy) or no peer is not reported", async () => {
+  test("no disconnect is reported for a connection that carried two peers (a proxy) or no peer", async () => {
     const { address, closed, someClosed } = await setUp();
     const [proxy, stranger, peer] = [dial(), dial(), dial()];
     for (const name of ["B", "C", "B"]) await proxy.post(address, name, LONG_MS);
@@ -96,19 +96,19 @@ describe("connections of a peer", () => {
     expect(closed).toEqual([]);
   });
 
-  test("tag() ignores a request that did not arrive on a socket", async () => {
+  test("`tag()` ignores a request that did not arrive on a socket", async () => {
     const connections = new PeerConnections(() => expect.unreachable());
     connections.tag(new Request("http://node.test/raft"), "B");
   });
 
-  test('probe() returns "accepted" while the server listens, and "refused" afterwards', async () => {
+  test('`probe()` returns "accepted" while the server listens, and "refused" afterwards', async () => {
     const { address } = await setUp();
     expect(await probe(address, LONG_MS)).toBe("accepted");
     await server?.close(0);
     expect(await probe(address, LONG_MS)).toBe("refused");
   });
 
-  test('probe() returns "dropped" if the connection is accepted and then closed, as by a dying process', async () => {
+  test('`probe()` returns "dropped" if the connection is accepted and then closed, as by a dying process', async () => {
     for (const end of [(socket: Socket) => socket.end(), (socket: Socket) => socket.resetAndDestroy()]) {
       const dying = createServer(end).listen(0, "127.0.0.1");
       await once(dying, "listening");
@@ -118,7 +118,7 @@ describe("connections of a peer", () => {
     }
   });
 
-  test('probe() returns "unknown" for an invalid address', async () => {
+  test('`probe()` returns "unknown" for an invalid address', async () => {
     expect(await probe("nonsense", LONG_MS)).toBe("unknown");
   });
 });

@@ -19,7 +19,7 @@ function started() {
   return { connector, connected };
 }
 
-test("a burst of requests causes one round of connections", () => {
+test("repeated `connectSoon()` calls connect to each peer only once", () => {
   const { connector, connected } = started();
   connector.connectSoon();
   connector.connectSoon();

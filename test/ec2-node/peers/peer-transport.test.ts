@@ -25,12 +25,12 @@ const LONG_MS = 20_000;
 
 type Exchange = (body: ExchangeBody) => Promise<Pick<ExchangeReply, "status" | "body">>;
 
-/** Servers and transports of one test, and their end. */
+/** Creates the servers and transports of one test, and closes them afterwards. */
 class Harness {
   readonly #ends: (() => unknown)[] = [];
-  /** Peers told of, by connection, and the connections that ended. */
+  /** The peers that the server has identified, each with its connection. */
   readonly tagged: { readonly socket: Socket; readonly peer: string }[] = [];
-  /** How each exchange came. */
+  /** For each RPC received, whether it came over a peer stream or plain HTTP. */
   readonly heard: ("stream" | "plain")[] = [];
 
   transport(secret?: string | (() => string)): PeerTransport {
@@ -151,7 +151,7 @@ describe("a peer stream", () => {
     expect(new Set(harness.heard)).toEqual(new Set(["stream"]));
   });
 
-  test("connect() opens one stream per lane in advance", async () => {
+  test("`connect()` opens two streams in advance, one for log entries and one for control messages", async () => {
     const { url } = await harness.node(echo);
     const transport = harness.transport();
     const taken = vi.spyOn(PeerStreamsIn.prototype, "take");
@@ -166,7 +166,7 @@ describe("a peer stream", () => {
     taken.mockRestore();
   });
 
-  test("connect() does not throw if no stream can be opened", async () => {
+  test("`connect()` does not throw if no stream can be opened", async () => {
     const transport = harness.transport();
     for (const address of [await harness.unusedAddress(), await harness.plain(() => {}), "no address"]) {
       await transport.connect(address);
@@ -174,7 +174,7 @@ describe("a peer stream", () => {
     }
   });
 
-  test("stale pre-opened streams make only one RPC fail", async () => {
+  test("if the streams that were opened in advance are no longer valid, only one RPC fails", async () => {
     let secret = "old";
     const { url } = await harness.node(echo, () => secret);
     const transport = harness.transport(() => secret);
@@ -354,7 +354,7 @@ describe("a peer stream", () => {
       await vi.advanceTimersByTimeAsync(1);
       expect(failed.mock.calls).toMatchObject([[{ failure: "timeout" }]]);
     };
-    // Each is made on the stream of the ones before.
+    // Each RPC reuses the stream of the previous RPCs.
     await transport.post(url, "first", LONG_MS);
     await transport.post(url, "short", 200);
     await vi.advanceTimersByTimeAsync(100);
@@ -365,7 +365,7 @@ describe("a peer stream", () => {
   });
 
   describe("with pipelined RPCs", () => {
-    /** A node that answers a call when the test says so, and a transport with an idle stream to it. */
+    /** Starts a node that holds each RPC until the test releases it, and a transport with an idle stream to that node. */
     async function held() {
       const answers = new Map<string, () => void>();
       const { url } = await harness.node(async (body) => {
@@ -398,7 +398,7 @@ describe("a peer stream", () => {
       expect(transport.pipelines(url, "entries")).toBe(false);
     });
 
-    test("a pending RPC on the entries lane does not block the control lane", async () => {
+    test("a pending RPC with log entries does not block a control RPC such as a heartbeat", async () => {
       const { url, transport, answers, heard } = await held();
       transport.post(url, "entries", LONG_MS, "entries").catch(() => {});
       const heartbeat = transport.post(url, "heartbeat", LONG_MS, "control");
@@ -490,7 +490,7 @@ describe("a peer stream", () => {
       expect(await raw.end()).toMatch(/earlier[\s\S]*bad-encoding/);
     });
 
-    test("text that is not UTF-8 is refused", async () => {
+    test("a peer stream rejects a text frame that is not UTF-8", async () => {
       const raw = await open();
       const frame = encodeFrame(0, "x");
       frame[frame.length - 1] = 0xff;

@@ -5,7 +5,7 @@ import type { ProbeOutcome } from "../../../ec2-node/peers/probe.ts";
 
 const LEADER: KnownLeader = { id: "B", term: 3, address: "http://10.0.0.2:8001" };
 
-/** A watch whose redial is answered by hand. */
+/** Creates a `PeerWatch` whose reconnection attempts stay pending until the test supplies their outcome. */
 function watch(leader: KnownLeader | null = LEADER) {
   const dialled: { address: string; answer: (outcome: ProbeOutcome) => void }[] = [];
   const lost: string[] = [];

@@ -5,12 +5,12 @@ import { Scheduler } from "../../../sim/cluster/scheduler.ts";
 const PACKET_BYTES = 1448;
 const MEGABYTE = Buffer.alloc(1_000_000);
 
-/** A link in virtual time, with a queue of any length before it. The peer confirms every packet. */
+/** Simulates a network link with an unbounded send queue, in virtual time. The peer acknowledges every packet. */
 class Link {
   readonly scheduler = new Scheduler();
   bytesPerMs: number;
   roundTripMs: number;
-  /** The longest wait of a packet before the link. */
+  /** The longest time that a packet has waited in the link's queue. */
   maxQueueMs = 0;
   /** The share of the time in which the sender waits for input. */
   idleShare = 1;
@@ -22,7 +22,7 @@ class Link {
     this.roundTripMs = roundTripMs;
   }
 
-  /** Opens a stream. The function sends frames, and resolves with the time until all have arrived. */
+  /** Opens a stream. The returned function sends frames, and resolves with the time that they took to arrive. */
   stream(): (...frames: Buffer[]) => Promise<number> {
     const { scheduler } = this;
     let sent = 0;
@@ -80,7 +80,7 @@ test("the send window paces many small frames like one large frame", async () =>
   expect(link.maxQueueMs).toBeLessThan(200);
 });
 
-test("on a fast link a small frame is one write, and so is a large one while the window is in use", async () => {
+test("on a fast link, a small frame takes one socket write, and so does a large frame once the send window has grown", async () => {
   const link = new Link(1_000_000, 0.2);
   const send = link.stream();
   await send(Buffer.alloc(16_000));

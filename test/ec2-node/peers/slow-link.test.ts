@@ -12,12 +12,12 @@ import { Throttle } from "../../support/process/throttle.ts";
 
 const TIMEOUT_MS = 1500;
 const LONG_MS = 30_000;
-/** It takes two seconds at least. */
+/** A body that takes at least two seconds to cross the slow link. */
 const LARGE = "x".repeat(500_000);
 
 type Kind = "a stream" | "a stream of an earlier release" | "plain HTTP";
 
-/** A peer behind 2 Mbit/s, which answers with the length of each call. */
+/** Starts a peer behind a 2 Mbit/s link. It responds to each RPC with the length of the request body. */
 async function slowPeer(kind: Kind, { onTestFinished }: TestContext) {
   const streams = new PeerStreamsIn({
     secret: undefined,
@@ -44,7 +44,7 @@ async function slowPeer(kind: Kind, { onTestFinished }: TestContext) {
     for (const part of [transport, link, streams, server]) part.close();
   });
   const url = await link.before(port);
-  // Two connections, as for the two lanes.
+  // Open two connections, as a node does for log entries and for control messages.
   await Promise.all([transport.post(url, "", LONG_MS), transport.post(url, "", LONG_MS)]);
   return { transport, link, url };
 }
@@ -76,14 +76,14 @@ describe.concurrent("over a slow link", () => {
     test(`on ${kind}, a large RPC does not time out while the peer answers other RPCs`, async (context) => {
       const { transport, link, url } = await slowPeer(kind, context);
       link.bytesPerMs = 0;
-      // The small call is first in the queue, and is answered after the large one has begun.
+      // The small RPC is first in the link's queue, and its response arrives after the large RPC has begun.
       const before = link.accepted;
       const small = transport.post(url, "", LONG_MS);
       while (link.accepted === before) await sleep(1);
       const large = transport.post(url, LARGE, TIMEOUT_MS);
       link.bytesPerMs = 250;
       await small;
-      // No other answer follows, so the rest must not take long.
+      // Speed the link up after the wait, because no further response will extend the large RPC's timeout.
       await sleep(TIMEOUT_MS + 100);
       link.bytesPerMs = LARGE.length;
       context.expect((await large).body).toBe("500000");

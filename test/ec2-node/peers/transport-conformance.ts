@@ -57,11 +57,14 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
       expect(heard).toEqual([body]);
     });
 
-    test.each([200, 400, 403, 413, 429, 500, 503])("status %i is a reply, not a failure", async (status) => {
-      const { transport, peer } = await setUp();
-      const address = await peer(async () => ({ status, body: '{"code":"x"}' }));
-      expect(await transport.post(address, "{}", LONG_MS)).toEqual({ status, body: '{"code":"x"}' });
-    });
+    test.each([200, 400, 403, 413, 429, 500, 503])(
+      "the transport returns HTTP status %i as a reply and does not throw",
+      async (status) => {
+        const { transport, peer } = await setUp();
+        const address = await peer(async () => ({ status, body: '{"code":"x"}' }));
+        expect(await transport.post(address, "{}", LONG_MS)).toEqual({ status, body: '{"code":"x"}' });
+      },
+    );
 
     test('an RPC to a port without a listener fails as "refused"', async () => {
       const { transport, unusedAddress } = await setUp();

@@ -34,7 +34,7 @@ async function failure(rpc: Promise<unknown>): Promise<TransportError> {
 
 type Done = (error: Error) => void;
 
-/** No name has an address. Of those that begin with `hangs` this is said at the end of the test. */
+/** Makes every DNS lookup fail. Lookups of names that begin with `hangs` stay pending until the end of the test. */
 function mockLookups(): Done[] {
   const pending: Done[] = [];
   const lookup = (name: string, _options: object, done: Done) => {
@@ -52,7 +52,7 @@ function noSuchName(): Error {
   return Object.assign(new Error("getaddrinfo ENOTFOUND"), { syscall: "getaddrinfo" });
 }
 
-/** A port whose kernel drops every further request to connect: its queue is full, and its process never takes one. */
+/** Returns a port that drops connection attempts, because its listen backlog is full and its process never accepts. */
 async function blackHole(): Promise<number> {
   const program = `
     const server = require("node:net").createServer().listen({ port: 0, host: "127.0.0.1", backlog: 1 }, () => {
@@ -82,7 +82,7 @@ const TRANSPORTS = [
   ["HttpTransport", () => new HttpTransport()],
 ] as const;
 
-// Other systems refuse or reset a connection when the queue is full.
+// Linux only, because other systems refuse or reset a connection when the listen backlog is full.
 test.skipIf(process.platform !== "linux")(
   "connecting to an address that drops packets times out long before a large RPC's timeout",
   async () => {
@@ -111,7 +111,7 @@ describe.each(TRANSPORTS)("%s", (name, make) => {
   });
 });
 
-test("probe() uses the same DNS lookup as the transports", async () => {
+test("`probe()` uses the same DNS lookup as the transports", async () => {
   mockLookups();
   expect(await probe("http://probed.example:1")).toBe("unknown");
   expect(dns.lookup).toHaveBeenCalledOnce();

@@ -15,9 +15,9 @@ import { until } from "../../support/process/until.ts";
 
 const root = mkdtempSync(join(tmpdir(), "raft-lite-restored-"));
 const at = (name: string) => join(root, name);
-/** Of the nodes that have joined. */
+/** The URLs of the nodes that have joined the restored node. */
 const urls = { second: "", third: "" };
-/** These are compared, and never called. */
+/** Addresses that are only compared. Nothing connects to them. */
 const NOWHERE = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "127.0.0.1:4"] as const;
 
 async function restore(from: string, to: string): Promise<void> {
@@ -48,7 +48,7 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => rmSync(root, { recursive: true }));
 
-/** null: the node may start. */
+/** Returns the peers that still have to join the restored node, or null if the node may start. */
 async function joiners(
   directory: string,
   list: readonly string[],
@@ -71,7 +71,7 @@ async function joiners(
 const ports = async (...given: Parameters<typeof joiners>) =>
   (await joiners(...given))?.map(({ port }) => port) ?? null;
 
-test("startNode on a restored directory rejects peers that have not joined, and the directory stays usable", async () => {
+test("`startNode` on a restored directory rejects peers that have not joined, and the directory stays usable", async () => {
   cpSync(at("alone"), at("A"), { recursive: true });
   const { ports, release } = await reservePorts(1);
   onTestFinished(release);
@@ -104,7 +104,7 @@ test("once its peers have joined, a restored node starts with any form of the pe
     expect(await ports(directory, [second, third])).toBeNull();
     expect(await ports(directory, [`second=${NOWHERE[0]}`, `third=${NOWHERE[1]}`])).toBeNull();
     expect(await ports(directory, NOWHERE.slice(0, 2))).toBeNull();
-    // With a proxy in front of the node itself.
+    // One extra address is accepted, because it may be a proxy in front of the node itself.
     expect(await ports(directory, NOWHERE.slice(0, 3))).toBeNull();
     expect(await ports(directory, [second], { joins: {} })).toBeNull();
   }
@@ -124,14 +124,14 @@ test("the check for unjoined peers applies only to restored directories", async 
   expect(await ports("empty", NOWHERE)).toBeNull();
 });
 
-test("the join advice gives each address its id from the backup, or an unused id", async () => {
+test("a restored node's join instructions give each address its id from the backup, or an unused id", async () => {
   const ids = async (directory: string, list: string[]) =>
     (await joiners(directory, list))?.map(({ id }) => id);
   expect(await ids("again", [urls.third, urls.second])).toEqual(["third", "second"]);
   expect(await ids("alone", [NOWHERE[0], `B=${NOWHERE[1]}`])).toEqual(["C", "B"]);
 });
 
-test("the join advice for another machine keeps the client port and uses that machine's address", async () => {
+test("the join instructions for another machine keep the client port and use that machine's address", async () => {
   const settings = { host: "198.51.100.1", clientPort: 8500, tls: {} };
   expect(await joiners("alone", ["B=198.51.100.2:8001"], settings)).toEqual([
     {

@@ -8,7 +8,7 @@ import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
 import { HttpTransport } from "../../../ec2-node/peers/transport.ts";
 import { fetchTrusting } from "../../../ec2-node/tls/fetch-trusting.ts";
 
-/** Ends each connection with its answer, and notes for each request whether its TLS session was resumed. */
+/** Starts a TLS server that closes each connection after its response, and records whether the TLS session was resumed. */
 async function serve() {
   const ca = await createCa();
   const resumed: boolean[] = [];
@@ -21,7 +21,7 @@ async function serve() {
   return { ca: ca.cert, resumed, url: `https://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-test("no request goes to a server of another CA, even if the environment turns Node's check off", async () => {
+test("no request is sent to a server with an untrusted CA, even with NODE_TLS_REJECT_UNAUTHORIZED=0", async () => {
   const [own, foreign] = [await serve(), await serve()];
   vi.stubEnv("NODE_TLS_REJECT_UNAUTHORIZED", "0");
   await expect(fetchTrusting([own.ca], new Request(foreign.url))).rejects.toThrow("fetch failed");

@@ -81,7 +81,7 @@ test("renewed TLS files take effect once they match each other, and a near expir
   tls.close();
 });
 
-test("certs renews a certificate with the existing CA, and never overwrites a CA", async () => {
+test("`raft-lite certs` renews a certificate with the existing CA, and never overwrites a CA", async () => {
   const directory = sandbox.folder("certs");
   const set = await writeCertificates(directory, ["a.example", "::1"], 30);
   const before = identityOf(readTlsFiles(set));
@@ -94,24 +94,30 @@ test("certs renews a certificate with the existing CA, and never overwrites a CA
   expect([readFileSync(set.caFile, "utf8")]).toEqual(before.pem.ca);
 });
 
-test.skipIf(IS_WINDOWS)("certs keeps keys private, and a renewal keeps their modes", async () => {
-  const directory = sandbox.folder("modes");
-  const set = await writeCertificates(directory, ["a"], 30);
-  await writeCertificates(directory, [], 30);
-  for (const key of [set.keyFile, set.caKeyFile]) expect(statSync(key).mode & 0o077).toBe(0);
-  chmodSync(set.keyFile, 0o640);
-  await writeCertificates(directory, [], 30);
-  expect(statSync(set.keyFile).mode & 0o777).toBe(0o640);
-});
+test.skipIf(IS_WINDOWS)(
+  "`raft-lite certs` makes key files private to their owner, and a renewal keeps their file modes",
+  async () => {
+    const directory = sandbox.folder("modes");
+    const set = await writeCertificates(directory, ["a"], 30);
+    await writeCertificates(directory, [], 30);
+    for (const key of [set.keyFile, set.caKeyFile]) expect(statSync(key).mode & 0o077).toBe(0);
+    chmodSync(set.keyFile, 0o640);
+    await writeCertificates(directory, [], 30);
+    expect(statSync(set.keyFile).mode & 0o777).toBe(0o640);
+  },
+);
 
-test("certs makes missing parent directories", async () => {
+test("`raft-lite certs` creates missing parent directories", async () => {
   const set = await writeCertificates(`${sandbox.directory}/above/between/certs`, ["a"], 30);
   expect(identityOf(readTlsFiles(set)).flaw).toBeNull();
 });
 
-test.runIf(process.platform === "linux")("certs fails if its directory cannot be created", async () => {
-  await expect(writeCertificates("/proc/raft-lite/x", ["a"], 30)).rejects.toThrow("cannot be written");
-});
+test.runIf(process.platform === "linux")(
+  "`raft-lite certs` fails if its directory cannot be created",
+  async () => {
+    await expect(writeCertificates("/proc/raft-lite/x", ["a"], 30)).rejects.toThrow("cannot be written");
+  },
+);
 
 test("converting an address to https keeps its port", () => {
   expect(["http://a", "http://a:443", "http://[::1]:1/B"].map(httpsAddress)).toEqual([

@@ -25,7 +25,7 @@ async function listening(sandbox: Sandbox) {
   const { port } = server.address() as AddressInfo;
   let now = 0;
   vi.spyOn(performance, "now").mockImplementation(() => now);
-  /** One connection at this second, until the listener has seen its end. */
+  /** Makes one connection at the given time in seconds, and waits until the listener has seen it close. */
   const rpcAt = async (second: number, options: ConnectionOptions) => {
     now = 1000 * second;
     const caller = connect({ host: "127.0.0.1", port, ...options });
@@ -38,7 +38,7 @@ async function listening(sandbox: Sandbox) {
 
 test("aborted TLS handshakes are logged only if they keep occurring", async ({ sandbox }) => {
   const { said, rpcAt, pem } = await listening(sandbox);
-  // This caller hangs up without an alert, as one does whose time is over.
+  // This client disconnects without a TLS alert, like a client that has timed out.
   const hangsUp = { ca: foreign.cert };
   for (const second of [0, 0.5, 1, 2]) await rpcAt(second, hangsUp);
   await rpcAt(2.5, pem);

@@ -25,7 +25,7 @@ export async function writeSet(directory: string, ca: Issued, days = 30): Promis
   return { pem, files: { certFile: write("cert"), keyFile: write("key"), caFile: write("ca") } };
 }
 
-/** One request, on a new connection unless an agent is given. After an upgrade the socket stays open. */
+/** Sends one request, on a new connection unless an agent is given. After an upgrade the socket stays open. */
 export async function ask(
   url: string,
   options: RequestOptions,

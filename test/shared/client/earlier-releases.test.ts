@@ -48,7 +48,7 @@ test("the client stops sending call ids to a node that rejects them, and tries a
   expect(named()).toEqual([true, false, false, true, false]);
 });
 
-test("the client writes without a call id if the cluster's level does not support call ids", async () => {
+test("the client writes without a call id if the cluster's feature level does not support call ids", async () => {
   const { client, named } = recorded(onlyPlain(problem(409, "older-members", { outcome: "none" })));
   await success(client.put("x", "5"));
   expect(named()).toEqual([true, false]);
@@ -62,7 +62,7 @@ test("a write that may have taken effect fails at once instead of being retried 
   expect(performance.now() - startedAt).toBeLessThan(1000);
 });
 
-test("after result-lost, the client fetches the result from another node and does not write again", async () => {
+test("after a `result-lost` error, the client fetches the result from another node and does not write again", async () => {
   const lost = problem(500, "result-lost", { outcome: "unknown", applied: true });
   expect(
     await success(
@@ -123,7 +123,7 @@ test("among nodes of mixed releases, a write takes effect at most once and repor
   await fc.assert(property, { numRuns: 300 });
 });
 
-/** An error that is the result of the call's entry. */
+/** Marks a scripted error response as the result of applying the write's log entry. */
 const fromLog =
   (script: Script): Script =>
   async (request) => {

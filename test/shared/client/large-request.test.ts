@@ -7,7 +7,7 @@ useVirtualTimeInEachTest();
 const LARGE = "x".repeat(100_000);
 const isWrite = ({ method }: { readonly method: string }) => method === "POST";
 
-test("a large value whose upload takes most of the call's time is sent once", async () => {
+test("a large value is sent only once, even if its upload takes most of the client's timeout", async () => {
   const slowly: Script = async (request) => {
     if (!isWrite(request)) return json("a.test");
     await new Promise((resolve) => setTimeout(resolve, 8000));

@@ -62,7 +62,7 @@ test("a client with only one node does not search for the leader", async () => {
   expect(network.seen).toHaveLength(1);
 });
 
-test("the search ends when the leader has answered, and aborts the requests to the other nodes", async () => {
+test("the leader search ends when the leader responds, and aborts the requests to the other nodes", async () => {
   const { client, network } = scripted(
     (request) =>
       request.path === "/status" && request.node === B ? silent(request) : led({ url: C })(request),
@@ -144,7 +144,7 @@ test("if the leader refuses connections, the client writes through another node 
 test("the client switches to the leader that a successful response names", async () => {
   const { client, network } = scripted(led({ url: B }), { nodes });
   await success(client.get("x"));
-  // The script's commands name A.
+  // The scripted response to a command names A as the leader.
   await success(client.command("SET x=5"));
   await success(client.put("x", "5"));
   expect(network.asked).toEqual([B, B, A]);
@@ -154,7 +154,7 @@ test("the client switches to the leader that a not-leader error names", async ()
   const script = led({ url: B }, (request) =>
     request.node === B ? problem(403, "not-leader", { leader: "C" })(request) : answer(request),
   );
-  // Clients begin anywhere: one in two starts at the right node.
+  // Repeat, because a client starts at a random node and would pick the right one by chance half of the time.
   for (let i = 0; i < 20; i++) {
     const { client, network } = scripted(script, { nodes });
     await success(client.put("x", "5"));
@@ -162,7 +162,7 @@ test("the client switches to the leader that a not-leader error names", async ()
   }
 });
 
-test("after a reply names a leader that the client does not list, no node is preferred", async () => {
+test("the client prefers no node after a response names a leader that is not in its node list", async () => {
   const { client, network } = scripted(
     led({ url: B }, (request) =>
       request.path === "/command"
@@ -198,14 +198,14 @@ test("finding a leader resets the backoff of the leader search", async () => {
   await pass(100_000);
   leader.url = B;
   await pass(31_000);
-  // The leader is known now; a node says that it leads no more.
+  // The client knows the leader now. The next response names an unknown leader, which triggers a new search.
   const before = searches.length;
   await success(client.command("SET x=5"));
   await pass(2_500);
   expect(searches.length).toBeGreaterThan(before);
 });
 
-test("a node that was down during the leader search gets no write, if fetch cannot prove a request unsent", async () => {
+test("the client does not write to a node whose connection broke during the leader search", async () => {
   for (let i = 0; i < 20; i++) {
     const { client, network } = scripted(
       (request) => (request.node === A ? broken(request) : led({ url: "" })(request)),
@@ -228,7 +228,7 @@ test("a node that was slow to fail is avoided for twice as long as the failure t
     await success(client.get("x", { stale: true }));
     await vi.advanceTimersByTimeAsync(50);
   }
-  // The silent node cost the client 2.5 s.
+  // The unresponsive node cost the client 2.5 s, so the client avoids it for 5 s.
   expect(performance.now() - lateAt).toBeGreaterThanOrEqual(5_000);
 });
 
@@ -248,7 +248,7 @@ test("a leader that has failed is avoided for a while, although other nodes stil
   expect(network.asked.slice(1, 3).sort()).toEqual([B, C]);
 });
 
-test("the leader is searched again when no reply has named it for half a minute", async () => {
+test("the client searches for the leader again if no response has named the leader for 30 s", async () => {
   const leader = { url: A };
   const { client, network } = scripted(led(leader), { nodes });
   await success(client.put("x", "5"));
@@ -340,7 +340,7 @@ test("stale reads go to all nodes round-robin, without a leader search", async (
   expect(network.calls[0]!.query.has("stale")).toBe(true);
 });
 
-test("status and health go to the specified node and do not fail over", async () => {
+test("`status` and `health` query the specified node and do not fail over", async () => {
   const script: Script = ({ node, path }) =>
     path === "/status" ? status(ids[node]!) : json({ ok: true, node: ids[node] });
   const { client, network } = scripted(script, { nodes });
@@ -363,6 +363,6 @@ test("the token goes with every request, and only to the given nodes", async () 
   expect(new Set(network.seen.map(({ headers }) => headers.get("authorization")))).toEqual(
     new Set(["Bearer secret"]),
   );
-  // The network throws for any other address.
+  // The scripted network throws for an unknown address, so all these requests went to the configured nodes.
   expect(network.seen.length).toBeGreaterThan(5);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { contended } from "./queue-support.ts";
 
-/** Each ceiling is the figure that was reached, plus 5 %. A change must fit under it. */
+/** Each cost limit in this file is the measured cost plus 5 %. Code changes must stay within these limits. */
 
 const WARM_UP = 48;
 const TURNS = 120;

@@ -34,7 +34,7 @@ beforeEach(() => {
 
 afterEach(() => void vi.useRealTimers().unstubAllGlobals());
 
-test("awaiting or printing a handle calls no method", async () => {
+test("awaiting or printing a replicated object's handle sends no request", async () => {
   expect(`${await Promise.resolve(handle())}${JSON.stringify(handle())}`).toBe("[object ObjectHandle]{}");
   expect(fetch).not.toHaveBeenCalled();
 });

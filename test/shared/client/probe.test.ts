@@ -4,14 +4,14 @@ import type { Script, ScriptedNetwork, Seen } from "./support.ts";
 import { A, B, C, json, problem, refused, scripted, silent, useVirtualTimeInEachTest } from "./support.ts";
 import { follow, OneKey, pass, texts } from "./watch-support.ts";
 
-/** A node that holds a read is probed, so that the client notices when it freezes. */
+/** Tests that the client probes a node during a blocking read, so that it notices when the node freezes. */
 
 useVirtualTimeInEachTest();
 
 const probesOf = ({ seen }: ScriptedNetwork) => seen.filter(({ path }) => path === "/health");
 const readsOf = ({ seen }: ScriptedNetwork) => seen.filter(({ path }) => path.startsWith("/v1/kv/"));
 
-/** Nodes with one key. A frozen node answers nothing, also no request that it has got before. */
+/** Creates fake nodes that share one key. A frozen node sends no responses, even to requests from before the freeze. */
 function cluster(nodes = [A, B, C], health: Script = () => json({ ok: true })) {
   const store = new OneKey();
   store.set("old");

@@ -112,7 +112,7 @@ describe("a write", () => {
   );
 
   test.each([400, 401, 403, 404, 405, 413, 415, 422])(
-    "a write that gets status %d fails with the outcome none and is not retried",
+    "a write that gets status %d fails with the outcome `none` and is not retried",
     async (code) => {
       for (const answer of [problem(code, "bad-thing", { operation: 3 }), htmlAt(code)]) {
         const { client, network } = scripted(answer);
@@ -125,7 +125,7 @@ describe("a write", () => {
     },
   );
 
-  test("a write that gets 507 (disk full) fails with the outcome none and is not sent to other nodes", async () => {
+  test("a write that gets 507 (disk full) fails with the outcome `none` and is not sent to other nodes", async () => {
     const { client, network } = scripted(problem(507, "storage-full", { outcome: "none" }), {
       nodes: [A, B],
     });
@@ -142,7 +142,7 @@ describe("a write", () => {
     ["a result of another kind", () => json({ ok: true, results: [{ ok: "yes" }] })],
     ["half of JSON", () => new Response('{"ok":true,"resul')],
   ] satisfies [string, Script][])(
-    "a write has the outcome unknown if its 2xx or 3xx response is not from a node: %s",
+    "a write has the outcome `unknown` if its 2xx or 3xx response is not from a node: %s",
     async (_name, answer) => {
       const { client, network } = scripted(answer);
       const error = await failure(put(client));
@@ -152,8 +152,8 @@ describe("a write", () => {
     },
   );
 
-  test("a write has the outcome unknown if its response body fails with a connection error", async () => {
-    // As from a gateway that fetches the reply piece by piece.
+  test("a write has the outcome `unknown` if its response body fails with a connection error", async () => {
+    // A gateway that fetches the response in chunks can fail in this way.
     const cause = Object.assign(new Error("connect ECONNREFUSED"), { syscall: "connect" });
     const body = new ReadableStream({
       pull: (controller) => controller.error(new TypeError("no", { cause })),
@@ -171,7 +171,7 @@ describe("a write", () => {
     }
   });
 
-  test("a write has the outcome unknown if the body of its 200 response is cut off", async () => {
+  test("a write has the outcome `unknown` if the body of its 200 response is cut off", async () => {
     const body = new ReadableStream({
       pull: (controller) => controller.error(new TypeError("terminated")),
     });
@@ -195,14 +195,14 @@ describe("a write that compares with an index", () => {
     expect(await success(guardedPut(client))).toEqual({ ok: false, modifyIndex: 8, code: "cas-failed" });
   });
 
-  test("a CAS write that fails on retry has the outcome unknown, since its first attempt may have succeeded", async () => {
+  test("a CAS write that fails on retry has the outcome `unknown`, since its first attempt may have succeeded", async () => {
     const { client } = scripted(inTurn(broken, () => written(8, false)));
     const error = await failure(guardedPut(client));
     expect(error).toBeInstanceOf(UnknownOutcomeError);
     expect(error).toMatchObject({ code: "unsettled" });
   });
 
-  test("a CAS command that fails on retry has the outcome unknown, since its first attempt may have succeeded", async () => {
+  test("a CAS command that fails on retry has the outcome `unknown`, since its first attempt may have succeeded", async () => {
     const refusal: Script = () => json({ ok: true, index: 3, term: 1, leader: "A", result: false });
     const call = (client: Client) => client.command("CAS x 4 5", { retryUnknown: true });
     const error = await failure(call(scripted(inTurn(broken, refusal)).client));
@@ -211,7 +211,7 @@ describe("a write that compares with an index", () => {
     expect(await success(call(scripted(refusal).client))).toMatchObject({ result: false });
   });
 
-  test("an atomic batch that fails on retry has the outcome unknown, since its first attempt may have succeeded", async () => {
+  test("an atomic batch that fails on retry has the outcome `unknown`, since its first attempt may have succeeded", async () => {
     const results = [{ ok: false, ModifyIndex: 8, code: "cas-failed" }];
     const refusal: Script = () => json({ ok: false, code: "cas-failed", results }, 409);
     const operations = [{ put: "x", value: "5", cas: 7 }];
@@ -231,7 +231,8 @@ describe("a write that compares with an index", () => {
   const cases: readonly [string, boolean, (client: Client) => Promise<unknown>][] = [
     ["a put with cas 7", true, (client) => client.put("x", "5", { cas: 7 })],
     ["a delete with cas 7", true, (client) => client.delete("x", { cas: 7 })],
-    // It may have been created, and deleted by another client, and would be created once more.
+    // Unsafe to retry: the first attempt may have created the key and another client deleted it, so a retry would recreate
+    // it.
     ["a put with cas 0", false, (client) => client.put("x", "5", { cas: 0 })],
     ["a delete with cas 0", false, (client) => client.delete("x", { cas: 0 })],
     ["a delete", false, (client) => client.delete("x")],
@@ -291,7 +292,7 @@ describe("a read", () => {
     ["members", (client) => client.members(), () => json(["10.0.0.1:8000"])],
     ["health", (client) => client.health(), () => json({ ok: true, node: "A" })],
   ];
-  test.each(reads)("%s is sent again after any temporary failure", async (_name, call, answer) => {
+  test.each(reads)("the read `%s` is retried after any temporary failure", async (_name, call, answer) => {
     for (const [, first] of [...nothingDone, ...unknown]) {
       const { client, network } = scripted(inTurn(first, answer));
       await success(call(client));
@@ -300,7 +301,7 @@ describe("a read", () => {
   });
 
   test.each([400, 401, 404, 405])(
-    "a read that gets status %d fails with the outcome none and is not retried",
+    "a read that gets status %d fails with the outcome `none` and is not retried",
     async (code) => {
       for (const answer of [problem(code, "bad-thing"), htmlAt(code)]) {
         const { client, network } = scripted(answer);
@@ -312,7 +313,7 @@ describe("a read", () => {
     },
   );
 
-  test("a 404 is an absent key only if it comes from the store", async () => {
+  test("the client treats a 404 as a missing key only if the response comes from the key-value store", async () => {
     expect(await success(scripted(() => absent(4)).client.get("x"))).toBeNull();
     expect(await success(scripted(() => absent(4)).client.list("x"))).toEqual([]);
     expect(await success(scripted(() => absent(4)).client.keys("x"))).toEqual([]);
@@ -372,7 +373,7 @@ test("an error message is one line, even if the node's text has line breaks", as
   expect(attempts).toMatchObject([{ said: words }]);
 });
 
-/** Searches find no leader; calls go to the script. */
+/** Wraps `script` so that leader searches find no leader. All other requests go to `script`. */
 function onlyCalls(script: Script): Script {
   return (request) => (request.path === "/status" ? status("N") : script(request));
 }

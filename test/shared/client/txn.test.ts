@@ -56,7 +56,7 @@ test("without call ids, a transaction is retried only if it is read-only or was 
   expect((await get(client.txn([{ verb: "get", key: "x" }]))).ok).toBe(true);
 });
 
-test("wrong input is refused before a request is sent", async () => {
+test("the client rejects invalid `txn`, `put` and `lock` arguments before it sends a request", async () => {
   const { client, network } = scripted(broken);
   for (const [code, call] of [
     ["bad-txn", () => client.txn([])],
@@ -72,7 +72,7 @@ test("wrong input is refused before a request is sent", async () => {
   expect(network.seen).toEqual([]);
 });
 
-test("execute has the handler's result type, and does not repeat a command that is named get", async () => {
+test("`execute` returns the handler's result type, and does not retry a command named `get` as if it were a read", async () => {
   const { commands } = defineStateMachine({
     initial: () => ({ left: 9 }),
     commands: { get: (state, count: number) => (state.left -= count) },
@@ -86,7 +86,7 @@ test("execute has the handler's result type, and does not repeat a command that 
   expect([result, network.seen[1]?.body]).toEqual([5, '{"cmd":"get 2"}']);
 });
 
-test("execute carries arguments, results and errors, and runs a command once even if its response is lost", () =>
+test("`execute` passes arguments, results and errors, and runs a command once even if its response is lost", () =>
   withDirectory(async (dataDir) => {
     const program = defineStateMachine({
       initial: () => ({ runs: 0 }),

@@ -193,7 +193,7 @@ describe("ending a watch", () => {
     expect(network.calls).toHaveLength(1);
   });
 
-  test("return() on a watch also ends a pending next() at once", async () => {
+  test("`return()` on a watch also ends a pending `next()` at once", async () => {
     const store = new OneKey();
     const { client, network } = scripted(store.answer);
     const states = client.watch("x");

@@ -12,7 +12,7 @@ import {
 } from "./support.ts";
 import { follow, OneKey, pass, texts } from "./watch-support.ts";
 
-/** A watch shows every newest state once, and nothing twice. */
+/** Tests that a watch yields the latest state after each change, and never yields a state twice. */
 
 useVirtualTimeInEachTest();
 
@@ -32,7 +32,7 @@ describe("a key", () => {
     await watch.stop();
   });
 
-  test("a slow reader misses intermediate states, and gets the newest", async () => {
+  test("a slow consumer of a watch misses intermediate states, and gets the newest", async () => {
     const store = new OneKey();
     const { client, network } = scripted(store.answer);
     const states = client.watch("x");

@@ -18,12 +18,12 @@ async function read(body: string | ReadableStream<Uint8Array> | null): Promise<s
 }
 
 describe("a streamed JSON array", () => {
-  test("jsonArrayBody returns a string for a short array, and null for an empty array", () => {
+  test("`jsonArrayBody` returns a string for a short array, and null for an empty array", () => {
     expect(jsonArrayBody(from(["1", '"a"', "{}"]), new Pacer())).toBe('[1,"a",{}]');
     expect(jsonArrayBody(from([]), new Pacer())).toBeNull();
   });
 
-  test("jsonArrayBody can wrap the array in an enclosing object", async () => {
+  test("`jsonArrayBody` can wrap the array in an enclosing object", async () => {
     const around = { before: '{"log":', behind: ',"end":1}' };
     expect(jsonArrayBody(from([]), new Pacer(), around)).toBe('{"log":[],"end":1}');
     expect(jsonArrayBody(from(["1", "2"]), new Pacer(), around)).toBe('{"log":[1,2],"end":1}');
@@ -31,7 +31,7 @@ describe("a streamed JSON array", () => {
     expect(await read(jsonArrayBody(from(many), new Pacer(), around))).toBe(`{"log":[${many}],"end":1}`);
   });
 
-  test("jsonArrayBody charges the pacer by size, so a large item counts as many steps", () => {
+  test("`jsonArrayBody` reports its work to the pacer by size, so a large item counts like many small items", () => {
     const pacer = new Pacer();
     const done = vi.spyOn(pacer, "done");
     jsonArrayBody(from([JSON.stringify("v".repeat(1 << 20))]), pacer);
@@ -45,13 +45,13 @@ describe("a streamed JSON array", () => {
     ["large items", Array.from({ length: 5 }, (_, i) => JSON.stringify("\u00e4".repeat(100_000 + i)))],
     ["an item and many steps without any", ['"first"', ...Array<null>(3000).fill(null), '"last"']],
     ["steps without any at the end", ['"first"', ...Array<null>(3000).fill(null)]],
-  ])("jsonArrayBody streams the complete array: %s", async (_what, items) => {
+  ])("`jsonArrayBody` streams the complete array: %s", async (_what, items) => {
     const body = jsonArrayBody(from(items), new Pacer());
     expect(body).toBeInstanceOf(ReadableStream);
     expect(await read(body)).toBe(`[${items.filter((item) => item !== null).join(",")}]`);
   });
 
-  test("jsonArrayBody produces the complete array for random items", async () => {
+  test("`jsonArrayBody` produces the complete array for random items", async () => {
     const item = fc.oneof(
       { weight: 5, arbitrary: fc.constant(null) },
       { weight: 5, arbitrary: fc.nat().map(String) },
@@ -102,7 +102,7 @@ describe("a pacer", () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
-  /** Resolves when all that can run before the next task has run. */
+  /** Lets pending microtasks run, without yielding to the next event loop task. */
   const thisTask = async () => {
     for (let i = 0; i < 100; i++) await Promise.resolve();
   };

@@ -29,13 +29,13 @@ function seen(head: LaneHead) {
 }
 
 /**
- * Parses `bytes` and returns the result. Fails if a connection that has cached `headers` gets a different result than a new
- * one.
+ * Parses `bytes` and returns the result. Fails if the result differs between a new connection and one that has cached
+ * `headers`.
  */
 function check(bytes: Buffer, headers = HEADERS): ReturnType<typeof seen> {
   const fresh = seen(readHead(bytes, new KnownHeaders()));
   const known = knownFrom(headers);
-  // The second time it may know these headers, and the third time these headers' bytes.
+  // Parse three times, because the cache may hold the parsed headers the second time, and their raw bytes the third time.
   for (let round = 0; round < 3; round++) expect(seen(readHead(bytes, known))).toEqual(fresh);
   return fresh;
 }

@@ -10,13 +10,13 @@ import { EMPTY_STORE, FACES, fakeNode } from "./support.ts";
 const CLIENT_LIMIT = 1_048_576;
 const RAFT_LIMIT = 16 * 1_048_576;
 
-/** A good command in a body of exactly `size` bytes. */
+/** Returns a valid command body, padded to exactly `size` bytes. */
 function paddedCommand(size: number): Uint8Array<ArrayBuffer> {
   const [head, tail] = ['{"cmd":"SET x=5","pad":"', '"}'];
   return Uint8Array.from(Buffer.from(head + "p".repeat(size - head.length - tail.length) + tail));
 }
 
-/** The same bytes in pieces, without a length announced. */
+/** Wraps `bytes` in a stream, so that they are sent in chunks without Content-Length. */
 function inChunks(bytes: Uint8Array<ArrayBuffer>): ReadableStream<Uint8Array> {
   let at = 0;
   return new ReadableStream({
@@ -66,7 +66,7 @@ describe.each(FACES)("the size of a body over %s", (_name, open) => {
     );
 
     test.each(["/raft", "/appendEntries"])(
-      "POST %s accepts a body sixteen times as large as a client's",
+      "the peer route POST %s accepts bodies of up to 16 times the client limit",
       async (path) => {
         const node = fakeNode();
         face = await open(node);
@@ -135,7 +135,7 @@ describe("on the wire", () => {
     expect(node.asked).toEqual([]);
   });
 
-  test("the connection serves the next request when the refused body has come to its end", async () => {
+  test("a connection stays usable after a 413, once the client has sent the whole oversized body", async () => {
     const raw = await dial();
     raw.send(head(`content-length: ${3_000_000}`));
     await raw.receive(/body-too-large/);
@@ -152,7 +152,7 @@ describe("on the wire", () => {
     expect(await raw.end()).toMatch(/^HTTP\/1\.1 413 .*body-too-large.*\}$/s);
   });
 
-  test("a refused sender that never ends its body is cut off", async () => {
+  test("after a 413, the server disconnects a client that never finishes its body", async () => {
     const raw = await dial();
     raw.send(head(`content-length: ${8_000_000}`));
     await raw.receive(/body-too-large/);

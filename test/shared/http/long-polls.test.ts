@@ -45,7 +45,7 @@ function startPolls(keys: string) {
   };
 }
 
-test("the reads of long polls take turns, and a further change starves none of them", () => {
+test("long polls are re-evaluated a few per event loop turn, and a further change starves none of them", () => {
   const { change, readsOfTurn } = startPolls("abcdea");
   change("old");
   expect(readsOfTurn()).toBe("ab");

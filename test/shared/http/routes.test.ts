@@ -5,7 +5,7 @@ import type { NodeApi } from "../../../shared/node/api.ts";
 import type { Face, Reply } from "./support.ts";
 import { FACES, fakeNode, STATUS } from "./support.ts";
 
-describe.each(FACES)("over %s", (_name, open) => {
+describe.each(FACES)("routes over %s", (_name, open) => {
   let face: Face | undefined;
   afterEach(async () => {
     await face?.close();
@@ -22,7 +22,7 @@ describe.each(FACES)("over %s", (_name, open) => {
   }
 
   describe("GET /status", () => {
-    test("/status lists the lab's fields first, in the lab's order", async () => {
+    test("/status begins with node, state, term, leader, log and commitIndex, in the lab assignment's order", async () => {
       const reply = await call("GET", "/status");
       expect(reply.status).toBe(200);
       expect(reply.text).toMatch(
@@ -53,7 +53,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       expect(reply.text).toContain('"log":[{"term":3,"cmd":"SET x=5"}]');
     });
 
-    test("control characters of a command are escaped", async () => {
+    test("/status escapes control characters in a command", async () => {
       const log = [{ term: 1, cmd: "SET x=\u001b]0;\u0007\u007f\u009b" }];
       const reply = await call("GET", "/status", { node: fakeNode({ status: () => ({ ...STATUS, log }) }) });
       expect(reply.text).not.toMatch(/\p{Cc}/u);
@@ -77,7 +77,7 @@ describe.each(FACES)("over %s", (_name, open) => {
     });
 
     test.each(["-3", "", "abc", "1.5", "1e3", "ALL", "+1", "99999999999999999999", "1&log=2", "%ff"])(
-      "?log=%s is refused",
+      "/status?log=%s gets 400",
       async (text) => {
         const reply = await call("GET", `/status?log=${text}`);
         expect(reply.status).toBe(400);
@@ -195,7 +195,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       expect(node.asked).toEqual([{ what: "exchange", body: "" }]);
     });
 
-    test("bytes that are not UTF-8 never reach the node", async () => {
+    test("POST /raft rejects a body that is not UTF-8 before it reaches the node", async () => {
       const node = fakeNode();
       const reply = await call("POST", "/raft", { node, body: new Uint8Array([0xff, 0xfe]) });
       expect(reply.status).toBe(400);

@@ -22,7 +22,7 @@ export class Desk {
     return this;
   }
 
-  /** Reports a turn; returns the number of its write. */
+  /** Reports one loop turn to the recorder, and returns the sequence number of that turn's disk write. */
   work(turn: Turn): number {
     const { entries = [], hardState } = turn;
     if (entries.length > 0 || hardState !== undefined) this.#number++;

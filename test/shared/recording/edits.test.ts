@@ -7,14 +7,14 @@ import { Random } from "../../../sim/random.ts";
 import { brokenRules, MemoryFile, rewritten, simulated, verdictOf } from "./support.ts";
 
 /**
- * The recordings of a simulated run, tampered with. What was written by the nodes is accepted; what was changed since
- * is not, wherever it was changed; what is missing at an end is a gap.
+ * Tests `verify` on tampered recordings of a simulated run. It must accept unmodified recordings, reject a change at any
+ * position, and report a missing start or end as a gap.
  */
 
 const random = new Random(20_261_121, "edits");
 let original: MemoryFile[] = [];
 
-/** A run of three nodes that is long enough, and no longer: what a seed stands for changes with the simulator. */
+/** Search the seeds for a three-node run of suitable length, because a fixed seed's run changes with the simulator. */
 beforeAll(async () => {
   for (let seed = 2; original.length === 0; seed++) {
     const files = await simulated(seed);
@@ -47,7 +47,7 @@ async function rulesBrokenBy(edit: (file: MemoryFile) => void): Promise<string[]
   return brokenRules(verdict);
 }
 
-test("verify accepts the unmodified recordings of a simulated run, and reports their gaps", async () => {
+test("`verify` accepts the unmodified recordings of a simulated run, and reports their gaps", async () => {
   const { accepted, gaps, recordings } = await verdictOf(original);
   expect(accepted).toBe(true);
   expect(recordings.length).toBeGreaterThanOrEqual(3);
@@ -63,15 +63,16 @@ describe("tampered recordings", () => {
     }
   }
 
-  test("verify detects a flipped bit", async () => {
+  test("`verify` detects a flipped bit", async () => {
     await expectRefused((file) => {
-      // Without its last newline a file is cut, not changed. A record that a crash has cut has no checksum, and is left out.
+      // Flip a bit before the last newline. Without that newline the file would count as truncated, and a record that a
+      // crash has truncated has no checksum and is ignored.
       const at = random.int(0, file.bytes.lastIndexOf(0x0a) - 1);
       file.bytes[at] = file.bytes[at]! ^ (1 << random.int(0, 7));
     });
   });
 
-  test("verify detects a removed line", async () => {
+  test("`verify` detects a removed line", async () => {
     await expectRefused((file) => {
       const { lines } = file;
       lines.splice(random.int(0, lines.length - 2), 1);
@@ -79,7 +80,7 @@ describe("tampered recordings", () => {
     });
   });
 
-  test("verify detects two swapped lines", async () => {
+  test("`verify` detects two swapped lines", async () => {
     await expectRefused((file) => {
       const { lines } = file;
       const at = random.int(0, lines.length - 2);
@@ -88,7 +89,7 @@ describe("tampered recordings", () => {
     });
   });
 
-  test("verify detects a duplicated line", async () => {
+  test("`verify` detects a duplicated line", async () => {
     await expectRefused((file) => {
       const { lines } = file;
       const at = random.int(0, lines.length - 1);
@@ -97,14 +98,14 @@ describe("tampered recordings", () => {
     });
   });
 
-  test("verify detects a truncated file that is not the node's last", async () => {
+  test("`verify` detects a truncated file that is not the node's last", async () => {
     const files = copies();
     const [first] = filled(files, "A") as [MemoryFile];
     first.lines = first.lines.slice(0, -1);
     expect(brokenRules(await verdictOf(files))).toContain("recording-chain");
   });
 
-  test("verify detects a missing file in the middle of a recording", async () => {
+  test("`verify` detects a missing file in the middle of a recording", async () => {
     const files = copies();
     const second = ofNode(files, "A")[1]!;
     const verdict = await verdictOf(files.filter((file) => file !== second));
@@ -112,7 +113,7 @@ describe("tampered recordings", () => {
     expect(verdict.findings[0]?.message).toBe("A: between files 1 and 3 at least one is missing");
   });
 
-  test("verify detects two files whose names were swapped", async () => {
+  test("`verify` detects two files whose names were swapped", async () => {
     const files = copies();
     const [one, two] = filled(files, "A") as [MemoryFile, MemoryFile];
     [one.bytes, two.bytes] = [two.bytes, one.bytes];
@@ -123,13 +124,13 @@ describe("tampered recordings", () => {
     );
   });
 
-  test("verify detects a file that belongs to another node", async () => {
+  test("`verify` detects a file that belongs to another node", async () => {
     const files = copies();
     filled(files, "A")[1]!.bytes = filled(files, "B")[1]!.bytes;
     expect(brokenRules(await verdictOf(files))).toContain("recording-chain");
   });
 
-  test("verify reports the tampered line and the line before it", async () => {
+  test("`verify` reports the tampered line and the line before it", async () => {
     const files = copies();
     const file = ofNode(files, "B").find(({ lines }) => lines.length > 2)!;
     const { lines } = file;
@@ -148,9 +149,9 @@ describe("tampered recordings", () => {
 });
 
 describe("forgeries with valid checksums", () => {
-  test("verify detects a forged second vote in a term, despite valid checksums", async () => {
+  test("`verify` detects a forged second vote in a term, despite valid checksums", async () => {
     const isVote = (record: Unnumbered) => record.event === "vote-granted" && !record.preVote;
-    // Any node that voted: which one does changes with the simulator.
+    // Search for a node that voted, because the voters depend on the simulator's version.
     const voter = original.find(({ lines }) => lines.some((line) => isVote(JSON.parse(line))))!.node;
     const mine = ofNode(original, voter);
     const forged = rewritten(mine, (segments) => {
@@ -168,7 +169,7 @@ describe("forgeries with valid checksums", () => {
     expect(brokenRules(verdict)).toContain("one-vote-per-term");
     const finding = verdict.findings.find(({ rule }) => rule === "one-vote-per-term");
     expect(finding?.records).toHaveLength(2);
-    // The same without the forgery: what is refused is the vote.
+    // Control: the rewritten files pass without the forged vote, so that vote caused the rejection.
     expect(
       (
         await verdictOf(
@@ -179,7 +180,7 @@ describe("forgeries with valid checksums", () => {
     ).toBe(true);
   });
 
-  test("verify detects a file that skips sequence numbers, despite valid checksums", async () => {
+  test("`verify` detects a file that skips sequence numbers, despite valid checksums", async () => {
     const [one] = filled(original, "A") as [MemoryFile];
     const { seq, crc } = placeOf(new TextEncoder().encode(one.lines.at(-1)!))!;
     const late = new LineWriter({ segment: one.segment, seq: seq + 3, crc });
@@ -193,7 +194,7 @@ describe("forgeries with valid checksums", () => {
     });
   });
 
-  test("verify detects a majority that restarts without a committed entry", async () => {
+  test("`verify` detects a majority that restarts without a committed entry", async () => {
     const nodes = [...new Set(original.map(({ node }) => node))];
     const majority = nodes.slice(0, Math.floor(nodes.length / 2) + 1);
     const forged = majority.flatMap((node) => rewritten(ofNode(original, node), losesCommitted));
@@ -205,7 +206,7 @@ describe("forgeries with valid checksums", () => {
     );
   });
 
-  /** Ends with one start more, which finds half of what was known to be committed. */
+  /** Appends a restart in which the node has lost half of the entries that it knew to be committed. */
   function losesCommitted(segments: Unnumbered[][]): Unnumbered[][] {
     const log = new TermRuns([], 0);
     let commit = 0;
@@ -240,7 +241,7 @@ describe("forgeries with valid checksums", () => {
 });
 
 describe("accepted as a gap", () => {
-  test("verify accepts a recording whose oldest files are missing", async () => {
+  test("`verify` accepts a recording whose oldest files are missing", async () => {
     const files = ofNode(copies(), "A");
     const others = original.filter(({ node }) => node !== "A");
     expect(files.length).toBeGreaterThan(3);
@@ -254,14 +255,14 @@ describe("accepted as a gap", () => {
     }
   });
 
-  test("verify accepts recordings that each lack a different number of their oldest files", async () => {
+  test("`verify` accepts recordings that each lack a different number of their oldest files", async () => {
     const kept = original.filter(({ node, segment }) => segment > (node === "A" ? 1 : node === "B" ? 3 : 2));
     const verdict = await verdictOf(kept);
     expect(verdict.findings).toEqual([]);
     expect(verdict.gaps.filter(({ kind }) => kind === "head")).toHaveLength(verdict.recordings.length);
   });
 
-  test("verify accepts a recording whose end is truncated at any byte", async () => {
+  test("`verify` accepts a recording whose end is truncated at any byte", async () => {
     for (let round = 0; round < 40; round++) {
       const files = copies();
       const node = random.pick(["A", "B", "C"]);
@@ -276,7 +277,7 @@ describe("accepted as a gap", () => {
     }
   });
 
-  test("verify accepts a recording whose end was zeroed by a power failure", async () => {
+  test("`verify` accepts a recording whose end was zeroed by a power failure", async () => {
     const files = copies();
     const last = ofNode(files, "B").at(-1)!;
     last.bytes.fill(0, last.bytes.length - 150);
@@ -285,14 +286,14 @@ describe("accepted as a gap", () => {
     expect(verdict.gaps).toContainEqual(expect.objectContaining({ kind: "tail", path: last.path }));
   });
 
-  test("verify accepts an empty last file", async () => {
+  test("`verify` accepts an empty last file", async () => {
     const files: RecordingFile[] = copies();
     const last = ofNode(original, "B").at(-1)!;
     files.push(new MemoryFile("B", last.store, last.segment + 1, ""));
     expect((await verdictOf(files)).findings).toEqual([]);
   });
 
-  test.each(["A", "B", "C"])("verify reports the missing recording of node %s as a gap", async (node) => {
+  test.each(["A", "B", "C"])("`verify` reports the missing recording of node %s as a gap", async (node) => {
     const verdict = await verdictOf(original.filter((file) => file.node !== node));
     expect(verdict.findings).toEqual([]);
     expect(verdict.gaps).toContainEqual(
@@ -304,11 +305,11 @@ describe("accepted as a gap", () => {
   });
 });
 
-test("a file that is given twice is refused", async () => {
+test("`verify` rejects a recording file that is passed twice", async () => {
   await expect(verdictOf(copies(), [copies()[0]!])).rejects.toMatchObject({ code: "recording-given-twice" });
 });
 
-test("a recording of a later version is refused", async () => {
+test("`verify` rejects a recording in a newer format version", async () => {
   const files = filled(original, "A").slice(0, 1);
   const newer = rewritten(files, (segments) => {
     Object.assign(segments[0]![0]!, { version: 2 });
@@ -323,7 +324,7 @@ test.each<[string, object]>([
   ["an index that is no whole number", { event: "progress", commit: 1.5 }],
   ["half of what entries came", { event: "progress", first: 3 }],
   ["a second opener", {}],
-])("verify rejects a line with %s, even with a valid checksum", async (_what, changes) => {
+])("`verify` rejects a line with %s, even with a valid checksum", async (_what, changes) => {
   const mine = filled(original, "A").slice(0, 1);
   const forged = rewritten(mine, ([records]) => {
     const [opener, ...rest] = records!;

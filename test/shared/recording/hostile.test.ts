@@ -3,9 +3,9 @@ import { maxLineBytes } from "../../../shared/recording/segment-lines.ts";
 import { crc32c } from "../../../shared/storage/crc32c.ts";
 import { brokenRules, cluster, healthy, MemoryFile, progress, Tape, verdictOf } from "./support.ts";
 
-/** Files crafted to make verify fail: they are refused like any other file that is not a recording. */
+/** Tests that `verify` rejects files crafted to crash it, like any other invalid recording. */
 
-/** A file of one line, with the checksum that belongs to it. */
+/** Returns a one-line recording file with a valid checksum. */
 function sealed(text: string): MemoryFile {
   const open = text.slice(0, -1);
   const crc = crc32c(new TextEncoder().encode(open)).toString(16).padStart(8, "0");
@@ -14,7 +14,7 @@ function sealed(text: string): MemoryFile {
 
 const deep = `${"[".repeat(200_000)}${"]".repeat(200_000)}`;
 
-test("verify stops reading an endless line at the length limit", async () => {
+test("`verify` stops reading an endless line at the length limit", async () => {
   const chunk = new Uint8Array(1 << 20);
   let chunks = 0;
   class Endless extends MemoryFile {
@@ -30,12 +30,12 @@ test("verify stops reading an endless line at the length limit", async () => {
   expect(verdict.findings[0]?.message).toBe(
     `A: this is longer than any record: ${maxLineBytes} bytes and more`,
   );
-  // Once to be checked, and once to be shown.
+  // The file is read twice: once to check it, and once to quote the bad line.
   expect(chunks).toBeLessThanOrEqual((2 * maxLineBytes) / chunk.length + 4);
   expect(verdict.findings[0]?.records[0]?.text.length).toBeLessThanOrEqual(1 << 16);
 });
 
-test("verify accepts a line just below the length limit, and rejects one above it", async () => {
+test("`verify` accepts a line just below the length limit, and rejects one above it", async () => {
   const [a] = healthy();
   a.add({ event: "failed", code: "x".repeat(maxLineBytes - 1000) });
   expect((await verdictOf(a)).findings).toEqual([]);
@@ -43,7 +43,7 @@ test("verify accepts a line just below the length limit, and rejects one above i
   expect(brokenRules(await verdictOf(a))).toEqual(["recording-chain"]);
 });
 
-test("verify rejects a configuration with more than 1,024 voters", async () => {
+test("`verify` rejects a configuration with more than 1,024 voters", async () => {
   for (const [count, rules] of [
     [1024, []],
     [1025, ["recording-chain"]],
@@ -74,7 +74,7 @@ describe("oversized and deeply nested JSON", () => {
       '{"format":"raft-lite-recording","version":{"toString":1,"valueOf":1}}',
       "no event that this version knows",
     ],
-  ])("verify rejects a hostile line with a short message: %s", async (_what, line, message) => {
+  ])("`verify` rejects a hostile line with a short message: %s", async (_what, line, message) => {
     const verdict = await verdictOf([sealed(line)]);
     expect(brokenRules(verdict)).toEqual(["recording-chain"]);
     expect(verdict.findings[0]?.message).toContain(message);

@@ -10,7 +10,7 @@ import { verifyRecordings } from "../../../shared/recording/verify.ts";
 import { Recordings } from "../../../sim/checkers/recordings.ts";
 import { runSeed } from "../../../sim/run-seed.ts";
 
-/** Whole nodes under faults, checked by their recordings alone. */
+/** Simulates complete nodes with injected faults, and checks them using only their recordings. */
 
 const run = promisify(execFile);
 

@@ -9,7 +9,7 @@ import type {
 import { TermRuns } from "../../../shared/recording/term-runs.ts";
 import { cluster, progress, Tape, verdictOf, wins } from "./support.ts";
 
-/** The terms of logs of any length, and of as many leaders' as there were. */
+/** Tests `TermRuns`, the run-length encoding of a log's terms, with any number of entries and terms. */
 
 type Step = { readonly append: number; readonly rise: boolean } | { readonly keep: number };
 
@@ -21,7 +21,10 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
   { maxLength: 120 },
 );
 
-/** The terms of the entries from `first` on, as a list. The loops use node:assert, which is much faster than `expect`. */
+/**
+ * Asserts that `runs` matches `terms`, the terms of the entries from index `first` on. The loops use node:assert, which is
+ * much faster than `expect`.
+ */
 function expectSame(runs: TermRuns, first: number, terms: readonly number[]): void {
   const last = first + terms.length - 1;
   expect(runs).toMatchObject({ first, last, lastTerm: terms.at(-1) ?? 0 });
@@ -73,7 +76,7 @@ test("term runs and their copies match a list of terms after any appends and tru
   fc.assert(property, { numRuns: 300 });
 });
 
-/** One node, which is elected once for every entry. */
+/** Returns the recording of a single node that wins a new election before every entry. */
 function restless(terms: number): Tape {
   const alone: RecordedConfiguration = { ...cluster, voters: [["A", "storeA"]] };
   const tape = new Tape("A").open("started");
@@ -93,7 +96,7 @@ function restless(terms: number): Tape {
   return tape;
 }
 
-test("verify handles 30,000 terms of one entry each without quadratic cost", async () => {
+test("`verify` handles 30,000 terms of one entry each without quadratic cost", async () => {
   // A separate list for every leader would need 450 million runs, and exhaust the memory.
   const verdict = await verdictOf(restless(30_000));
   expect(verdict.findings).toEqual([]);

@@ -95,7 +95,7 @@ describe("the storage conformance suite", () => {
   });
 });
 
-/** The same storage with some methods replaced. `crash` still acts on the real one. */
+/** Wraps a storage and replaces some of its methods. `crash` still acts on the wrapped storage. */
 function overriding(
   methods: (storage: CrashingStorage) => Partial<CrashingStorage>,
 ): (storage: CrashingStorage) => CrashingStorage {

@@ -3,7 +3,7 @@ import { crc32c, crc32cOfBody } from "../../../shared/storage/crc32c.ts";
 
 const ascii = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** Bit by bit, from the definition. */
+/** Reference implementation of CRC-32C, computed bit by bit from the definition. */
 function slowly(bytes: Uint8Array): number {
   let crc = ~0;
   for (const byte of bytes) {
@@ -66,7 +66,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("crc32cOfBody equals crc32c for any length and initial value", () => {
+  it("`crc32cOfBody` equals crc32c for any length and initial value", () => {
     for (const length of [0, 1, 2047, 2048, 2049, 4096, 27_501, 100_000]) {
       const body = new Uint8Array(length).map((_, index) => (index * 131) >> 3);
       for (const before of [0, 1, 12_345, 0x80000000, 0xffffffff]) {

@@ -26,13 +26,13 @@ function dump({ sql }: CrashingStorage): unknown {
   const tables = sql.exec<{ name: string }>("SELECT name FROM sqlite_schema WHERE type = 'table'").toArray();
   return tables.map(({ name }) => {
     const columns = sql.exec<{ name: string }>("SELECT name FROM pragma_table_info(?)", name).toArray();
-    // quote() also shows numbers that the port cannot carry.
+    // Use SQL's quote(), because corrupt rows may hold numbers that the storage interface cannot return.
     const quoted = columns.map((column) => `quote(${column.name})`).join(" || ',' || ");
     return [name, sql.exec(`SELECT ${quoted} AS row FROM "${name}"`).toArray()];
   });
 }
 
-/** Opening names the row, and leaves everything as it is. */
+/** Corrupts a storage with `query`, and asserts that opening it names the bad row and changes nothing. */
 function expectDamage(query: string, message: RegExp): void {
   const storage = damagedBy(query);
   const before = dump(storage);
@@ -94,7 +94,7 @@ describe("a corrupt entry", () => {
     }
   });
 
-  it("opening the log detects an origin that was added to an entry", () => {
+  it("opening the log detects an entry whose empty origin columns were filled in", () => {
     expectDamage("UPDATE entries SET origin_boot = 0 WHERE idx = 1", /entries, idx=1: origin_boot is set/);
     expectDamage(
       "UPDATE entries SET origin_node = '', origin_boot = 0, origin_sequence = 0, origin_floor = 0 WHERE idx = 1",
@@ -214,12 +214,12 @@ describe("corruption at run time", () => {
     expect(() => log.read(1, 4, 1000)).toThrow(/entries, idx=2: the row is missing/);
   });
 
-  it("getAlarm rejects if the stored alarm is corrupt", async () => {
+  it("`getAlarm` rejects if the stored alarm is corrupt", async () => {
     const storage = new CrashingStorage();
     await storage.setAlarm(4_000_000_000_000);
     storage.sql.exec("UPDATE host_alarm SET at = at + 4096");
     await expect(storage.getAlarm()).rejects.toThrow(/table host_alarm, id=1/);
-    // As the first release wrote it.
+    // Drop the checksum column, to get the table format of release 0.1.
     storage.sql.exec("ALTER TABLE host_alarm DROP COLUMN checksum");
     expect(await storage.getAlarm()).toBe(4_000_000_004_096);
     await storage.setAlarm(5);

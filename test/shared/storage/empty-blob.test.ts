@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 
 test.each([new TextEncoder().encode(""), new ArrayBuffer(0)])(
-  "an empty blob is bound in the form that Node 22 needs",
+  "an empty blob is passed to SQLite as a view of a non-empty buffer, as Node 22 requires",
   (empty) => {
     const { sql } = new CrashingStorage();
     const all = vi.spyOn(StatementSync.prototype, "all");

@@ -1,6 +1,6 @@
 import type { UncountedEntry } from "../../../shared/storage/entry.ts";
 
-/** A command entry with everything that a row can hold. */
+/** Returns a command entry that fills every column of the entries table. */
 export function command(
   index: number,
   term: number,

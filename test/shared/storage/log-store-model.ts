@@ -53,11 +53,11 @@ interface Model {
 /** A storage that can simulate a crash of its node. */
 export interface ModelStorage {
   readonly storage: DurableStorage;
-  /** Transactions that no sync has covered; null where that cannot be known. */
+  /** The number of unsynced transactions, or null if the storage cannot report it. */
   readonly unsynced: number | null;
   /**
-   * Ends the node. `share`, from 0 to 1, says how many of the unsynced transactions are kept:
-   * all of them if the storage cannot simulate a power cut.
+   * Crashes the node. `share`, from 0 to 1, is the fraction of unsynced transactions that survive. All survive if the
+   * storage cannot simulate a power cut.
    */
   crash(share: number): ModelStorage;
 }

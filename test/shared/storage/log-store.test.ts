@@ -19,7 +19,7 @@ function append({ storage, log }: { storage: CrashingStorage; log: LogStore }, .
   return storage.transactionSync(() => log.append(entries));
 }
 
-/** What the next process finds. */
+/** Reopens the storage, as after a process restart that loses no data. */
 function reopen(storage: CrashingStorage): { storage: CrashingStorage; log: LogStore } {
   return openA(storage.crash(() => 1, "all"));
 }
@@ -34,7 +34,7 @@ function expectRefused(attempt: () => unknown, rule: string): void {
 }
 
 describe("LogStore.open", () => {
-  it("LogStore.open creates an empty store with a new store id", () => {
+  it("`LogStore.open` creates an empty store with a new store id", () => {
     const log = LogStore.open(new CrashingStorage(), A);
     expect(log).toMatchObject({ id: "A", storeId: "store-1", boot: 1, clusterId: null });
     expect(log).toMatchObject({ lastIndex: 0, lastTime: 0, applied: 0, runs: [], configurations: [] });
@@ -75,7 +75,7 @@ describe("LogStore.open", () => {
     expect(LogStore.open(storage, A).boot).toBe(3);
   });
 
-  it("LogStore.open refuses another node's storage, and explains how to fix that", () => {
+  it("`LogStore.open` refuses another node's storage, and explains how to fix that", () => {
     const { storage } = openA();
     const before = dump(storage);
     const attempt = () => LogStore.open(storage, { id: "B", mintStoreId: () => "store-2" });
@@ -84,7 +84,7 @@ describe("LogStore.open", () => {
     expect(dump(storage)).toEqual(before);
   });
 
-  it("LogStore.open refuses the tables of a newer release", () => {
+  it("`LogStore.open` refuses the tables of a newer release", () => {
     const { storage } = openA();
     storage.sql.exec("UPDATE meta SET value = 9, checksum = 0 WHERE key = 'schemaVersion'");
     storage.sql.exec("ALTER TABLE entries ADD COLUMN surprise");
@@ -95,13 +95,13 @@ describe("LogStore.open", () => {
     expect(dump(storage)).toEqual(before);
   });
 
-  it("LogStore.open refuses tables from before release 0.1", () => {
+  it("`LogStore.open` refuses tables from before release 0.1", () => {
     const { storage } = openA();
     storage.sql.exec("UPDATE meta SET value = 1, checksum = 0 WHERE key = 'schemaVersion'");
     expect(() => LogStore.open(storage, A)).toThrow(/written before the first release \(schema 1\)/);
   });
 
-  it("an entry that raises the level also raises the schema version, so that older releases refuse the store", () => {
+  it("raising the feature level also raises the schema version, so that older releases refuse the storage", () => {
     const opened = openA();
     const version = () => readMeta(opened.storage.sql).schemaVersion;
     append(opened, configurationEntry(1, 1, "c1"));
@@ -113,14 +113,14 @@ describe("LogStore.open", () => {
     expect(log.configurations.map(({ configuration }) => configuration.level)).toEqual([undefined, 2]);
   });
 
-  it("LogStore.open leaves unrelated tables untouched", () => {
+  it("`LogStore.open` leaves unrelated tables untouched", () => {
     const storage = new CrashingStorage();
     storage.sql.exec("CREATE TABLE kv (k, v); INSERT INTO kv VALUES (1, 2)");
     LogStore.open(storage, A);
     expect(storage.sql.exec("SELECT * FROM kv").toArray()).toEqual([{ k: 1, v: 2 }]);
   });
 
-  it("LogStore.opening reads the log in bounded steps, and counts the boot only in the last step", () => {
+  it("`LogStore.opening` reads the log incrementally, and increments the boot number only at the end", () => {
     const { storage, log } = openA();
     for (let first = 1; first <= 3000; first += 500) {
       const entries = Array.from({ length: 500 }, (_, offset) => command(first + offset, 1));
@@ -138,7 +138,7 @@ describe("LogStore.open", () => {
     expect(step.value).toMatchObject({ lastIndex: 3000, boot: 2 });
   });
 
-  it("LogStore.open reads a log of many pages with both large and small entries", () => {
+  it("`LogStore.open` reads a log of many pages with both large and small entries", () => {
     const { storage, log } = openA();
     const large = new Uint8Array(3_000_000).fill(7);
     for (let first = 1; first <= 3000; first += 500) {
@@ -154,7 +154,7 @@ describe("LogStore.open", () => {
 });
 
 describe("LogStore.append", () => {
-  it("ordinals count only command entries", () => {
+  it("an entry's ordinal counts only client commands, not other log entries", () => {
     const { log, storage } = openA();
     const written = append(
       { storage, log },
@@ -169,7 +169,7 @@ describe("LogStore.append", () => {
     expect([0, 1, 2, 3, 4, 5, 6].map((index) => log.ordinalAfter(index))).toEqual([0, 0, 1, 1, 2, 3, 4]);
   });
 
-  it("append replaces all entries from its first index on", () => {
+  it("`append` replaces all entries from its first index on", () => {
     const at = openA();
     append(at, noop(1, 1), command(2, 1), configurationEntry(3, 1, "c"), command(4, 2), command(5, 2));
     const [replaced] = append(at, command(3, 4, "SET y=1"));
@@ -187,7 +187,7 @@ describe("LogStore.append", () => {
     }
   });
 
-  it("append at index 1 replaces the whole log", () => {
+  it("`append` at index 1 replaces the whole log", () => {
     const at = openA();
     append(at, command(1, 1), command(2, 1));
     append(at, noop(1, 2));
@@ -196,7 +196,7 @@ describe("LogStore.append", () => {
     expect(log.ordinalAfter(1)).toBe(0);
   });
 
-  it("append stores a configuration as the JSON body of its entry", () => {
+  it("`append` stores a configuration as the JSON body of its entry", () => {
     const at = openA();
     const [entry] = append(at, configurationEntry(1, 1, "c1"));
     expect(JSON.parse(new TextDecoder().decode(entry!.data.bytes))).toEqual(entry!.configuration);
@@ -204,7 +204,7 @@ describe("LogStore.append", () => {
     expect([...new Uint8Array(body)]).toEqual([...entry!.data.bytes]);
   });
 
-  it("append stores exactly the payload's bytes, even from a view into a larger buffer", () => {
+  it("`append` stores exactly the payload's bytes, even from a view into a larger buffer", () => {
     const at = openA();
     const buffer = new Uint8Array([9, 9, 1, 2, 3, 9]);
     append(at, command(1, 1, buffer.subarray(2, 5)));
@@ -212,7 +212,7 @@ describe("LogStore.append", () => {
     expect([...new Uint8Array(body)]).toEqual([1, 2, 3]);
   });
 
-  it("append rejects a gap, a decreasing term, a term that is not stored, and a fractional number", () => {
+  it("`append` rejects a gap, a decreasing term, a term that is not stored, and a fractional number", () => {
     const at = openA();
     append(at, command(1, 5));
     expectRefused(() => append(at, command(3, 5)), "the log has no gaps");
@@ -225,7 +225,7 @@ describe("LogStore.append", () => {
     expectRefused(() => append(skipping, command(1, 1), command(3, 1)), "terms and indexes rise");
   });
 
-  it("append refuses to overwrite an applied entry", () => {
+  it("`append` refuses to overwrite an applied entry", () => {
     const at = openA();
     append(at, command(1, 1), command(2, 1), command(3, 1));
     at.storage.transactionSync(() => at.log.saveApplied(2));
@@ -234,7 +234,7 @@ describe("LogStore.append", () => {
     expect(reopen(at.storage).log.termAt(3)).toBe(3);
   });
 
-  it("append with no entries does nothing", () => {
+  it("`append` with no entries does nothing", () => {
     const at = openA();
     expect(append(at)).toEqual([]);
     expect(at.log.lastIndex).toBe(0);
@@ -242,7 +242,7 @@ describe("LogStore.append", () => {
 });
 
 describe("LogStore reads", () => {
-  it("LogStore.read respects its byte limit, but returns at least one entry", () => {
+  it("`LogStore.read` respects its byte limit, but returns at least one entry", () => {
     const at = openA();
     const bytes = (index: number) => new Uint8Array(index * 10);
     append(at, ...[1, 2, 3, 4, 5].map((index) => command(index, 1, bytes(index))));
@@ -258,7 +258,7 @@ describe("LogStore reads", () => {
     expectRefused(() => at.log.read(3, 2, 10), "only entries of the log are read");
   });
 
-  it("commandsUpTo returns the newest commands up to an index", () => {
+  it("`commandsUpTo` returns the newest commands up to an index", () => {
     const at = openA();
     append(at, noop(1, 1), command(2, 1), command(3, 1), noop(4, 2), command(5, 2), noop(6, 3));
     const found = (index: number, limit: number) =>
@@ -272,7 +272,7 @@ describe("LogStore reads", () => {
     expect(ordinals(at.log.commandsUpTo(6, 2))).toEqual([1, 2]);
   });
 
-  it("termAt returns the term of every entry, and throws beyond the log", () => {
+  it("`termAt` returns the term of every entry, and throws beyond the log", () => {
     const at = openA();
     append(at, noop(1, 1), command(2, 1), noop(3, 4), noop(4, 5), command(5, 5));
     expect([0, 1, 2, 3, 4, 5].map((index) => at.log.termAt(index))).toEqual([0, 1, 1, 4, 5, 5]);
@@ -281,7 +281,7 @@ describe("LogStore reads", () => {
 });
 
 describe("LogStore invariants", () => {
-  it("saveHardState allows one vote per term, and no decreasing term", () => {
+  it("`saveHardState` allows one vote per term, and no decreasing term", () => {
     const storage = new CrashingStorage();
     const log = LogStore.open(storage, A);
     const save = (term: number, votedFor: string | null) =>
@@ -296,7 +296,7 @@ describe("LogStore invariants", () => {
     expect(LogStore.open(storage, A).hardState).toEqual({ term: 4, votedFor: "C" });
   });
 
-  it("saveApplied rejects an index that decreases or lies beyond the log", () => {
+  it("`saveApplied` rejects an index that decreases or lies beyond the log", () => {
     const at = openA();
     append(at, command(1, 1), command(2, 1));
     const save = (index: number) => at.storage.transactionSync(() => at.log.saveApplied(index));
@@ -307,7 +307,7 @@ describe("LogStore invariants", () => {
     expect(reopen(at.storage).log.applied).toBe(2);
   });
 
-  it("a LogStore cannot be bound to a second cluster", () => {
+  it("`bindCluster` rejects a second, different cluster id", () => {
     const at = openA();
     const bind = (clusterId: string) => at.storage.transactionSync(() => at.log.bindCluster(clusterId));
     bind("c1");

@@ -14,7 +14,7 @@ function saved(): CrashingStorage {
   return storage;
 }
 
-test("the records about peers' data directories and the node's own survive a restart", () => {
+test("`PeerRecords` keeps the peers' data directory records and the node's own problem across a restart", () => {
   const records = PeerRecords.open(saved());
   expect([...records.stores.values(), records.problem]).toEqual([known, "is an older copy"]);
 });

@@ -8,8 +8,8 @@ export interface StorageUnderTest {
   /** Restarts the node without losing data. The old storage must not be used afterwards. */
   restart(): Promise<DurableStorage>;
   /**
-   * Cuts the power: what no sync has covered may be lost. `random` is uniform in 0 … 1. Absent if the adapter cannot
-   * simulate a power cut. The storage before must not be used any more.
+   * Simulates a power cut, which may lose unsynced writes. `random` is uniform in 0 … 1. Absent if the adapter cannot
+   * simulate a power cut. The old storage must not be used afterwards.
    */
   crash?(random: () => number): Promise<DurableStorage>;
   dispose(): Promise<void>;
@@ -19,7 +19,7 @@ export type MakeStorage = () => Promise<StorageUnderTest>;
 
 export interface StorageCheck {
   readonly title: string;
-  /** Runs only where the power can be cut. */
+  /** If true, the check runs only on adapters that can simulate a power cut. */
   readonly needsCrash?: boolean;
   run(make: MakeStorage): Promise<void>;
 }
@@ -33,7 +33,7 @@ export function testStorage(name: string, make: MakeStorage, canCrash: boolean):
   });
 }
 
-/** Crashes tried per check: each loses another part of what was not synced. */
+/** The number of crashes per check. Each crash loses different unsynced writes. */
 const CRASHES = 25;
 
 export const storageChecks: readonly StorageCheck[] = [
@@ -331,7 +331,7 @@ function writePair(storage: DurableStorage, n: number): void {
   });
 }
 
-/** How many pairs there are; throws unless they are 1 … n, each whole. */
+/** Returns the number of row pairs from `writePair`. Throws unless they are complete and numbered 1 … n. */
 function pairsOf({ sql }: DurableStorage): number {
   const numbers = (table: "a" | "b"): number[] =>
     sql
@@ -344,7 +344,7 @@ function pairsOf({ sql }: DurableStorage): number {
   return found.length;
 }
 
-/** A value as something that toEqual compares by content. */
+/** Converts an SQL value to a form that `toEqual` compares by content. */
 function plain(value: SqlValue): unknown {
   return value instanceof ArrayBuffer ? { bytes: [...new Uint8Array(value)] } : value;
 }

@@ -7,10 +7,10 @@ import { put, utf8 } from "./support.ts";
 
 renewBench();
 
-/** What the store answers, to text commands and to reads. */
+/** Tests the store's results for text commands and reads. */
 
 describe("text commands", () => {
-  test("SET stores and answers OK", () => {
+  test("SET stores the value and returns OK", () => {
     expect(bench.command("SET x=5")).toBe("OK");
     expect(bench.command("set y = größer 😀")).toBe("OK");
     expect(bench.command("SET z=")).toBe("OK");
@@ -29,7 +29,7 @@ describe("text commands", () => {
     always(() => expect(value("x")).toBe("6"));
   });
 
-  test("DEL answers how many keys were deleted", () => {
+  test("DEL returns the number of deleted keys", () => {
     expect(bench.command("DEL x")).toBe(0);
     bench.command("SET x=5");
     expect(bench.command("DEL x")).toBe(1);
@@ -92,7 +92,7 @@ describe("text commands", () => {
     expect(bench.command("GET b")).toEqual({ base64: Buffer.from(bytes).toString("base64") });
   });
 
-  test("a value with line breaks, control characters and a byte order mark comes back to the byte", () => {
+  test("a value with line breaks, control characters and a byte order mark is returned byte for byte", () => {
     const odd = "a\r\n\u0000\u001b\ufeffb";
     bench.command(`SET x=${odd}`);
     always(() => expect(value("x")).toBe(odd));
@@ -106,7 +106,7 @@ describe("malformed commands", () => {
     ["SET x", "bad-command", 400],
     [" SET x=5", "bad-command", 400],
     ["SET x=5\n", "bad-command", 400],
-    // A decoder that swallows the mark would leave every offset three bytes short.
+    // A leading byte order mark is rejected. If the decoder dropped it, every offset would be three bytes too small.
     ["\ufeffSET x=5", "bad-command", 400],
     [`SET ${"k".repeat(513)}=5`, "key-too-large", 413],
   ])(

@@ -12,7 +12,7 @@ type Step =
   | { readonly type: "forget"; readonly kept: number }
   | { readonly type: "flush" | "crash" | "compact" | "open" | "take" | "quiet" };
 
-// Few keys, so that commands collide; of several lengths in UTF-8, some prefixes of others.
+// Use few keys, so that commands collide. They differ in UTF-8 length, and some are prefixes of others.
 const key = fc.constantFrom("a", "ab", "a/1", "b", "ö", "\uffee", "😀", "😀a");
 const word = fc.constantFrom("1", "2", "=", "größer", "😀");
 const verb = (name: string): fc.Arbitrary<string> => fc.constantFrom(name, name.toLowerCase());
@@ -65,12 +65,12 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.constant<Step>({ type: "take" }) },
 );
 
-/** So few that the key table is written every now and then, in rounds of several flushes, by every second run. */
+/** Limits so low that about half of the runs write the key table occasionally, spread over several flushes. */
 const limits = fc.record({
   dirtyKeys: fc.integer({ min: 1, max: 6 }),
   dirtyChanges: fc.integer({ min: 1, max: 12 }),
   keysPerFlush: fc.integer({ min: 1, max: 3 }),
-  // Further keys under a prefix are deleted by a range tombstone.
+  // A prefix deletion uses a range tombstone for the keys beyond this number.
   deletedKeys: fc.constantFrom(0, 1, 2, 1000),
   prefixesLookedUp: fc.constantFrom(1, 256),
   quietRecords: fc.constantFrom(0, 2),

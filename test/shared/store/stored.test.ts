@@ -7,7 +7,7 @@ import { Bench, commandEntry, put, utf8 } from "./support.ts";
 
 renewBench();
 
-/** What the tables hold: revisions, values and what a crash leaves of them. */
+/** Tests the revisions and values in the store's tables, and what survives a crash. */
 
 describe("revisions", () => {
   test("a key's version counts its puts since it was last created", () => {
@@ -41,7 +41,7 @@ describe("revisions", () => {
   });
 
   test("the change log records every change, including deletes, with a link to the key's previous change", () => {
-    // Changes are removed once the key table has them.
+    // Use a high limit to keep the change log, whose records are removed once the key table has them.
     const bench = new Bench({ dirtyKeys: 100 });
     const script = ["SET x=1", "SET y=1", "SET x=2", "DEL x", "GET y", "SET x=3", "CAS x 3 4"];
     script.forEach((command, at) => {
@@ -70,7 +70,7 @@ describe("revisions", () => {
     const written = (): number => Number(before.get()?.n);
     const start = written();
     bench.flush();
-    // The third says how far the key table has come.
+    // The third written row records how much of the change log the key table includes.
     expect(written() - start).toBe(3);
     expect(bench.rows("change_segments")).toHaveLength(1);
     expect(bench.changes()).toHaveLength(100);

@@ -33,7 +33,7 @@ const ENTRIES = `CREATE TABLE entries (
 
 const FIRST_SEGMENT = "SELECT coalesce(min(id), 1) AS id FROM change_segments";
 
-/** The part of the storage port that the store needs, on a private database. */
+/** Implements the part of `DurableStorage` that the store needs, on a private database. */
 export class TestStorage implements DurableStorage {
   readonly database: DatabaseSync;
   readonly sql: SqlStorage;
@@ -134,7 +134,7 @@ export class Bench {
   readonly #limits: Partial<KeySpaceLimits>;
   #level = FIRST_LEVEL;
 
-  /** `limits`: unless they are given, every flush brings the key table up to date. */
+  /** With the default `limits`, every flush brings the key table up to date. */
   constructor(limits: Partial<KeySpaceLimits> = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1e6 }) {
     this.storage = new TestStorage();
     this.#limits = limits;
@@ -142,7 +142,7 @@ export class Bench {
     this.store.open(this.storage, 0);
   }
 
-  /** Makes this the cluster's level. To be called before the first entry. */
+  /** Sets the cluster's feature level. Call it before the first entry, so that the level applies to the whole log. */
   atLevel(level: number): this {
     this.#level = level;
     this.store.followLevel(level);
@@ -181,7 +181,7 @@ export class Bench {
     this.durable = applied;
   }
 
-  /** Loses the store's memory, opens it again and applies what the log has beyond the flush. Returns the results. */
+  /** Simulates a crash: reopens the store and reapplies the entries after the last flush. Returns their results. */
   crash(): ApplyResult[] {
     this.#search = null;
     this.store = new KeyValueStore(this.#limits);
@@ -219,7 +219,7 @@ export class Bench {
     return [...new ChangeLog(this.storage.sql, null).from(id)].flat();
   }
 
-  /** A table's rows, fit for comparison; of all columns when none are named. */
+  /** Returns a table's rows in a comparable form. Selects all columns by default. */
   rows(
     table: "keys" | "keys_written" | "change_segments" | "prefix_deletions",
     columns = "*",

@@ -37,7 +37,7 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
   });
   afterEach(() => vi.unstubAllGlobals());
 
-  test("toBase64 matches Buffer's encoding, and fromBase64 reverses it", () => {
+  test("`toBase64` matches Buffer's encoding, and fromBase64 reverses it", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const text = base64.toBase64(new Uint8Array(bytes));
@@ -47,7 +47,7 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
     );
   });
 
-  test("viewOfBase64 accepts the same input as fromBase64, and returns the same bytes", () => {
+  test("`viewOfBase64` accepts the same input as fromBase64, and returns the same bytes", () => {
     const unit = fc.constantFrom(..."AAAQQRw+/==-_ \n\u0141");
     fc.assert(
       fc.property(fc.string({ unit, maxLength: 8 }), (text) => {
@@ -57,11 +57,11 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
     );
   });
 
-  test("toBase64 encodes only the bytes of a view, not its whole buffer", () => {
+  test("`toBase64` encodes only the bytes of a view, not its whole buffer", () => {
     expect(base64.toBase64(new Uint8Array([1, 2, 3, 4, 5]).subarray(1, 4))).toBe("AgME");
   });
 
-  test("fromBase64 returns bytes in a buffer of their own", () => {
+  test("`fromBase64` returns bytes in a buffer of their own", () => {
     expect(base64.fromBase64("AgME")?.buffer.byteLength).toBe(3);
   });
 
@@ -90,7 +90,7 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
     expect(base64.fromBase64(text)).toBeNull();
   });
 
-  test("fromBase64 ignores extra bits after the last byte", () => {
+  test("`fromBase64` ignores extra bits after the last byte", () => {
     expect([...(base64.fromBase64("QR==") ?? [])]).toEqual([0x41]);
   });
 });

@@ -104,7 +104,7 @@ test("a large state is serialised in bounded chunks", () => {
   expect(stateFromText(parts.join(""))).toEqual(state);
 });
 
-test("the stored format does not change", () => {
+test("the stored text format of a state stays the same", () => {
   const stored =
     '{"a":[1,{"$undefined":true},{"$number":"-0"},{"$bigint":"12"},{"$date":5},{"$bytes":"AAE="}],' +
     '"b":{"$map":["k",{"$set":[{"$same":1}]}]},"c":{"$bare":{"$$$d":{"$same":0}}}}';

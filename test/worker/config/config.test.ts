@@ -39,7 +39,7 @@ describe("a configuration", () => {
       expect(() => readConfig({ RAFT_NODES, RAFT_REPLACE })).toThrow(/RAFT_REPLACE/);
   });
 
-  it("readConfig parses location hints and the URLs of external nodes", () => {
+  it("`readConfig` parses location hints and the URLs of external nodes", () => {
     const { nodes, url } = readConfig({
       RAFT_NODES: " A=do, B=do,C=HTTPS://node.example/raft/ ",
       RAFT_LOCATIONS: "A=weur,B=apac-ne",
@@ -54,13 +54,13 @@ describe("a configuration", () => {
     expect(url).toBe("https://edge.example");
   });
 
-  it("readConfig parses RAFT_QUIESCE_AFTER and RAFT_ELECTION_PRIORITY", () => {
+  it("`readConfig` parses RAFT_QUIESCE_AFTER and RAFT_ELECTION_PRIORITY", () => {
     const given = readConfig({ RAFT_QUIESCE_AFTER: "off", RAFT_ELECTION_PRIORITY: "low" });
     expect(given).toMatchObject({ quiesceAfterMs: 0, electionPriority: "low" });
     expect(readConfig({ RAFT_QUIESCE_AFTER: "60000" }).quiesceAfterMs).toBe(60_000);
   });
 
-  it("readConfig parses RAFT_ALLOW_ORIGIN and RAFT_HOST_NAME", () => {
+  it("`readConfig` parses RAFT_ALLOW_ORIGIN and RAFT_HOST_NAME", () => {
     const given = { RAFT_ALLOW_ORIGIN: "https://a.example, https://b.example", RAFT_HOST_NAME: "raft.lan" };
     expect(readConfig(given)).toMatchObject({
       allowOrigins: ["https://a.example", "https://b.example"],
@@ -85,7 +85,7 @@ describe("a configuration", () => {
       { RAFT_LAB_TIMING: "1", RAFT_HEARTBEAT: "100" },
       { electionTimeoutMinMs: 300, waitsToFound: true },
     ],
-  ])("readConfig derives the remaining timings from %o", (settings, timings) => {
+  ])("`readConfig` derives the remaining timings from %o", (settings, timings) => {
     expect(readConfig(settings).timings).toMatchObject(timings);
   });
 
@@ -200,7 +200,7 @@ describe("a configuration", () => {
     ["an empty secret", { RAFT_SECRET: "" }, /RAFT_SECRET is empty/],
     ["an empty token", { RAFT_TOKEN: "" }, /RAFT_TOKEN is empty/],
     ["control characters", { RAFT_LOG: "\u001b[2J" }, /^RAFT_LOG: "\\u001b\[2J" is none of/],
-  ])("readConfig rejects a bad setting and explains the fix: %s", (_, settings, message) => {
+  ])("`readConfig` rejects a bad setting and explains the fix: %s", (_, settings, message) => {
     const error = thrownBy(() => readConfig(settings));
     expect(error).toBeInstanceOf(RaftLiteError);
     expect(error).toMatchObject({ code: "bad-configuration", status: 500, details: { outcome: "none" } });

@@ -56,7 +56,7 @@ describe("a node that has failed", () => {
       for (const backoff of [2 * FIRST_BACKOFF_MS, 4 * FIRST_BACKOFF_MS]) {
         failures[state]("A", now);
         expect(failures.recordRestart("A", why, ++now)).toBe(backoff);
-        // Made again once more during its backoff: that is no other failure.
+        // Another restart during the backoff does not count as a further failure.
         expect(failures.recordRestart("A", why, now)).toBeNull();
         expect(failures.refusal("A", now + backoff - 1)).toBe(why);
         now += backoff;
@@ -105,14 +105,17 @@ const chaos = (name: string, what: string) => ask(name, `/chaos/${what}`, { meth
 const answers = (name: string) =>
   until(`${name} takes writes`, async () => ((await put(name)).status === 200 ? true : undefined));
 
-/** A write may meet the end of a backoff, and die with the object. The next one meets the next backoff. */
+/**
+ * Writes until the Durable Object rejects a write because it is backing off. One attempt is not enough, because a write may
+ * arrive just as a backoff ends and be lost in the next crash.
+ */
 const refusal = (name: string) =>
   until(`${name} backs off`, async () => {
     const answer = await put(name);
     return answer.outcome === "none" ? answer : undefined;
   });
 
-/** As peers and clients do that know nothing of it. */
+/** Keeps sending requests for `ms`, like peers and clients that are unaware of the failure. Returns their number. */
 async function hammer(name: string, ms: number): Promise<number> {
   let calls = 0;
   for (const end = Date.now() + ms; Date.now() < end; calls++) await put(name).catch(() => undefined);
@@ -139,7 +142,7 @@ describe("a Durable Object", () => {
     expect(await put("unreadable")).toEqual({ status: 503, code: "failed", outcome: "none" });
     const calls = await hammer("unreadable", 2.5 * FIRST_BACKOFF_MS);
     expect(calls).toBeGreaterThan(10);
-    // At once, after one backoff, and after another of twice the length if that is over.
+    // The node tries to open immediately, after the first backoff, and possibly after a second backoff of twice the length.
     expect(faults.openings).toBeGreaterThanOrEqual(2);
     expect(faults.openings).toBeLessThanOrEqual(3);
     faults.failing = null;
@@ -167,7 +170,8 @@ describe("a Durable Object", () => {
     faults.isKilledBySync = true;
     const calls = await hammer("killed", 2.5 * FIRST_BACKOFF_MS);
     expect(calls).toBeGreaterThan(10);
-    // The first time, once more because the first failure is forgiven, and after a backoff of twice the shortest.
+    // The node opens once, again at once because the first crash causes no backoff, and then after twice the shortest
+    // backoff.
     expect(faults.openings).toBeGreaterThanOrEqual(2);
     expect(faults.openings).toBeLessThanOrEqual(3);
     expect(await refusal("killed")).toMatchObject({ code: "failed", outcome: "none" });
@@ -197,7 +201,7 @@ describe("a Durable Object", () => {
     expect(await put("slow")).toEqual({ status: 503, code: "opening", outcome: "none" });
     const stub = testEnv.FAULTY.getByName("slow");
     expect(await runInDurableObject(stub, (object) => object.exchange("{}"))).toBeNull();
-    // Its answer waits for a sync of its own.
+    // Do not await the stop yet, because its response also waits for a sync.
     const stopping = chaos("slow", "stop");
     await until("it is stopped", async () => ((await put("slow")).code === "stopped" ? true : undefined));
     syncing.resolve();
@@ -221,9 +225,9 @@ describe("a Durable Object", () => {
     expect((await ask("urgent", "/status")).status).toBe(200);
   });
 
-  it("a Durable Object that was awake restarts awake, even if its alarm fired during a slow open", async () => {
+  it("a Durable Object that was not quiesced restarts active, even if its alarm fired while it was opening", async () => {
     const stub = () => testEnv.FAULTY.getByName("rung");
-    // What binds it to its cluster is stored with the second.
+    // Write twice, because the node stores its cluster id with the second write.
     await answers("rung");
     await answers("rung");
     await runInDurableObject(stub(), (_, { storage }) => storage.setAlarm(Date.now() + 300));
@@ -233,7 +237,7 @@ describe("a Durable Object", () => {
     await abortAllDurableObjects();
     faults.syncing = syncing.promise;
     await until("its alarm opens it", async () => (faults.openings > openings ? true : undefined));
-    // Events are held back no longer: the alarm has come in, and found it not open yet.
+    // Wait for the `opening` error. By then events are no longer blocked, so the alarm has fired before the node was open.
     await until("it says so", async () => ((await put("rung")).code === "opening" ? true : undefined));
     faults.syncing = null;
     syncing.resolve();

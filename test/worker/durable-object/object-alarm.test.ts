@@ -11,7 +11,7 @@ beforeEach(() => {
 });
 afterEach(() => vi.restoreAllMocks());
 
-/** `writes`: how far ahead the alarm was set each time; null for a deletion. */
+/** Creates an alarm on a fake storage. `writes` records how far ahead each alarm was set, or null for a deletion. */
 function alarmOver(stored: number | null = null, mayBeProgram = false) {
   const writes: (number | null)[] = [];
   const storage = {
@@ -48,7 +48,7 @@ describe("a Durable Object's alarm", () => {
       alarm.follow("member-behind", written);
       now += writes.at(-1)!;
       expect(alarm.ring()).toBe(true);
-      // It is set again at once, in case the object is evicted before it is quiet.
+      // The alarm is set again at once, in case the Durable Object is evicted before its node quiesces.
       expect(writes.pop()).toBe(BACKSTOP_MS);
     }
     expect(writes.map((ms) => ms! / MINUTE)).toEqual([
@@ -62,7 +62,7 @@ describe("a Durable Object's alarm", () => {
     expect(writes).toEqual([MINUTE]);
   });
 
-  it("a deep RPC fires the alarm immediately without waking the node, and the previous alarm is then restored", () => {
+  it("a deeply nested RPC fires the alarm at once without waking the node, and the previous alarm is then restored", () => {
     const { alarm, writes } = alarmOver(now + MINUTE);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD);
     expect([alarm.requestDepth.next, writes]).toEqual([DEPTH_RESET_THRESHOLD + 1, []]);
@@ -83,7 +83,7 @@ describe("a Durable Object's alarm", () => {
     expect(await call()).toBe(14);
     alarm.requestDepth.record(14);
     const stated = alarm.requestDepth.next;
-    // Otherwise each held call would cost its receiver an alarm too.
+    // A held RPC must report a low depth, or its receiver would also need an alarm to reset its depth.
     expect(stated).toBeLessThanOrEqual(DEPTH_RESET_THRESHOLD);
     const held = call();
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD);

@@ -6,10 +6,10 @@ import type { LeaderSource } from "../../../worker/durable-object/create-raft-ob
 import { ask, command, ids, leaderOf, metricOf, statusOf, stubOf, until } from "../support/cluster.ts";
 import { addDepth, refusedCalls } from "../support/object-calls.ts";
 
-/** Calls the leader at the platform's limit of depth. The alarm that it then sets rings `lateMs` late. */
+/** Sends the leader an RPC at Cloudflare's nesting depth limit. The alarm that the leader then sets fires `lateMs` late. */
 async function leaderAtLimit(lateMs: number) {
   await leaderOf();
-  // The session keeps the heartbeats going, and has the alarm set again after it has rung.
+  // Create a session with a TTL, so that heartbeats continue and the alarm is set again after it fires.
   expect((await ask("/v1/session/create", { method: "PUT", body: '{"TTL":"1h"}' })).status).toBe(200);
   const leader = await leaderOf();
   const id = ids.find((one) => one !== leader)!;
@@ -35,10 +35,10 @@ it("a leader at the RPC depth limit does not exceed it while its alarm is late",
   expect((await command("SET x=1")).status).toBe(200);
 });
 
-it("the Worker's raftLeader() request resets the RPC depth", async () => {
+it("the Worker's `raftLeader()` request resets the RPC depth", async () => {
   const { leader, follower } = await leaderAtLimit(60_000);
   await (stubOf(leader) as unknown as LeaderSource).raftLeader();
-  // Only the follower is asked, because a request to the leader would restart the count too.
+  // Query only the follower, because a request to the leader would also reset the RPC depth.
   const { term } = await statusOf(follower);
   const messages = await metricOf(follower, "messages_total");
   await until(

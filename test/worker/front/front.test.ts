@@ -8,7 +8,7 @@ import { LEADER_HEADER, NOT_RUNNING_HEADER } from "../../../worker/http/headers.
 /** What a node does with a request: answers as leader or follower, is stopped, dies, or finds no leader. */
 type Behaviour = { leader: string | null } | "stopped" | "dead" | "cut off";
 
-/** A front over nodes of which the test decides what they do, and what each of them was asked. */
+/** Creates a front Worker over fake nodes with the given behaviours, and records each node's requests. */
 function frontOver(behaviours: Record<string, Behaviour>, settings = {}, options?: FrontOptions) {
   const asked: string[] = [];
   const askedForLeader: string[] = [];
@@ -43,7 +43,7 @@ function frontOver(behaviours: Record<string, Behaviour>, settings = {}, options
       throw { code: "timeout", status: 503, details: { outcome: "unknown" } };
     return id;
   };
-  /** Each writes once, and resolves with the node that served it, or with "!". */
+  /** Each of these functions writes once, and resolves with the id of the node that served the write, or "!" on failure. */
   const write = {
     call: () => front.callMethod(method, false).catch(() => "!"),
     async fetch() {
@@ -194,7 +194,7 @@ describe("the front Worker", () => {
     behaviours.B = { leader: "C" };
     behaviours.C = { leader: "C" };
     await get("/B/status");
-    // C is probed beside this request.
+    // This request still avoids C, but triggers a probe of C, so the next request goes to C.
     expect(await (await get("/status")).text()).not.toBe("from C");
     expect(await (await get("/status")).text()).toBe("from C");
   });
@@ -229,7 +229,7 @@ describe("the front Worker", () => {
   it("the front Worker drops the body of a GET request", async () => {
     const { asked, ask } = frontOver({ A: "stopped", B: FOLLOWS_B, C: FOLLOWS_B });
     const sent = new Request("http://h/v1/kv/x", { method: "POST", body: "{}", headers: LENGTH_2 });
-    // As it comes from a socket; fetch makes no such request.
+    // Fake a GET with a body using a Proxy. Such a request can arrive over the network, but `fetch` cannot create it.
     const request = new Proxy(sent, {
       get: (target, name) => (name === "method" ? "GET" : Reflect.get(target, name, target)),
     });
@@ -261,7 +261,7 @@ describe("the front Worker", () => {
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** What `count` writes resolve with, `apartMs` after each other. */
+/** Runs `count` writes, `apartMs` apart, and returns their concatenated results. */
 async function series(write: () => Promise<string>, count: number, apartMs = 0): Promise<string> {
   let served = "";
   for (let n = 0; n < count; n++) {
@@ -326,7 +326,7 @@ describe.each(["call", "fetch"] as const)("node selection for %s", (way) => {
 });
 
 describe("leader discovery", () => {
-  it("a method call also queries the leader only if the leader is unknown or the information is stale", async () => {
+  it("a method call triggers a leader lookup only if the leader is unknown or the last lookup is stale", async () => {
     const { write, askedForLeader } = frontOver(ALL_FOLLOW_B);
     await series(write.call, 10);
     expect(askedForLeader).toEqual(["A"]);
@@ -386,7 +386,7 @@ describe("calling an application's method", () => {
   const front = () => new Front(readConfig({}), () => Promise.reject(new Error("no request is made")));
   const ours = (code: string, status: number, details = {}) => ({ code, status, details, remote: true });
 
-  /** Which nodes are called where each of them throws that. */
+  /** Returns the ids of the nodes that a method call tries if every node throws `error`. */
   async function askedFor(error: unknown, isRepeatable = false): Promise<string> {
     const asked: string[] = [];
     const call = ({ id }: { readonly id: string }) => {
@@ -427,7 +427,7 @@ describe("calling an application's method", () => {
     ["has thrown the method's own error", { remote: true }, "BCAB"],
     ["has refused the arguments", ours("bad-argument", 400), "BCAB"],
   ])(
-    "only a Durable Object's own fault moves it to the end of the order; here it %s",
+    "a Durable Object is tried last only after a failure of its own, not an application error; here it %s",
     async (_what, error, expected) => {
       const one = front();
       await expect(one.callMethod(() => Promise.reject(error), false)).rejects.toBe(error);

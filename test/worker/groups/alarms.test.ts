@@ -48,7 +48,7 @@ describe.concurrent("the alarm of a group", () => {
     expect(await room.at()).toBe(null);
   });
 
-  it("a group's alarm is set 10 s later at B and C, survives reads and evictions quietly, and ends on deletion", async () => {
+  it("a group's alarm is set 10 s later at B and C, survives reads and evictions, and is cleared by a deletion", async () => {
     const { stage, room } = staged();
     const at = Date.now() + HOUR;
     await room.set(at);
@@ -67,7 +67,7 @@ describe.concurrent("the alarm of a group", () => {
   it("an alarm handler that throws or leaves the time unchanged runs again, with a backoff shared by all members", async () => {
     const { stage, runs, room } = staged(async (group, run) => {
       if (run === 1) throw new Error("the mail server is down");
-      // The group has fallen asleep by then.
+      // Pause long enough for the group to quiesce.
       if (run === 2) await pause(1000);
       else await group.set(null);
     });
@@ -83,7 +83,7 @@ describe.concurrent("the alarm of a group", () => {
     expect(runs[2]!.time - runs[1]!.time).toBeGreaterThanOrEqual(3000);
   });
 
-  it("an unconverted group keeps its alarm backoff across an eviction, although no entry can store it", async () => {
+  it("a group not yet converted to `defineObject` keeps its alarm backoff across an eviction, without a log entry", async () => {
     const converted = defineObject({
       legacy: counter,
       initial: () => ({ count: 0 }),
@@ -117,7 +117,7 @@ describe.concurrent("the alarm of a group", () => {
       await group.set(null);
     });
     await room.set(1);
-    // Each wait has a time limit, which 80 requests in a row can exceed on a busy machine.
+    // Wait in four stages, because 80 sequential requests can exceed a single wait's timeout on a busy machine.
     for (const n of [10, 20, 30, 40]) await eventually(`the handler sends command ${n}`, () => sent >= n);
     await hasNoAlarm(stage);
     expect(await room.count()).toBe(40);
@@ -179,7 +179,7 @@ describe.concurrent("the alarm of a group", () => {
     await stage.chaos("stop", "C");
     await stage.silence();
     const before = (await stage.status("B")).raft.lastIndex;
-    // B hears nothing after the call that has brought the entry.
+    // Drop all RPCs to B after the RPC that delivers the entry.
     let hasEntry = false;
     stage.intercept = async ({ from, to }, send) => {
       if (from !== "A") return await send();
@@ -216,14 +216,14 @@ describe.concurrent("the alarm of a group", () => {
       for (const id of ids) await stage.kill(id);
       await eventually("A has rung in vain", async () => (await stage.alarmOf("A"))! > at);
       expect(runs).toEqual([]);
-      // Without RAFT_CHAOS a stored stop does not count.
+      // Disable RAFT_CHAOS, so that the members ignore their persisted stopped state.
       stage.deployed = { RAFT_CHAOS: "0" };
       for (const id of ids) await stage.kill(id);
       await eventually("it has rung", () => runs.length > 0);
     },
   );
 
-  it("a member that was opened by its id, without a name, keeps its alarm", async () => {
+  it("a member keeps its alarm if it is opened by its Durable Object id, without its name", async () => {
     const { stage, room } = staged();
     const at = Date.now() + HOUR;
     await room.set(at);
@@ -247,7 +247,7 @@ describe.concurrent("the alarm of a group", () => {
 describe("an alarm in a user's test", () => {
   afterEach(() => vi.useRealTimers());
 
-  it("runDurableObjectAlarm runs and awaits a group's alarm once it is due", async () => {
+  it("`runDurableObjectAlarm` runs and awaits a group's alarm once it is due", async () => {
     const { stage, runs, room } = staged(async (group) => {
       await pause(300);
       await group.set(null);
@@ -260,7 +260,7 @@ describe("an alarm in a user's test", () => {
     expect([runs.length, await room.at()]).toEqual([1, null]);
   });
 
-  it("runAlarm runs a pending alarm even if it is not due", async () => {
+  it("`runAlarm` runs a pending alarm even if it is not due", async () => {
     const { stage, runs, room } = staged((group, run) =>
       run === 1 ? Promise.reject(new Error("a bug")) : group.set(null),
     );

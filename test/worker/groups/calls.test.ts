@@ -7,12 +7,12 @@ type AnyStage = Pick<Stage, "intercept" | "chaos" | "kill" | "broken">;
 
 const lost = () => Promise.reject(new Error("Network connection lost"));
 
-/** A executes the Worker's next call. Then `trouble` gives the Worker's answer. */
+/** Lets member A execute the Worker's next request, and then lets `trouble` decide what the Worker receives. */
 function afterCommitAtA(stage: AnyStage, trouble: (answer: unknown) => Promise<unknown>): void {
   let atA: Promise<unknown> | undefined;
   stage.intercept = async ({ from }, send) => {
     if (from !== "Worker") return await send();
-    // On a busy machine the Worker asks B before A has answered.
+    // Hold further attempts until A has responded, because on a busy machine the Worker may try B earlier.
     if (atA !== undefined) return await atA.then(send);
     atA = send();
     return await trouble(await atA);
@@ -63,7 +63,7 @@ describe.concurrent("a call that A has committed takes effect once", () => {
     const room = stage.groups.getByName("room");
     afterCommitAtA(stage, lost);
     const { intercept } = stage;
-    // A member that applies the first entry while the repeat waits there still has the result.
+    // Delay the retry, because a member would still have the result if it applied the original entry while the retry waited.
     stage.intercept = async (call, send) => {
       if (call.method === "raftAsk" && call.to !== "A")
         await eventually("it has applied the entry", async () => {

@@ -5,7 +5,7 @@ import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
 
 const UPGRADE = { upgrade: "websocket" };
 
-/** Resolves after the first message. */
+/** Opens a WebSocket to `path`, and resolves after its first message. */
 async function listen({ groups }: Pick<Stage, "groups"> | Stage<typeof counter>, path: string, headers = {}) {
   const reply = await groups.fetch(new Request(ORIGIN + path, { headers: { ...UPGRADE, ...headers } }));
   expect(reply.status).toBe(101);

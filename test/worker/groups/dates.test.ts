@@ -7,8 +7,8 @@ import { counter, problemOf, Stage } from "../support/stage.ts";
 
 const HOUR_MS = 3_600_000;
 
-describe.concurrent("a call that the Worker has dated an hour too early", () => {
-  it("a call that the Worker dated an hour too early is retried with a new call id, and uses one entry", async () => {
+describe.concurrent("a call whose id has expired because the Worker's clock is an hour behind", () => {
+  it("if the Worker's clock is an hour behind, its expired call is retried with a new call id and uses one log entry", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     await room.add(1);
@@ -24,7 +24,7 @@ describe.concurrent("a call that the Worker has dated an hour too early", () => 
     expect((await stage.status("A")).commitIndex).toBe(before + 1);
   });
 
-  it("an HTTP write that the Worker dated an hour too early is retried with a new call id", async () => {
+  it("if the Worker's clock is an hour behind, its expired HTTP write is retried with a new call id", async () => {
     const stage = new Stage();
     await stage.put("other", "1");
     stage.intercept = ({ method, args }, send) => {
@@ -72,7 +72,7 @@ describe.concurrent("a call id supplied by the client", () => {
   );
 });
 
-describe.concurrent("a deletion with a client's call", () => {
+describe.concurrent("a group deletion with a client's call id", () => {
   const remove = (stage: Stage, call: CallId) =>
     stage.ask(`/g/room?timeout=${timeoutWithCall(20_000, call)}`, { method: "DELETE" });
 
@@ -86,7 +86,7 @@ describe.concurrent("a deletion with a client's call", () => {
     expect(await stage.get("key")).toBe("1");
   });
 
-  it("a group deletion with an expired call id fails, and the response has the log's time", async () => {
+  it("a group deletion with an expired call id fails, and the response has a raft-time header", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     const reply = await remove(stage, createCallId(Date.now() - HOUR_MS));
@@ -109,11 +109,11 @@ it.concurrent.each([
   ["overloaded", 429],
   ["overloaded", 503],
 ])(
-  "an application error %s with status %d carries the log's time, and is not retried at another member",
+  "an application error %s with status %d has a raft-time header, and is not retried at another member",
   async (code, status) => {
     const stage = new Stage({ machine: strict });
     const body = JSON.stringify({ cmd: `refuse ${JSON.stringify({ code, status })}` });
-    // The first call founds the group, which may take so long that another member is asked.
+    // Create the group with a separate request, because that can take so long that the Worker tries another member.
     await stage.ask("/g/room/A/command", { method: "POST", body });
     stage.takeAsked();
     const reply = await stage.ask("/g/room/command", { method: "POST", body });

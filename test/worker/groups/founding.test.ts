@@ -108,7 +108,7 @@ describe.concurrent("an empty group", () => {
   });
 });
 
-describe.concurrent("a blank member of a written group", () => {
+describe.concurrent("a member without data in a group that has data", () => {
   async function writtenWithoutC(): Promise<Stage> {
     const stage = new Stage();
     await stage.chaos("stop", "C");
@@ -143,7 +143,7 @@ describe.concurrent("a blank member of a written group", () => {
     expect(problemOf(await stage.ask("/g/room/C/v1/kv/key"))).toBe("503 no-leader");
   });
 
-  it("a member without data neither serves initial() nor skips a deletion for a group that has data", async () => {
+  it("if a group has data, a member without data does not treat the group as empty for reads or deletions", async () => {
     for (const deletes of [false, true]) {
       const stage = new Stage({ machine: counter });
       await stage.chaos("stop", "C");
@@ -177,7 +177,7 @@ describe.concurrent("location hints", () => {
     expect(await hintsOf(new Stage({ settings }))).toEqual(["A apac", "B wnam", "C oc"]);
   });
 
-  it("the place option also applies to RPCs between members, and another jurisdiction has a separate group", async () => {
+  it("the `place` option also applies to RPCs between members, and another jurisdiction has a separate group", async () => {
     let jurisdiction = "eu";
     const place = (name: string): GroupPlace => ({
       locations: [name === "room" ? "weur" : "me", "eeur", "afr"],
@@ -197,7 +197,7 @@ describe.concurrent("location hints", () => {
     () => ({ locations: ["weur", "eeur", "moon"] }),
     () => ({ locations: ["weur", "eeur", "me"], jurisdiction: 1 }),
     () => JSON.parse("{"),
-  ])("a place option that is invalid or throws gives bad-configuration (%#)", async (place) => {
+  ])("a `place` option that is invalid or throws causes a `bad-configuration` error (%#)", async (place) => {
     const stage = new Stage({ place: place as never, machine: counter });
     expect(problemOf(await stage.ask("/g/room/status"))).toBe("500 bad-configuration");
     await expect(stage.groups.getByName("room").add(1)).rejects.toBeInstanceOf(RaftLiteError);

@@ -30,13 +30,13 @@ describe("createRaftGroups", () => {
     { place: "weur" },
     { authorize: true },
     { token: "secret" },
-  ])("createRaftGroups throws for an invalid option (%#)", (options) => {
+  ])("`createRaftGroups` throws for an invalid option (%#)", (options) => {
     expect(() => createRaftGroups(DurableObject, { env: {}, ...options })).toThrow(
       expect.objectContaining({ code: "wrong-usage" }),
     );
   });
 
-  it("createRaftGroups reads env lazily, and reports a missing binding at first use", async () => {
+  it("`createRaftGroups` reads env lazily, and reports a missing binding at first use", async () => {
     const ownKeys = vi.fn(() => []);
     const get = vi.fn();
     const groups = createRaftGroups(DurableObject, {
@@ -49,7 +49,7 @@ describe("createRaftGroups", () => {
     expect((await groups.fetch(new Request("http://edge.example/g/room/status"))).status).toBe(500);
   });
 
-  it("createRaftGroups has no getByName without a machine", () => {
+  it("the result of `createRaftGroups` has no `getByName` unless the `machine` option is set", () => {
     expect(createRaftGroups(DurableObject, { env: {} })).not.toHaveProperty("getByName");
   });
 });
@@ -82,7 +82,7 @@ describe("a handle", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("a handle reads initial() from a deleted group, and from an unknown group without storing anything", async () => {
+  it("a handle reads `initial()` from a deleted group, and from an unknown group without storing anything", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     expect(await room.count()).toBe(0);
@@ -113,7 +113,7 @@ describe("a handle", () => {
       const error = await call().catch((thrown) => thrown);
       expect(error).toBeInstanceOf(RaftLiteError);
       expect(error).toMatchObject(expected);
-      // Only silence, as on a busy machine, makes the handle ask a further member.
+      // Allow one extra attempt per 2 s, because the handle tries another member if one is slow, as on a busy machine.
       const silences = Math.floor((Date.now() - startedAt) / 2000);
       expect(stage.takeAsked()).toMatch(new RegExp(`^[ABC]{1,${1 + silences}}$`));
     }
@@ -129,7 +129,7 @@ describe("a handle", () => {
     },
   );
 
-  it("a group is empty after each reset(), even if its members were busy", async () => {
+  it("a group is empty after each `reset()`, even if its members were busy", async () => {
     const room = new Stage({ machine: counter }).groups.getByName("room");
     for (let round = 0; round < 8; round++) {
       expect([round, await room.count(), await room.add(1)]).toEqual([round, 0, 1]);
@@ -139,7 +139,7 @@ describe("a handle", () => {
 });
 
 describe("a group", () => {
-  it("an idle group goes quiet soon, unless RAFT_QUIESCE_AFTER is off", async () => {
+  it("an idle group soon stops its heartbeats, unless RAFT_QUIESCE_AFTER is off", async () => {
     const [sleepy, awake] = [new Stage(), new Stage({ settings: { RAFT_QUIESCE_AFTER: "off" } })];
     await Promise.all([sleepy.put("key", "1"), awake.put("key", "1")]);
     const start = Date.now();

@@ -18,7 +18,10 @@ const gate = defineObject({
   reads: { openedBy: (state) => state.openedBy },
 });
 
-/** Expects that the Worker asks no member after the first answer. Before it, a slow member may cause a second attempt. */
+/**
+ * Asserts that the Worker contacts no further member after the first response. Extra attempts before that response are
+ * allowed, because a member may be slow.
+ */
 async function inOneAttempt<Result>(stage: Stage<typeof gate>, ask: () => Promise<Result>): Promise<Result> {
   let isAnswered = false;
   let later = 0;
@@ -35,8 +38,8 @@ async function inOneAttempt<Result>(stage: Stage<typeof gate>, ask: () => Promis
   }
 }
 
-describe("an object in a group", () => {
-  it("reading an object in an empty group returns its `initial` state", async () => {
+describe("a `defineObject` state machine in a group", () => {
+  it("reading a `defineObject` state machine in an empty group returns its `initial` state", async () => {
     const stage = new Stage({ machine: gate });
     expect([await stage.groups.getByName("room").openedBy(), await stage.founded()]).toEqual([
       ["initial"],
@@ -49,22 +52,25 @@ describe("an object in a group", () => {
     ["forbidden", 403],
     ["no-leader", 503],
     ["call-expired", 503],
-  ])("an object's error %s reaches the caller with its details, without a retry", async (code, status) => {
-    const stage = new Stage({ machine: gate });
-    const room = stage.groups.getByName("room");
-    await expect(inOneAttempt(stage, () => room.refuse({ code, status }))).rejects.toMatchObject({
-      code,
-      status,
-      details: { left: new Set([1n]), time: 5, outcome: "none" },
-    });
-    const body = JSON.stringify({ cmd: `refuse ${JSON.stringify({ code, status })}` });
-    const reply = await inOneAttempt(stage, () => stage.ask("/g/room/command", { method: "POST", body }));
-    expect([reply.status, reply.json()]).toMatchObject([status, { code, left: ["1"], time: 5 }]);
-    // The details' `time` has not been taken for the log's.
-    await inOneAttempt(stage, () => room.open("ann"));
-  });
+  ])(
+    "a `defineObject` handler's error %s reaches the caller with its details, without a retry",
+    async (code, status) => {
+      const stage = new Stage({ machine: gate });
+      const room = stage.groups.getByName("room");
+      await expect(inOneAttempt(stage, () => room.refuse({ code, status }))).rejects.toMatchObject({
+        code,
+        status,
+        details: { left: new Set([1n]), time: 5, outcome: "none" },
+      });
+      const body = JSON.stringify({ cmd: `refuse ${JSON.stringify({ code, status })}` });
+      const reply = await inOneAttempt(stage, () => stage.ask("/g/room/command", { method: "POST", body }));
+      expect([reply.status, reply.json()]).toMatchObject([status, { code, left: ["1"], time: 5 }]);
+      // The next call needs no retry, so the error's `time` detail was not mistaken for the cluster's clock.
+      await inOneAttempt(stage, () => room.open("ann"));
+    },
+  );
 
-  it("an exception in an object's handler is logged with its stack", async () => {
+  it("an exception in a `defineObject` handler is logged with its stack", async () => {
     const logged = vi.spyOn(console, "log");
     const stage = new Stage({ machine: gate });
     await expect(inOneAttempt(stage, stage.groups.getByName("room").fail)).rejects.toMatchObject({
@@ -97,7 +103,7 @@ describe("an object in a group", () => {
     },
   );
 
-  it("a defineObject group raises its cluster level, unlike key-value and defineStateMachine groups", async () => {
+  it("a `defineObject` group raises its feature level, unlike key-value and `defineStateMachine` groups", async () => {
     const [object, machine, store] = [
       new Stage({ machine: gate }),
       new Stage({ machine: counter }),

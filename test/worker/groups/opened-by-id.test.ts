@@ -11,13 +11,13 @@ describe.concurrent("a member that was opened by its id", () => {
     return stage;
   }
 
-  it("a member opened by its id learns its name from a request or from a peer", async () => {
+  it("a member opened by its Durable Object id learns its name from a request or from a peer", async () => {
     const stage = await writtenAndNameless();
     await stage.put("key", "2", "/g/room/A");
     expect(await stage.get("key", "/g/room/C")).toBe("2");
   });
 
-  it("a member opened by its id learns its name from a handle or an empty peer, and stores nothing for a read", async () => {
+  it("a member opened by its Durable Object id learns its name from a handle or an empty peer; a read stores nothing", async () => {
     const stage = new Stage({ machine: counter });
     for (const id of ids) stage.nameless.add(id);
     const room = stage.groups.getByName("room");
@@ -26,7 +26,7 @@ describe.concurrent("a member that was opened by its id", () => {
     expect(await room.add(1)).toBe(1);
   });
 
-  it("a member opened by its id rejects the name of another Durable Object", async () => {
+  it("a member opened by its Durable Object id rejects the name of another Durable Object", async () => {
     const stage = await writtenAndNameless();
     stage.intercept = ({ method, args }, send) => {
       if (method === "fetch") (args[0] as Request).headers.set("raft-lite-name", "A%2Fother");
@@ -37,7 +37,7 @@ describe.concurrent("a member that was opened by its id", () => {
     expect(await stage.get("key", "/g/room/A")).toBe("1");
   });
 
-  it("a member opened by its id defers its alarm to a new instance, and runs it once it knows its name", async () => {
+  it("a member opened by its Durable Object id defers its alarm to a new instance, and runs it once it knows its name", async () => {
     const stage = await writtenAndNameless();
     await expect(stage.ring("A")).rejects.toThrow("the alarm needs the object's name");
     await stage.put("key", "2", "/g/room/A");

@@ -3,7 +3,7 @@ import { counter, problemOf, Stage } from "../support/stage.ts";
 
 const PUT = { method: "PUT", body: "2" };
 
-/** Each test has a reason of its own, because an isolate logs a reason once. */
+/** Creates Cloudflare's overload error. Each test passes a different reason, because an isolate logs each reason only once. */
 const overloaded = (why: string) =>
   Object.assign(new Error(`Durable Object is overloaded. ${why}`), { overloaded: true });
 

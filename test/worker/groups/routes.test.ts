@@ -61,7 +61,7 @@ describe("a group name", () => {
 });
 
 describe("the Worker's checks before it calls a Durable Object", () => {
-  it("the Worker checks origin, token, group name, closed routes and authorize, in that order", async () => {
+  it("the Worker checks origin, token, group name, closed routes and `authorize`, in that order", async () => {
     const stage = new Stage({ settings: GUARDED, authorize: async () => false });
     const post = async (path: string, headers: Record<string, string>) =>
       problemOf(await stage.ask(path, { method: "POST", headers, body: "{}" }));
@@ -113,7 +113,7 @@ describe("the Worker's checks before it calls a Durable Object", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("an exception in authorize gives status 500, unless it is a RaftLiteError", async () => {
+  it("an exception in the `authorize` callback gives status 500, unless it is a RaftLiteError", async () => {
     const authorize = (_: Request, name: string) => {
       throw name === "bug" ? new Error("password") : new RaftLiteError("unpaid", "pay", { status: 402 });
     };
@@ -234,7 +234,7 @@ describe("the routes of a group", () => {
     expect(await indexes("/g/room")).toEqual(alone);
   });
 
-  it("createClient works with a group's URL", async () => {
+  it("`createClient` works with a group's URL", async () => {
     const client = clientOf(new Stage());
     expect(await client.get("key")).toBeNull();
     const watch = client.watch("key");

@@ -33,7 +33,7 @@ async function listen(opening: Promise<Response>) {
     socket,
     messages: [] as string[],
     closeCode: 0,
-    /** Waits for as many messages, and expects just these. */
+    /** Waits for the given number of messages, and asserts that they equal `messages`. */
     async expect(...messages: string[]): Promise<void> {
       await eventually(
         `${messages.length} messages are there`,
@@ -139,7 +139,7 @@ describe.concurrent("watch", () => {
     const { stage, groups, room } = staged();
     await room.put(["g", 1]);
     const socket = await listen(groups.watch("room", "note", "g"));
-    // As if the member had applied one entry more before it started again.
+    // Edit the socket's attachment, as if the member had applied one more entry before a restart.
     await stage.inside("A", (state) => {
       const [own] = state.getWebSockets();
       const attachment = own!.deserializeAttachment();

@@ -15,7 +15,7 @@ const addresses = new Addresses(config);
 const B = addresses.of("B");
 const LONG_MS = 10_000;
 
-/** A transport to objects that do what `exchange` says; counts the stubs made. */
+/** Creates a transport to fake Durable Objects that respond with `exchange`, and records the stubs that it creates. */
 function transportTo(exchange: PeerStub["exchange"]) {
   const made: string[] = [];
   const stubOf = (id: string) => {

@@ -9,7 +9,7 @@ const HOUR = 3_600_000;
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-/** Pending timeouts keep their delays. */
+/** Makes the wall clock jump by `byMs`. Pending timeouts keep their delays. */
 const step = (byMs: number) => vi.setSystemTime(Date.now() + byMs);
 
 function host() {
@@ -36,7 +36,7 @@ it.each([60, 400, 30_000, HOUR, -60, -30_000, -HOUR])(
     const wake = vi.fn();
     let last = start;
     for (let passedMs = 0; passedMs < 10_000; passedMs += 10) {
-      // A node sets its timer in every turn.
+      // Set the timer repeatedly, as a node does in every loop turn.
       timer.set(start + 10_200, wake);
       if (passedMs % 330 === 0) step(byMs);
       expect(clock.now()).toBeGreaterThanOrEqual(last);
@@ -50,7 +50,7 @@ it.each([60, 400, 30_000, HOUR, -60, -30_000, -HOUR])(
   },
 );
 
-it("a wall clock jump between a deadline and the next turn does not advance the clock", () => {
+it("a wall clock jump between a deadline and the next loop turn does not advance the node's monotonic clock", () => {
   const { clock, timer } = host();
   const start = clock.now();
   timer.set(start + 200, () => {});
@@ -94,7 +94,7 @@ it("after the clock is set back, the Worker still queries the leader and probes 
   expect([choice.takeProbe(LEADER_RECHECK_MS), choice.needsLeader(LEADER_RECHECK_MS)]).toEqual(["A", true]);
 });
 
-it("defer() runs a task in a microtask without queueMicrotask, and a nested task in a timeout", async () => {
+it("`defer()` runs a task in a microtask without queueMicrotask, and a nested task in a timeout", async () => {
   const { defer } = host();
   const queue = vi.spyOn(globalThis, "queueMicrotask");
   const ran: string[] = [];

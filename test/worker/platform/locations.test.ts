@@ -5,7 +5,7 @@ import { LOCATIONS, locationWarning } from "../../../worker/platform/locations.t
 import type { StageOptions } from "../support/stage.ts";
 import { Stage } from "../support/stage.ts";
 
-/** The hints that the Worker gives, and its warnings. No object is made. */
+/** Returns the Worker's location hints and warnings for these options, without creating a Durable Object. */
 async function placed(options: StageOptions<never>) {
   const warn = vi.spyOn(console, "warn").mockClear();
   const stage = new Stage(options);
@@ -55,7 +55,7 @@ describe("warnings about locations", () => {
     [{ locations: ["apac", "oc", "apac-ne"] }, /A in apac and C in apac-ne may share a region/],
     [{ locations: ["weur", "eeur", "weur"], jurisdiction: "eu" }, /A and C are both in weur/],
     [{ locations: ["weur", "eeur", "enam"], jurisdiction: "eu" }, /enam of C is outside the jurisdiction eu/],
-  ])("the place %j logs one warning and is used unchanged", async (place, warning) => {
+  ])("the `place` result %j causes one warning and is used unchanged", async (place, warning) => {
     expect(await placed({ place: () => place })).toEqual({
       hints: place.locations.join(),
       warnings: [expect.stringMatching(warning)],

@@ -32,7 +32,7 @@ export interface Reply {
   json<Body = Record<string, unknown>>(): Body;
 }
 
-/** Asks the Worker, as a client would. The body of the reply has been read. */
+/** Sends a request to the Cloudflare Worker as a client would, and reads the whole response. */
 export async function ask(path: string, init?: RequestInit): Promise<Reply> {
   const worker = (exports as unknown as { default: Fetcher }).default;
   const response = await worker.fetch(new Request(`${ORIGIN}${path}`, init));
@@ -62,7 +62,7 @@ export function stubOf(id: string): DurableObjectStub<RaftObject> {
   return testEnv.RAFT.getByName(id);
 }
 
-/** Resolves with the first value of `poll` that is not undefined. Throws after a generous while. */
+/** Resolves with the first value of `poll` that is not undefined. Throws after 20 s. */
 export async function until<Value>(what: string, poll: () => Promise<Value | undefined>): Promise<Value> {
   const end = Date.now() + 20_000;
   for (;;) {
@@ -73,7 +73,7 @@ export async function until<Value>(what: string, poll: () => Promise<Value | und
   }
 }
 
-/** The leader, once `among` agree on one. */
+/** Waits until the nodes in `among` agree on a leader, and returns its id. */
 export function leaderOf(among: readonly Id[] = ids): Promise<Id> {
   return until(`${among.join(", ")} agree on a leader among them`, async () => {
     const statuses = await Promise.all(among.map(statusOf));

@@ -2,7 +2,10 @@ import { DurableObject, env } from "cloudflare:workers";
 import { createRaftGroups } from "../../../exports/worker.ts";
 import { ledgerObject } from "../../system/compat/support/ledger-object.ts";
 
-/** released-groups-worker.ts, with members whose ledger is an object. With the variable LEGACY they convert it. */
+/**
+ * A variant of released-groups-worker.ts whose ledger uses `defineObject`. If the variable LEGACY is set, the members
+ * convert their existing ledger to it.
+ */
 
 export { default, Store } from "./released-groups-worker.ts";
 

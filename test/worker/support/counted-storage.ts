@@ -8,7 +8,7 @@ export interface StorageCounts {
   rowsWritten: number;
   alarmsSet: number;
   alarmsDeleted: number;
-  /** When the pending alarm rings; null without one. */
+  /** The time of the pending alarm, or null if there is none. */
   alarmAt: number | null;
 }
 
@@ -62,7 +62,7 @@ function countSql(sql: SqlStorage, count: StorageCounts, wrote: (rows: number) =
   });
 }
 
-/** Each key is a row of a hidden table. */
+/** Counts the operations of the key-value API. Each key counts as one row, because it is stored in a hidden table. */
 function countKeyValues(kv: SyncKvStorage, count: StorageCounts, wrote: (rows: number) => void): void {
   replace(kv, "get", (plain) => (key) => {
     count.rowsRead++;

@@ -5,9 +5,9 @@ import { EdgeNode } from "../../../worker/durable-object/node.ts";
 
 /** The faults to inject into a Durable Object's storage. */
 interface Faults {
-  /** Statements that fail; null: none does. */
+  /** SQL statements that match this pattern fail. If null, no statement fails. */
   failing: RegExp | null;
-  /** What `sync` waits for. */
+  /** If set, `sync` waits for this promise. */
   syncing: Promise<void> | null;
   /** Whether `sync` kills the Durable Object, as the platform does when a write does not reach the disk. */
   isKilledBySync: boolean;
@@ -75,7 +75,7 @@ export class FaultyObject extends DurableObject {
       RAFT_QUOTA: "2MB",
       RAFT: env.FAULTY,
     };
-    // Every opening begins with a new state machine.
+    // Count the attempts to open the node here, because each attempt creates a new state machine.
     const createMachine = () => {
       faultsOf(name).openings++;
       return new KeyValueStore();

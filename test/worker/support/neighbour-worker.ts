@@ -6,7 +6,7 @@ import worker from "../../../worker/main.ts";
 export { RaftGroup, RaftObject } from "../../../worker/main.ts";
 
 export class Plain extends DurableObject {
-  /** Computes for this many steps, and stores the body. */
+  /** Computes for the number of iterations given in the URL, and stores the request body. */
   override async fetch(request: Request): Promise<Response> {
     const body = await request.text();
     let hash = 0;

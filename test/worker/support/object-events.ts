@@ -8,11 +8,11 @@ type Method = (this: object, ...args: unknown[]) => unknown;
 export interface Observer {
   /** Runs the constructor. */
   construct(work: () => object): object;
-  /** Runs a method: `fetch`, `alarm`, or one that is called by RPC. The object's calls of its own methods come here too. */
+  /** Runs a method: `fetch`, `alarm`, or an RPC method. Also used when the Durable Object calls its own methods. */
   method(name: string, args: unknown[], work: (args: unknown[]) => unknown): unknown;
 }
 
-/** A subclass whose constructor and methods run inside an observer. It needs no knowledge of the class. */
+/** Returns a subclass of any Durable Object class, whose constructor and methods run inside an observer. */
 export function observed<Class extends ObjectClass>(
   Plain: Class,
   observe: (ctx: DurableObjectState, env: object) => Observer,

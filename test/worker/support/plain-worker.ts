@@ -1,7 +1,7 @@
 import { DurableObject } from "cloudflare:workers";
 import worker from "../../../worker/main.ts";
 
-/** The Worker as it is, and at `PUT /plain/KEY` one ordinary Durable Object to compare it with. */
+/** The unchanged Worker, plus an ordinary Durable Object at `PUT /plain/KEY` as a baseline for comparison. */
 
 export { RaftObject } from "../../../worker/main.ts";
 

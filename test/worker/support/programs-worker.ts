@@ -8,9 +8,10 @@ import type { ObjectClass } from "./object-events.ts";
 import { observed } from "./object-events.ts";
 
 /**
- * Objects of `defineObject`, as groups and as the single cluster. `/deploy/A/PROGRAM` moves member A of every group to another
- * program and ends its instances, as a gradual deployment does. `/call/NAME/METHOD/ARGUMENT` uses a handle, and `/rung` tells
- * when each alarm has run. The Worker and its objects share an isolate under Miniflare.
+ * Serves `defineObject` state machines, as groups and as the single cluster. `/deploy/A/PROGRAM` switches member A of every
+ * group to another program and aborts its instances, as a gradual deployment does. `/call/NAME/METHOD/ARGUMENT` calls a
+ * method on a handle, and `/rung` returns when each alarm ran. The Worker and its Durable Objects share an isolate under
+ * Miniflare.
  */
 
 /** Clears the time only if it is due, because a command may have set a later time since the alarm began to run. */
@@ -63,7 +64,7 @@ const programs = {
 };
 const deployed: Record<string, keyof typeof programs> = { A: "first", B: "first", C: "first" };
 
-/** The program's own class, whose instance ends at its first event after a deployment. */
+/** Returns the program's Durable Object class. An instance aborts at its first event after another program is deployed. */
 function classOf(program: keyof typeof programs): ObjectClass {
   return observed(programs[program].Member, (ctx) => ({
     construct: (work) => work(),

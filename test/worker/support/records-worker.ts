@@ -4,7 +4,10 @@ import { defineObject } from "../../../shared/programs/objects/define-object.ts"
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
 import { answerCounts, counted } from "./counted-objects.ts";
 
-/** One definition as both kinds of state machine, with the members counted. `/CLASS/NAME/COMMAND/NUMBER` sends a command. */
+/**
+ * Serves one definition through both `defineObject` and `defineStateMachine`, and counts each member's resource use.
+ * `/CLASS/NAME/COMMAND/NUMBER` sends a command.
+ */
 
 interface State {
   readonly records: Map<string, { id: number; owner: string; note: string; visits: number }>;

@@ -3,7 +3,10 @@ import { RaftLiteError } from "../../../exports/main.ts";
 import { createRaftGroups } from "../../../exports/worker.ts";
 import { ledger } from "../../system/compat/support/ledger.ts";
 
-/** Groups of both kinds. test/system/compat runs this file on b6b6f25 too, so it uses only what that release exports. */
+/**
+ * Serves key-value groups and state machine groups. test/system/compat also runs this file on release 0.3 (b6b6f25), so it
+ * uses only that release's exports.
+ */
 
 const stores = createRaftGroups(DurableObject, { env, binding: "STORES" });
 export class Store extends stores.Member {}

@@ -48,7 +48,7 @@ export class Stage<Machine extends GroupMachine = never> {
   readonly calls: SeenRpc[] = [];
   /** The members whose constructor throws. */
   readonly broken = new Set<string>();
-  /** The members whose next instances start as if they were opened by their ids. */
+  /** The members whose next instances start without a name, as if opened by their Durable Object ids. */
   readonly nameless = new Set<string>();
   /** Wraps each RPC. A test replaces it to inject faults. */
   intercept: (call: SeenRpc, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
@@ -70,13 +70,13 @@ export class Stage<Machine extends GroupMachine = never> {
     return { status, headers, text, json: <Body>() => JSON.parse(text) as Body };
   }
 
-  /** Expects the write to succeed. */
+  /** Writes a key, and asserts that the write succeeds. */
   async put(key: string, body: string, base = "/g/room"): Promise<void> {
     const reply = await this.ask(`${base}/v1/kv/${key}`, { method: "PUT", body });
     expect(`${reply.status} ${reply.text.trim()}`).toBe("200 true");
   }
 
-  /** The value; null for an absent key. Expects no other answer. */
+  /** Returns a key's value, or null if the key is missing. Any other response fails the test. */
   async get(key: string, base = "/g/room"): Promise<string | null> {
     const { status, text } = await this.ask(`${base}/v1/kv/${key}${key.includes("?") ? "&" : "?"}raw`);
     if (status === 200) return text;

@@ -22,7 +22,7 @@ const RAFT = [
 ];
 const OPEN = ["GET /health", "GET /metrics"];
 
-/** Which of the three kinds of routes let a caller in. */
+/** The kinds of routes that accept a credential. */
 type Rights = readonly ("client" | "raft")[];
 
 /** Each row: description, handler options, credential sent, and the kinds of routes that accept it. */

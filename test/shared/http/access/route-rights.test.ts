@@ -32,7 +32,7 @@ const LACKING: Record<Exclude<Right, "public">, readonly [token: string, status:
   peer: ["admin", 401],
 };
 
-/** A route whose body names keys needs a valid body here, with the key "private". */
+/** Request bodies by route. Each route that takes keys in its body needs a valid body here, with the key "private". */
 const BODIES: Record<string, unknown> = {
   "POST /command": { cmd: "SET private=1" },
   "POST /client": { cmd: "GET private" },
@@ -41,13 +41,16 @@ const BODIES: Record<string, unknown> = {
   "PUT /v1/txn": [{ KV: { Verb: "set", Key: "private" } }],
 };
 
-/** The query of a route's requests. A route whose query names a key needs one here, with the key "private". */
+/** Query strings by route. Each route that takes a key in its query needs an entry here, with the key "private". */
 const QUERIES: Record<string, string> = {
   "/v1/txn": "?stale",
   "/v1/observe/key": "?key=private",
 };
 
-/** The routes that need no more than a token. The test fails for a new one, so that a reviewer sees it here. */
+/**
+ * The routes that are public or accept any token. The test fails until a new such route is added here, so that it gets
+ * reviewed.
+ */
 const OPEN: Partial<Record<Right, readonly string[]>> = {
   public: ["/health", "/metrics"],
   "any-token": [
@@ -68,7 +71,7 @@ const OPEN: Partial<Record<Right, readonly string[]>> = {
   ],
 };
 
-/** Every session in it is the admin's. */
+/** A fake store in which every session belongs to the admin. */
 const STORE = Object.create(EMPTY_STORE, {
   sessions: { value: new Map([[UNKNOWN_SESSION, { owner: "" }]]) },
   readTransaction: { value: unreachable },
@@ -78,7 +81,7 @@ function unreachable(): never {
   throw new Error("a refused request must not get this far");
 }
 
-/** With the optional methods, so that it has all routes. */
+/** Creates a fake node that includes the optional methods, so that all routes exist. */
 function fullNode() {
   return fakeNode({ backup: unreachable, members: unreachable, renew: unreachable });
 }
@@ -88,36 +91,39 @@ function tableOf(store: typeof EMPTY_STORE | null) {
   return routeTable({ ...context, onPeerRequest: unreachable, accessOf: () => FULL_ACCESS }, store, OPTIONS);
 }
 
-// One face goes through itty-router. The other takes the fast lane and the shortcuts where it can.
-describe.each(FACES)("by %s", (_, open) => {
+// Run against both HTTP front ends: one uses itty-router, and the other uses the fast lane and routing shortcuts if it can.
+describe.each(FACES)("route permissions over %s", (_, open) => {
   test.each([
     ["the key-value store", STORE],
     ["another state machine", null],
-  ])("every route of a node with %s refuses a caller without its right", async (_name, store) => {
-    const node = fullNode();
-    const face = await open(node, store, OPTIONS);
-    try {
-      for (const { methods, path, right } of tableOf(store)) {
-        if (right === "public") continue;
-        const [token, status] = LACKING[right];
-        const url = path.replace("/ID", `/${UNKNOWN_SESSION}`).replace(/\/(KEY|NODE|:\w+\+?)/g, "/private");
-        for (const method of methods) {
-          const name = `${method} ${path}`;
-          const body = name in BODIES ? JSON.stringify(BODIES[name]) : null;
-          const headers = { authorization: `Bearer ${secretOf(token)}` };
-          const target = url + (QUERIES[path] ?? "");
-          expect((await face.call(method, target, body, headers)).status, name).toBe(status);
-          expect((await face.call(method, target, body)).status, `${name} without a token`).toBe(401);
+  ])(
+    "on a node with %s, every route rejects a caller that lacks the required permission",
+    async (_name, store) => {
+      const node = fullNode();
+      const face = await open(node, store, OPTIONS);
+      try {
+        for (const { methods, path, right } of tableOf(store)) {
+          if (right === "public") continue;
+          const [token, status] = LACKING[right];
+          const url = path.replace("/ID", `/${UNKNOWN_SESSION}`).replace(/\/(KEY|NODE|:\w+\+?)/g, "/private");
+          for (const method of methods) {
+            const name = `${method} ${path}`;
+            const body = name in BODIES ? JSON.stringify(BODIES[name]) : null;
+            const headers = { authorization: `Bearer ${secretOf(token)}` };
+            const target = url + (QUERIES[path] ?? "");
+            expect((await face.call(method, target, body, headers)).status, name).toBe(status);
+            expect((await face.call(method, target, body)).status, `${name} without a token`).toBe(401);
+          }
         }
+        expect(node.asked).toEqual([]);
+      } finally {
+        await face.close();
       }
-      expect(node.asked).toEqual([]);
-    } finally {
-      await face.close();
-    }
-  });
+    },
+  );
 });
 
-test.each(Object.entries(OPEN))("only the listed routes have the right %s", (open, paths) => {
+test.each(Object.entries(OPEN))("only the expected routes have the access level `%s`", (open, paths) => {
   const rows = tableOf(STORE).filter(({ right }) => right === open);
   expect(rows.map(({ path }) => path).sort()).toEqual([...paths].sort());
 });
@@ -126,7 +132,7 @@ test("the first segment of every route is reserved, so that no node has it as it
   for (const { path } of tableOf(STORE)) expect(isRouteSegment(path.split("/")[1]!), path).toBe(true);
 });
 
-test("the keys of a request cannot be used before they are checked", () => {
+test("the types prevent using a request's keys before the permission check", () => {
   expectTypeOf<ReturnType<typeof keyIn>>().not.toExtend<string>();
   expectTypeOf<ReturnType<typeof parseBatch>>().not.toHaveProperty("operations");
 });

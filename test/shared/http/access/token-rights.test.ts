@@ -101,7 +101,7 @@ test("a token for app/ cannot read or write other keys through any route", async
   expect(logged.join()).not.toContain(secretOf("app"));
 });
 
-test("status, web page and session list show a restricted token no other keys or sessions", async () => {
+test("/status, the web page and the session list hide keys and sessions that a restricted token may not access", async () => {
   const { world, admin, app, foreign } = await open();
   for (const caller of [admin, app]) Object.assign(caller, { machine: world.leader });
   const keys = ["", "pri", "IVA"].flatMap((search) => [
@@ -144,7 +144,7 @@ test("a watcher whose token was withdrawn does not get the change", async () => 
   expect(await world.answer(waiting)).toMatchObject({ status: 401 });
 });
 
-test("a list of tokens may have comments, tabs, stars and any line ends", () => {
+test("a token file may contain comments, tabs, `*` wildcards and any line endings", () => {
   const text = `# who\r\n\r\n  app\t${secretOf("app")}  write:app/* read:a%20b # why\r`;
   expect(parseTokens("file", text)).toMatchObject([{ name: "app", read: ["app/", "a b"], write: ["app/"] }]);
   expect(parseTokens("file", "#one")).toMatchObject([{ secret: "#one", hasAll: true }]);
@@ -184,11 +184,11 @@ test.each(["admin", "#tokens\n", secretOf("app"), `app\n${secretOf("app")}`])(
   },
 );
 
-test("a comment gives no rights, whichever characters it has", () => {
+test("a comment in a token file grants no rights, even if it contains a Unicode line separator", () => {
   expect(parseTokens("file", line("app", "read:a # not\u2028write:*"))).toMatchObject([{ write: [] }]);
 });
 
-test("on the fast lane each request of a connection has the rights of its own token", () =>
+test("requests that share an HTTP fast lane connection are each authorised by their own token", () =>
   withDirectory(async (dataDir) => {
     await using node = await startNode({
       id: "A",

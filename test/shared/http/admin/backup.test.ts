@@ -4,7 +4,7 @@ import type { Backup, BackupOptions, NodeApi } from "../../../../shared/node/api
 import type { Face } from "../support.ts";
 import { EMPTY_STORE, FACES, fakeNode } from "../support.ts";
 
-/** A node whose backup has this many parts of 100 kB, each filled with its number. */
+/** Creates a fake node whose backup has `parts` parts of 100 kB. Each part is filled with its own number. */
 function nodeWith(
   parts: number,
 ): NodeApi & { readonly begun: BackupOptions[]; taken: number; ended: number } {

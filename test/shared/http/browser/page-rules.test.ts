@@ -3,7 +3,7 @@ import { isFromBrowser } from "../../../../shared/http/browser/browser-request.t
 import type { PageRefusal, PageRules } from "../../../../shared/http/browser/page-rules.ts";
 import { admitPage } from "../../../../shared/http/browser/page-rules.ts";
 
-/** Which requests are browsers', and which of those may pass. Headers are those that browsers really send. */
+/** Tests how browser requests are recognised, and which are allowed. The headers are those that real browsers send. */
 
 const MEMBERS = [
   "http://127.0.0.1:8000",
@@ -242,7 +242,7 @@ describe("the hint in a refusal", () => {
     );
   });
 
-  test("a refusal names the setting in the syntax that the host provides", () => {
+  test("the error for a refused origin formats the suggested setting with `settingText`", () => {
     const settingText = (name: string, value: string) => `${name}=${value}`;
     expect(refusalOf({ origin: EVIL }, { settingText }).message).toMatch(
       /; allow-origin=https:\/\/evil.example allows/,

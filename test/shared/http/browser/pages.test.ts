@@ -4,11 +4,11 @@ import type { HandlerOptions } from "../../../../shared/http/handler-options.ts"
 import type { Face } from "../support.ts";
 import { EMPTY_STORE, FACES, fakeNode } from "../support.ts";
 
-/** Browsers' requests at a node: what is refused is not executed, and what is answered can be read. */
+/** Tests browser requests to a node: a refused request is not executed, and an allowed page can read the response. */
 
 const HOST = { host: "127.0.0.1:8000" };
 const EVIL = { ...HOST, origin: "http://evil.example" };
-/** The others' pages are served there. */
+/** The origin from which another cluster member serves its web page. */
 const MEMBER = "http://127.0.0.1:8001";
 const TOOLS = "https://tools.example";
 

@@ -157,7 +157,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     expect((await post('{"command":[1]}')).body.detail).toContain('"command" must be a string, not an array');
   });
 
-  test("a key of 600 bytes is too large", async () => {
+  test("POST /command rejects a key of 600 bytes with 413", async () => {
     const node = fakeNode();
     const reply = await post(JSON.stringify({ cmd: `SET ${"k".repeat(600)}=1` }), { node });
     expect(reply).toMatchObject({ status: 413, body: { ok: false, code: "key-too-large" } });
@@ -229,7 +229,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     });
 
     test.each(["SET x=5", "GET x"])(
-      "with raft-forward: never, a follower rejects %s with 403 in the lab's format",
+      "with `raft-forward: never`, a follower rejects %s with 403 and names the leader",
       async (cmd) => {
         const asked: boolean[] = [];
         const refuse = async (options: { forward: boolean }): Promise<never> => {
@@ -282,13 +282,13 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       },
     );
 
-    test("a failed command has the outcome unknown if the node reports no outcome", async () => {
+    test("a failed command has the outcome `unknown` if the node reports no outcome", async () => {
       const error = new RaftLiteError("stopping", "the node is stopping", { status: 503 });
       const reply = await post('{"cmd":"SET x=5"}', { node: failing(error) });
       expect(reply).toMatchObject({ status: 503, body: { code: "stopping", outcome: "unknown" } });
     });
 
-    test("an unexpected error gives the outcome unknown, and its message is only logged", async () => {
+    test("an unexpected error gives the outcome `unknown`, and its message is only logged", async () => {
       const heard: unknown[] = [];
       const error = new TypeError("secret inner workings");
       const reply = await post('{"cmd":"SET x=5"}', {
@@ -301,12 +301,12 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       expect(heard).toEqual([error]);
     });
 
-    test("a failed GET command has the outcome none", async () => {
+    test("a failed GET command has the outcome `none`", async () => {
       const reply = await post('{"cmd":"GET x"}', { node: failing(new Error("no")) });
       expect(reply).toMatchObject({ status: 500, body: { code: "internal", outcome: "none" } });
     });
 
-    test("back-pressure asks the client to retry", async () => {
+    test("an overloaded node responds with 429 and Retry-After", async () => {
       const error = new RaftLiteError("overloaded", "too many commands are waiting", { status: 429 });
       const reply = await post('{"cmd":"SET x=5"}', { node: failing(error) });
       expect(reply).toMatchObject({ status: 429, body: { ok: false, code: "overloaded" } });

@@ -57,7 +57,7 @@ test("a stopped node's port gives each Consul client the status that makes it re
   }
 });
 
-test("the 500 of a write says whether it may have been executed", async () => {
+test("a write's 500 response states whether the write may have been executed", async () => {
   const { world } = await Caller.open();
   const api = new Caller(world, world.leader);
   api.headers = GO;

@@ -272,7 +272,7 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       expect(problem.detail).toMatch(/^operation 1/);
     });
 
-    test("unknown fields are ignored, also those that every object inherits", async () => {
+    test("a batch ignores unknown fields, including `__proto__`", async () => {
       const ops = '[{"put":"x","value":"v","comment":"c","ttl":5,"__proto__":{"delete":"y"}}]';
       expect((await post(`{"ops":${ops},"dc":"dc1"}`)).status).toBe(200);
       expect(kv.contents).toEqual({ x: "v" });

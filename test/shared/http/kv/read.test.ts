@@ -59,7 +59,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/x")).status).toBe(404);
     });
 
-    test("an empty store has index 1: to a Consul client 0 would mean not to wait", async () => {
+    test("an empty store reports index 1, because a Consul client would not block on index 0", async () => {
       expect((await kv.get("/x")).index).toBe(1);
     });
 
@@ -235,12 +235,15 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/x")).body).toMatchObject([{ Value: btoa("new"), ModifyIndex: 2 }]);
     });
 
-    test.each(["?stale", "?stale=1", "?stale=True"])("%s does not ask the leader", async (query) => {
-      await kv.put("/x");
-      kv.solo.api.asked.length = 0;
-      expect((await kv.get(`/x${query}`)).status).toBe(200);
-      expect(kv.solo.api.asked).toEqual([]);
-    });
+    test.each(["?stale", "?stale=1", "?stale=True"])(
+      "a read with %s does not contact the leader",
+      async (query) => {
+        await kv.put("/x");
+        kv.solo.api.asked.length = 0;
+        expect((await kv.get(`/x${query}`)).status).toBe(200);
+        expect(kv.solo.api.asked).toEqual([]);
+      },
+    );
 
     test.each(["?stale=False", "?stale=0", "?consistent"])("%s is a linearizable read", async (query) => {
       await kv.get(`/x${query}`);
@@ -248,7 +251,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
     });
   });
 
-  test("a read without a leader gets 503 with the outcome none", async () => {
+  test("a read without a leader gets 503 with the outcome `none`", async () => {
     const read = () =>
       Promise.reject(
         new RaftLiteError("no-leader", "no leader", { status: 503, details: { outcome: "none" } }),
@@ -303,12 +306,12 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect(await problem(`${path}?raw`)).toMatchObject({ status: 400, code: "missing-key" });
     });
 
-    test("unknown parameters are ignored", async () => {
+    test("a read ignores unknown query parameters", async () => {
       await kv.put("/x");
       expect((await kv.get("/x?dc=dc1&pretty&cas=abc&__proto__=1")).status).toBe(200);
     });
 
-    test("a misspelt header is refused", async () => {
+    test("a read with a misspelt raft-forward value gets 400", async () => {
       const reply = await kv.face.call("GET", "/v1/kv/x", null, { "raft-forward": "nevr" });
       expect(reply.status).toBe(400);
     });

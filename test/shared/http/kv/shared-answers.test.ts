@@ -10,7 +10,7 @@ import { del, put } from "../../store/support.ts";
 import type { Row } from "./support.ts";
 import { SoloNode } from "./support.ts";
 
-/** A node with `count` keys under `p/`, imported in the order of a hash. */
+/** Creates a node with `count` keys under `p/`, written in pseudo-random order. */
 function nodeWith(count: number, valueBytes: number, options: HandlerOptions = {}, perBatch = 500) {
   const solo = new SoloNode({}, 1000);
   const bench = solo.bench.atLevel(LEVEL_WITH_TRIMMING);
@@ -69,7 +69,7 @@ describe("watchers of one prefix share one scan", () => {
     expect(read.keyRows).toBeLessThan(2.2 * count);
     expect(parsed(bodies[0]!)).toHaveLength(count + 1);
     expect(new Set(bodies.map((pieces) => Buffer.concat(pieces).toString())).size).toBe(1);
-    // The pieces of a long list are the same objects, so they were encoded once.
+    // All responses share the same chunk instances, which shows that the long list was encoded only once.
     if (count > 400) expect(new Set(bodies.flat()).size).toBe(bodies[0]!.length);
   });
 
@@ -86,7 +86,7 @@ describe("watchers of one prefix share one scan", () => {
     for (const reply of await Promise.all(replies)) {
       const later = parsed<Row | string>(await piecesOf(reply)).length - 1500;
       expect(later).toBeGreaterThan(0);
-      // The index is that of the last change in the body.
+      // The response's index must match the last change that its body contains.
       expect(indexOf(reply)).toBe(firstChange + later - 1);
     }
     expect(opened).toHaveBeenCalledTimes(3);
@@ -108,7 +108,7 @@ describe("watchers of one prefix share one scan", () => {
   });
 
   test.each([2, 40])(
-    "a host with little memory refuses no watcher of %i different shared lists",
+    "a server with a low memory limit serves all watchers of %i different prefixes",
     async (lists) => {
       const { bench, handler, untilWaiting } = nodeWith(0, 0, { host: nodeHttpHost });
       const prefixes = Array.from({ length: lists }, (_, at) => `${at}/`);
@@ -151,7 +151,7 @@ test("watchers of one key share one encoded response while other keys change", a
   expect(found).toHaveBeenCalledOnce();
 });
 
-test("a read that begins after a change never joins a list from before it", async () => {
+test("a list request made after a change does not share a scan that began before the change", async () => {
   const { bench, get } = nodeWith(1500, 100);
   const old = await get("p/?recurse");
   bench.operations([put("p/new", "v")]);
@@ -176,7 +176,7 @@ test("slow readers of a shared list delay no other reader, use bounded memory, a
   expect(read.bytes).toBeLessThan(1.1 * 1600 * 10_000);
 });
 
-test("a list is closed when its last reader has ended, or has gone away", async () => {
+test("a shared list scan is closed when its last reader finishes or disconnects", async () => {
   const { bench, get } = nodeWith(1500, 100);
   const openList = bench.store.openList.bind(bench.store);
   const close = vi.fn();

@@ -6,7 +6,7 @@ import { FACES } from "../support.ts";
 import type { Problem } from "./support.ts";
 import { Kv, SoloNode } from "./support.ts";
 
-/** A node that was started again with these commands in its log, and does not know whether they are committed. */
+/** Simulates a restarted node that does not yet know whether the last commands in its log are committed. */
 class Restarted implements Undecided {
   appliedIndex = 5;
   *[Symbol.iterator]() {

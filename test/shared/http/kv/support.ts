@@ -29,7 +29,7 @@ export class SoloNode {
   constructor(overrides: Partial<NodeApi> = {}, maxWaits = 100) {
     this.waits = new BlockingQueries(maxWaits);
     const { bench, log, waits } = this;
-    // A real log begins with the entry that founds the cluster.
+    // Reserve index 1, because a real log begins with the entry that bootstraps the cluster.
     bench.last = 1;
     this.api = fakeNode({
       execute: async (schema, bytes, options) => {
@@ -57,11 +57,11 @@ export class SoloNode {
 
 export interface KvReply<Body = unknown> extends Reply {
   readonly body: Body;
-  /** X-Consul-Index. */
+  /** The value of the X-Consul-Index header. */
   readonly index: number;
 }
 
-/** A client for one node's /v1/kv, through one `Face`. */
+/** A client for one node's /v1/kv. Its `Face` either calls the handler directly or uses a socket. */
 export class Kv {
   readonly solo: SoloNode;
   readonly face: Face;
@@ -79,7 +79,7 @@ export class Kv {
     this.face = face;
   }
 
-  /** `path`: what follows /v1/kv. */
+  /** Sends a request. `path` is the part of the URL after /v1/kv. */
   async call<Body>(method: string, path: string, body?: BodyInit | null): Promise<KvReply<Body>> {
     const reply = await this.face.call(method, `/v1/kv${path}`, body);
     const isJson = /json/.test(reply.headers.get("content-type") ?? "") && reply.text !== "";

@@ -6,7 +6,7 @@ import { Kv, SoloNode } from "./support.ts";
 const put = { put: "a", value: "new" };
 const SET = "SET a=new";
 
-describe.each(FACES)("over %s", (_name, open) => {
+describe.each(FACES)("write conditions over %s", (_name, open) => {
   async function send(method: string, path: string, content?: string | object) {
     const { face, solo } = await Kv.open(open, new SoloNode());
     const body = typeof content === "object" ? JSON.stringify(content) : content;
@@ -101,11 +101,11 @@ test("transactions and sessions reject conditions that they would ignore", async
     expect((await api.put(path, body)).status, path + JSON.stringify(body)).toBe(400);
   expect(await api.row("a")).toBeUndefined();
   expect((await api.get("session/list")).body).toEqual([]);
-  // As Go clients send it.
+  // Zero and empty fields are accepted, because Go clients send them.
   expect((await api.txn({ ...set, Index: 0, Session: "", Namespace: "" })).status).toBe(200);
 });
 
-test("transactions, sessions and the nodes' routes report where JSON is broken", async () => {
+test("the transaction, session and peer routes report the position of a JSON syntax error", async () => {
   const api = await Caller.open("A");
   for (const path of ["txn", "session/create"])
     expect((await api.put(path, "[{},]")).text).toContain("at position 4");

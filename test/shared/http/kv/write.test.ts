@@ -13,7 +13,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
   });
   afterEach(() => kv.close());
 
-  /** Refused, and nothing has changed. */
+  /** Sends a request that must be rejected, checks that nothing changed, and returns the error. */
   async function refused(
     method: string,
     path: string,
@@ -34,7 +34,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       expect(kv.contents).toEqual({ x: "hello" });
     });
 
-    test("the log describes the put, without its value", async () => {
+    test("the description of a PUT in the log has the key and size, but not the value", async () => {
       await kv.put("/x", new Uint8Array(256));
       await kv.put("/y?cas=99", "v");
       expect(kv.solo.log).toEqual(["PUT x (256 bytes)", "PUT y (1 bytes)"]);
@@ -186,7 +186,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       await face.close();
     });
 
-    test("a write that fails with an unexpected error has the outcome unknown", async () => {
+    test("a write that fails with an unexpected error has the outcome `unknown`", async () => {
       const face = await failing(new TypeError("a bug"));
       expect(await face.put("/x")).toMatchObject({
         status: 500,

@@ -7,7 +7,7 @@ import { SyncTimes } from "../../../../shared/node/observe/sync-times.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { fakeNode } from "../support.ts";
 
-test("each bucket of the sync histogram counts the syncs up to its bound in seconds", () => {
+test("each bucket of the disk sync histogram counts the syncs up to its upper limit in seconds", () => {
   const times = new SyncTimes();
   for (const ms of [1, 4, 19_995]) times.add(ms);
   const text = expositionText([times.histogram()]);
@@ -15,7 +15,7 @@ test("each bucket of the sync histogram counts the syncs up to its bound in seco
     expect(text).toContain(`${end}\n`);
 });
 
-test("the refusal metric counts malformed error codes, and codes beyond the first hundred, as other", () => {
+test("the metric of rejected requests labels malformed error codes, and codes beyond the first 100, as `other`", () => {
   const counts = new RefusalCounts();
   counts.add("no such user: Ann");
   for (let at = 0; at < 200; at++) counts.add(`code-${at}`);
@@ -25,7 +25,7 @@ test("the refusal metric counts malformed error codes, and codes beyond the firs
   expect(samples.reduce((sum, { value }) => sum + value, 0)).toBe(201);
 });
 
-test("labels are escaped", () => {
+test("quotes, backslashes and newlines in metric labels are escaped", () => {
   const samples = [{ labels: { a: '"\\\n' }, value: 1 }];
   expect(expositionText([{ name: "m", help: "", type: "gauge", samples }])).toContain(
     String.raw`m{a="\"\\\n"} 1`,
@@ -51,7 +51,7 @@ test.each([
   });
 });
 
-test("checkPeer applies only to the peer routes", async () => {
+test("`checkPeer` applies only to the peer routes", async () => {
   const handler = createHandler(fakeNode(), null, {
     checkPeer() {
       throw httpError(403, "stranger", "not a peer");

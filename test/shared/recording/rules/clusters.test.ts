@@ -12,7 +12,7 @@ import {
   wins,
 } from "../support.ts";
 
-/** Recordings of one cluster, and of more than one. */
+/** Tests `verify` on recordings of one cluster and of several clusters. */
 
 test("correct recordings are accepted, with a full summary", async () => {
   const verdict = await verdictOf(...healthy());
@@ -56,7 +56,7 @@ describe("clusters", () => {
       }),
     );
 
-  test("verify rejects one data directory in two clusters that both committed entries", async () => {
+  test("`verify` rejects one data directory in two clusters that both committed entries", async () => {
     const [a, b, c] = healthy();
     const stray = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
     expect(brokenRules(await verdictOf(a, b, c, stray))).toContain("one-cluster");
@@ -82,13 +82,13 @@ describe("clusters", () => {
     expect(brokenRules(verdict)).toContain("recording-is-consistent");
   }, 30_000);
 
-  test("verify rejects two founding leaders with the same term and the same voters", async () => {
+  test("`verify` rejects two leaders that each bootstrap a cluster with the same term and the same voters", async () => {
     const [a, b, c] = healthy();
     const rival = founds(new Tape("D").open("started"));
     expect(brokenRules(await verdictOf(a, b, c, rival))).toContain("election-safety");
   });
 
-  test("verify accepts two elections in a term if a voter lost its disk before the first commit", async () => {
+  test("`verify` accepts two elections in a term if a voter lost its disk before the first commit", async () => {
     const [a, b, c] = healthy();
     const before = {
       ...other,
@@ -102,7 +102,7 @@ describe("clusters", () => {
     expect(brokenRules(verdict)).not.toContain("election-safety");
   });
 
-  test("verify accepts a founding leader that joins another cluster after its first entry reached no peer", async () => {
+  test("`verify` lets a bootstrapping leader join another cluster if its first entry reached no peer", async () => {
     const a = new Tape("A").open("started").add(...wins("A", 2));
     const b = new Tape("B").open("started").add(...elects("C", 1).slice(0, -1), ...elects("A", 2));
     const founding = { first: 1, last: 1, runs: [[1, 2]] as const, configurations: [cluster], durable: 1 };
@@ -117,7 +117,7 @@ describe("clusters", () => {
     ]);
   });
 
-  test("verify rejects a founding leader that joins another cluster after its own entry was committed", async () => {
+  test("`verify` rejects a bootstrapping leader that joins another cluster after its own first entry was committed", async () => {
     const [a, b, c] = healthy();
     const lone = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
     lone.add(...hears("A", 2));

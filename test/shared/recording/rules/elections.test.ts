@@ -11,10 +11,10 @@ import {
   wins,
 } from "../support.ts";
 
-/** The rules of elections, each broken in recordings that are otherwise as they should be. */
+/** Tests the election rules of `verify`. Each rule is violated in otherwise valid recordings. */
 
 describe("elections", () => {
-  test("verify rejects two leaders in one term, and shows both records", async () => {
+  test("`verify` rejects two leaders in one term, and shows both records", async () => {
     const [a, b, c] = healthy();
     a.add(...wins("A", 2));
     b.add(...wins("B", 2));
@@ -33,7 +33,7 @@ describe("elections", () => {
     ]);
   });
 
-  test("verify rejects two leaders in one term even if their election records were rotated away", async () => {
+  test("`verify` rejects two leaders in one term even if their election records were rotated away", async () => {
     const alone = (node: string): Tape =>
       new Tape(node).open("rotated", { ...healthyState(node), leads: true });
     const verdict = await verdictOf(alone("A"), alone("B"));
@@ -49,7 +49,7 @@ describe("elections", () => {
     ]);
   });
 
-  test("verify rejects a second leader in a term even if its election records were dropped", async () => {
+  test("`verify` rejects a second leader in a term even if its election records were dropped", async () => {
     const [a, b, c] = healthy();
     const leads = { ...healthyState("B"), vote: "B", leads: true };
     c.open("resumed", { ...healthyState("C") }, { dropped: 3 });
@@ -66,7 +66,7 @@ describe("elections", () => {
     expect(clusters[0]?.leaders).toEqual([{ term: 1, node: "A" }]);
   });
 
-  test("verify rejects a leader that lacks a committed entry, even without a record of its election", async () => {
+  test("`verify` rejects a leader that lacks a committed entry, even without a record of its election", async () => {
     const [a, b, c] = healthy();
     const without = {
       ...healthyState("D"),
@@ -82,27 +82,27 @@ describe("elections", () => {
     expect(brokenRules(await verdictOf(a, b, c, d))).toContain("leader-completeness");
   });
 
-  test("verify rejects a term in which one node leads and a follower follows another", async () => {
+  test("`verify` rejects a term in which one node leads and a follower follows another", async () => {
     const [a, b, c] = healthy();
     a.add(...wins("A", 2));
     c.add(...hears("B", 2));
     expect(brokenRules(await verdictOf(a, b, c))).toContain("election-safety");
   });
 
-  test("verify rejects followers of two leaders in one term, even without the leaders' recordings", async () => {
+  test("`verify` rejects followers of two leaders in one term, even without the leaders' recordings", async () => {
     const [a, b] = healthy();
     a.add(...hears("C", 2));
     b.add(...hears("D", 2));
     expect(brokenRules(await verdictOf(a, b))).toEqual(["election-safety"]);
   });
 
-  test("verify rejects a node that becomes leader twice in one term", async () => {
+  test("`verify` rejects a node that becomes leader twice in one term", async () => {
     const [a, b, c] = healthy();
     a.add({ event: "leader", term: 1, clusterId: "cluster", voters: cluster.voters });
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["election-safety"]);
   });
 
-  test("verify rejects two votes by one node in one term", async () => {
+  test("`verify` rejects two votes by one node in one term", async () => {
     const [a, b, c] = healthy();
     c.add(...elects("A", 2), { event: "vote-granted", term: 2, to: "B", preVote: false });
     const verdict = await verdictOf(a, b, c);
@@ -113,7 +113,7 @@ describe("elections", () => {
     });
   });
 
-  test.each(["B", null])("verify rejects a vote that changes to %s within its term", async (vote) => {
+  test.each(["B", null])("`verify` rejects a vote that changes to %s within its term", async (vote) => {
     const [a, b, c] = healthy();
     c.add(...elects("A", 2), { event: "hard-state", term: 2, vote });
     const verdict = await verdictOf(a, b, c);
@@ -121,19 +121,19 @@ describe("elections", () => {
     expect(verdict.findings[0]?.message).toBe(`C changes its vote in term 2 from A to ${vote ?? "nobody"}`);
   });
 
-  test.each(["B", null])("verify rejects a vote that has changed to %s after a restart", async (vote) => {
+  test.each(["B", null])("`verify` rejects a vote that has changed to %s after a restart", async (vote) => {
     const [a, b, c] = healthy();
     c.open("started", { ...healthyState("C"), vote }, { boot: 2 });
     expect(brokenRules(await verdictOf(a, b, c))).toContain("one-vote-per-term");
   });
 
-  test("verify rejects a second vote from a copy of the same data directory", async () => {
+  test("`verify` rejects a second vote from a copy of the same data directory", async () => {
     const [a, b, c] = healthy();
     const copy = new Tape("D", "storeC").open("started").add(...elects("B", 1));
     expect(brokenRules(await verdictOf(a, b, c, copy))).toContain("one-vote-per-term");
   });
 
-  test("verify rejects a vote that was sent before it was durable", async () => {
+  test("`verify` rejects a vote that was sent before it was durable", async () => {
     const [a, b, c] = healthy();
     c.add({ event: "term", term: 2 }, { event: "vote-granted", term: 2, to: "B", preVote: false });
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["vote-is-durable"]);
@@ -145,7 +145,7 @@ describe("elections", () => {
     expect((await verdictOf(a, b, c)).accepted).toBe(true);
   });
 
-  test("verify rejects a leader whose own vote was not durable", async () => {
+  test("`verify` rejects a leader whose own vote was not durable", async () => {
     const [a, b, c] = healthy();
     a.add(
       { event: "term", term: 2 },
@@ -154,7 +154,7 @@ describe("elections", () => {
     expect(brokenRules(await verdictOf(a, b, c))).toContain("vote-is-durable");
   });
 
-  test("verify rejects a leader that provably had no majority", async () => {
+  test("`verify` rejects a leader that provably had no majority", async () => {
     const [a, b, c] = healthy();
     a.add(...wins("A", 2));
     for (const tape of [b, c]) tape.add(...hears("A", 2), ...elects("A", 3));
@@ -163,7 +163,7 @@ describe("elections", () => {
     expect(verdict.findings[0]?.message).toBe("A leads term 2 without the votes of B, C, of 3 voters");
   });
 
-  test("verify does not count open slots as votes", async () => {
+  test("`verify` does not count unclaimed voter slots as votes", async () => {
     const [a, b] = healthy();
     a.add(...wins("A", 2, [["A", "storeA"], ["B", "storeB"], null]));
     b.add(...hears("A", 2), ...elects("A", 3));
@@ -171,37 +171,37 @@ describe("elections", () => {
     expect(verdict.findings[0]?.message).toContain("without the votes of B, a slot that nobody has taken");
   });
 
-  test("verify accepts an election whose missing votes could lie in a gap of a recording", async () => {
+  test("`verify` accepts an election whose missing votes could lie in a gap of a recording", async () => {
     const [a, b, c] = healthy();
     a.add(...wins("A", 2));
     b.add(...hears("A", 2), ...elects("A", 3));
-    // C has been away, and comes back in term 3.
+    // C restarts in term 3, so its vote in term 2 could be in the gap before the restart.
     c.open("started", { ...healthyState("C"), term: 3, durableTerm: 3, vote: null }, { boot: 2 });
     expect((await verdictOf(a, b, c)).accepted).toBe(true);
     expect((await verdictOf(a, b)).accepted).toBe(true);
   });
 
-  test("verify rejects a term that decreases", async () => {
+  test("`verify` rejects a term that decreases", async () => {
     const [a, b, c] = healthy();
     c.add({ event: "term", term: 3 }, { event: "term", term: 2 });
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["monotonic-term"]);
   });
 
-  test("verify rejects a restart that loses a durable term", async () => {
+  test("`verify` rejects a restart that loses a durable term", async () => {
     const [a, b, c] = healthy();
     c.add(...hears("A", 5));
     c.open("started", { ...healthyState("C"), term: 4, durableTerm: 4, vote: null }, { boot: 2 });
     expect(brokenRules(await verdictOf(a, b, c))).toContain("monotonic-term");
   });
 
-  test("verify accepts a restart that loses a term that was not durable", async () => {
+  test("`verify` accepts a restart that loses a term that was not durable", async () => {
     const [a, b, c] = healthy();
     c.add({ event: "term", term: 5 });
     c.open("started", healthyState("C"), { boot: 2 });
     expect((await verdictOf(a, b, c)).accepted).toBe(true);
   });
 
-  test("verify rejects a reused boot number", async () => {
+  test("`verify` rejects a restart that reuses a boot number (restart counter)", async () => {
     const [a, b, c] = healthy();
     c.open("started", healthyState("C"), { boot: 1 });
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["boot-is-fresh"]);

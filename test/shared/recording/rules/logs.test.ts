@@ -13,16 +13,16 @@ import {
   wins,
 } from "../support.ts";
 
-/** The rules of logs, each broken in recordings that are otherwise as they should be. */
+/** Tests the log rules of `verify`. Each rule is violated in otherwise valid recordings. */
 
 describe("logs", () => {
-  test("verify rejects a leader that truncates its own log", async () => {
+  test("`verify` rejects a leader that truncates its own log", async () => {
     const [a, b, c] = healthy();
     a.add(entries(11, 12, 1), { event: "truncated", from: 12, last: 12 });
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["leader-append-only"]);
   });
 
-  test("verify rejects entries with the same index and term but different content", async () => {
+  test("`verify` rejects entries with the same index and term but different content", async () => {
     const [a, b, c] = healthy();
     a.add(entries(11, 20, 1, "aaaaaaaa"));
     b.add(entries(11, 20, 1, "bbbbbbbb"));
@@ -31,7 +31,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.records.map(({ path }) => path[0])).toEqual(["A", "B"]);
   });
 
-  test("verify detects different content in a block even if the nodes appended it in different batches", async () => {
+  test("`verify` detects different content in a block even if the nodes appended it in different batches", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 130, 1), blocks: ["00000064", "00000128"] }));
     b.add(progress({ ...entries(11, 64, 1), blocks: ["00000064"] }));
@@ -41,21 +41,21 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toContain("entry 128 of term 1");
   });
 
-  test("verify rejects logs in which the same term starts at different indexes", async () => {
+  test("`verify` rejects logs in which the same term starts at different indexes", async () => {
     const [a, b, c] = healthy();
     a.add(entries(11, 11, 1), ...wins("A", 2), entries(12, 12, 2));
     b.add(...elects("A", 2), entries(11, 12, 2));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["log-matching"]);
   });
 
-  test("verify rejects logs in which the same entry follows entries of different terms", async () => {
+  test("`verify` rejects logs in which the same entry follows entries of different terms", async () => {
     const [a, b, c] = healthy();
     a.add(entries(11, 11, 1), ...wins("A", 3), entries(12, 12, 3));
     b.add({ event: "term", term: 2 }, entries(11, 11, 2), ...elects("A", 3), entries(12, 12, 3));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["log-matching"]);
   });
 
-  test("verify rejects two different entries that are committed at one index", async () => {
+  test("`verify` rejects two different entries that are committed at one index", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11, commit: 11 }));
     b.add(...wins("B", 2), progress({ ...entries(11, 11, 2), durable: 11 }), progress({ commit: 11 }));
@@ -64,7 +64,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toBe("entry 11 is committed with term 1 at A and with term 2 at B");
   });
 
-  test("verify rejects a node that truncates an entry that it knew to be committed", async () => {
+  test("`verify` rejects a node that truncates an entry that it knew to be committed", async () => {
     const [a, b, c] = healthy();
     c.add({ event: "truncated", from: 10, last: 10 });
     expect((await verdictOf(a, b, c)).findings[0]).toMatchObject({
@@ -73,7 +73,7 @@ describe("logs", () => {
     });
   });
 
-  test("verify rejects a node that truncates a committed entry before it learns of the commit", async () => {
+  test("`verify` rejects a node that truncates a committed entry before it learns of the commit", async () => {
     const [a, b, c] = healthy();
     for (const tape of [a, b]) {
       tape.add(progress({ ...entries(11, 12, 1), durable: 12 }), progress({ commit: 12 }));
@@ -85,7 +85,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.records.map(({ path }) => path[0])).toEqual(["A", "C"]);
   });
 
-  test("verify rejects a leader that lacks a committed entry of an earlier term", async () => {
+  test("`verify` rejects a leader that lacks a committed entry of an earlier term", async () => {
     const [a, b, c] = healthy();
     for (const tape of [a, b]) {
       tape.add(progress({ ...entries(11, 12, 1), durable: 12 }), progress({ commit: 12 }));
@@ -96,7 +96,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toContain("C leads term 2 without committed entry 12 of term 1");
   });
 
-  test("verify accepts a leader that lacks an entry that was committed in a later term", async () => {
+  test("`verify` accepts a leader that lacks an entry that was committed in a later term", async () => {
     const [a, b, c] = healthy();
     a.add(...hears("C", 2), ...wins("A", 3), progress({ ...entries(11, 11, 3), durable: 11 }));
     b.add(...elects("C", 2), ...elects("A", 3), progress({ ...entries(11, 11, 3), durable: 11 }));
@@ -105,7 +105,7 @@ describe("logs", () => {
     expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
-  test("verify rejects a commit of an entry that was not durable on a majority", async () => {
+  test("`verify` rejects a commit of an entry that was not durable on a majority", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11 }), progress({ commit: 11 }));
     for (const tape of [b, c]) tape.add(...hears("A", 2));
@@ -116,7 +116,7 @@ describe("logs", () => {
     );
   });
 
-  test("verify checks a commit against the voters of its time, not those added in the same record", async () => {
+  test("`verify` checks a commit against the voters at that index, ignoring voters that the same record adds later", async () => {
     const [a, b, c] = healthy();
     const four: typeof cluster = { ...cluster, index: 12, voters: [...cluster.voters, ["D", "storeD"]] };
     a.add(progress({ ...entries(11, 12, 1), configurations: [four], durable: 12, commit: 11 }));
@@ -132,7 +132,7 @@ describe("logs", () => {
     [2, []],
     [4, ["committed-never-changes"]],
   ])(
-    "verify lets a node truncate an entry before it commits in term 3, but not after (truncated in term %i)",
+    "`verify` allows truncating an entry only before its commit in term 3 (truncated in term %i)",
     async (term, rules) => {
       const [a, b, c] = healthy();
       for (const tape of [a, b, c]) tape.add(progress({ ...entries(11, 11, 1), durable: 11 }));
@@ -144,7 +144,7 @@ describe("logs", () => {
     },
   );
 
-  test("a removed voter does not count for later entries", async () => {
+  test("`verify` does not count a removed voter towards the quorum of later entries", async () => {
     const [a, b, c] = healthy();
     const two = { ...cluster, index: 11, voters: cluster.voters.slice(0, 2) };
     for (const tape of [a, b, c])
@@ -154,7 +154,7 @@ describe("logs", () => {
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["committed-on-quorum"]);
   });
 
-  test("an open slot does not count as a durable copy", async () => {
+  test("`verify` does not count an unclaimed voter slot as a durable copy of an entry", async () => {
     const open = { ...cluster, voters: [...cluster.voters.slice(0, 2), null] };
     const [a, b] = ["A", "B"].map((id) => {
       const tape = new Tape(id)
@@ -169,7 +169,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toContain("never durable at B, a slot that nobody has taken");
   });
 
-  test("verify accepts a commit whose majority could lie beyond the end of a recording, or in a missing one", async () => {
+  test("`verify` accepts a commit if a recording that ends early or is missing could complete its majority", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11 }), progress({ commit: 11 }));
     c.add(...hears("A", 2));
@@ -179,7 +179,7 @@ describe("logs", () => {
     expect((await verdictOf(a, c)).accepted).toBe(true);
   });
 
-  test("verify rejects a leader that commits an earlier term's entry by counting replicas", async () => {
+  test("`verify` rejects a leader that commits an earlier term's entry by counting replicas", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11 }), ...wins("A", 2), progress({ commit: 11 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["own-term-commit"]);
@@ -188,37 +188,37 @@ describe("logs", () => {
   test.each([
     ["durable", { durable: 11 }],
     ["committed", { commit: 11 }],
-  ])("verify rejects an entry that is recorded as %s but is not in the log", async (_what, moved) => {
+  ])("`verify` rejects an entry that is recorded as %s but is not in the log", async (_what, moved) => {
     const [a, b, c] = healthy();
     c.add(progress(moved));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["within-the-log"]);
   });
 
-  test("verify rejects a commit index that decreases", async () => {
+  test("`verify` rejects a commit index that decreases", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ commit: 9 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["monotonic-commit"]);
   });
 
-  test("verify rejects an applied index that decreases", async () => {
+  test("`verify` rejects an applied index that decreases", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ applied: 9 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["monotonic-applied"]);
   });
 
-  test("verify rejects an entry that is applied before it is committed", async () => {
+  test("`verify` rejects an entry that is applied before it is committed", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 11, 1), durable: 11, applied: 11 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["applied-follows-commit"]);
   });
 
-  test("verify rejects an acknowledgement of an entry that is not durable", async () => {
+  test("`verify` rejects an acknowledgement of an entry that is not durable", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 11, 1), acknowledged: 11 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["acknowledgement-is-durable"]);
   });
 
-  test("verify rejects a read that is served before its read index is applied", async () => {
+  test("`verify` rejects a read that is served before its read index is applied", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ reads: 3, readIndex: 11 }));
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["read-follows-applied"]);

@@ -46,13 +46,13 @@ describe("an inconsistent recording", () => {
     ["appends entries of a term to come", (c) => c.add(entries(11, 11, 2))],
     ["removes entries that are not there", (c) => c.add({ event: "truncated", from: 11, last: 12 })],
     ["removes entries to no end", (c) => c.add({ event: "truncated", from: 9, last: 9 })],
-  ])("verify rejects the recording of a node that %s", async (_what, write) => {
+  ])("`verify` rejects the recording of a node that %s", async (_what, write) => {
     const [a, b, c] = healthy();
     write(c);
     expect(brokenRules(await verdictOf(a, b, c))).toContain("recording-is-consistent");
   });
 
-  test("verify rejects a node that persists an earlier term, or a term that it has not reached", async () => {
+  test("`verify` rejects a node that persists an earlier term, or a term that it has not reached", async () => {
     for (const term of [1, 4]) {
       const [a, b, c] = healthy();
       c.add(...hears("A", 3), { event: "hard-state", term, vote: null });
@@ -60,7 +60,7 @@ describe("an inconsistent recording", () => {
     }
   });
 
-  test("verify rejects a commit index that decreases across a gap without a restart", async () => {
+  test("`verify` rejects a commit index that decreases across a gap without a restart", async () => {
     const [a, b, c] = healthy();
     c.open("resumed", { ...healthyState("C"), commit: 5, applied: 5 }, { boot: 1, dropped: 1 });
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["monotonic-commit"]);
@@ -78,13 +78,13 @@ describe("a restart", () => {
     applied: last,
   });
 
-  test("verify accepts a restart with the whole log but lower commit and applied indexes", async () => {
+  test("`verify` accepts a restart with the whole log but lower commit and applied indexes", async () => {
     const [a, b, c] = healthy();
     c.open("started", { ...shorter("C", 10), commit: 3, applied: 3 }, { boot: 2 });
     expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
-  test("verify rejects a restart that loses durable entries", async () => {
+  test("`verify` rejects a restart that loses durable entries", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15 }));
     c.open("started", shorter("C", 12), { boot: 2 });
@@ -96,14 +96,14 @@ describe("a restart", () => {
     });
   });
 
-  test("verify accepts a restart that loses entries that were not durable", async () => {
+  test("`verify` accepts a restart that loses entries that were not durable", async () => {
     const [a, b, c] = healthy();
     c.add(entries(11, 15, 1));
     c.open("started", shorter("C", 12), { boot: 2 });
     expect((await verdictOf(a, b, c)).accepted).toBe(true);
   });
 
-  test("verify rejects restarts in which a majority loses a committed entry", async () => {
+  test("`verify` rejects restarts in which a majority loses a committed entry", async () => {
     const [a, b, c] = healthy();
     for (const tape of [a, b]) {
       tape.add(progress({ ...entries(11, 15, 1), durable: 15 }), progress({ commit: 15 }));
@@ -116,7 +116,7 @@ describe("a restart", () => {
     );
   });
 
-  test("verify rejects a restart that loses an entry that another node recorded as committed", async () => {
+  test("`verify` rejects a restart that loses an entry that another node recorded as committed", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 15, 1), durable: 15 }), progress({ commit: 15 }));
     b.add(progress({ ...entries(11, 15, 1), durable: 15 }));
@@ -127,7 +127,7 @@ describe("a restart", () => {
     ]);
   });
 
-  test("verify accepts that a later leader replaced durable entries during a gap", async () => {
+  test("`verify` accepts that a later leader replaced durable entries during a gap", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15 }));
     const replaced = { ...shorter("C", 12), term: 2, durableTerm: 2, vote: null, applied: 10, commit: 10 };
@@ -145,7 +145,7 @@ describe("a restart", () => {
     expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
-  test("verify accepts that entries were replaced during a gap by a leader whose term is not yet durable", async () => {
+  test("`verify` accepts that entries were replaced during a gap by a leader whose term is not yet durable", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15 }));
     const replaced = { ...healthyState("C"), term: 2, last: 12, durable: 11, hash: null };
@@ -163,7 +163,7 @@ describe("a restart", () => {
     expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
-  test("verify still checks a log against its cluster after it is truncated below all recorded configurations", async () => {
+  test("`verify` still checks a log against its cluster after it is truncated below all recorded configurations", async () => {
     const [a, b, c] = healthy();
     const claimed = { ...healthyState("C"), last: 12, durable: 12, configuration: { ...cluster, index: 11 } };
     c.open("started", claimed, { boot: 2 }).add(...hears("B", 2), { event: "truncated", from: 11, last: 12 });
@@ -172,7 +172,7 @@ describe("a restart", () => {
     expect(brokenRules(await verdictOf(a, b, c))).toContain("log-matching");
   });
 
-  test("verify rejects a restart in which entries of the current term were replaced", async () => {
+  test("`verify` rejects a restart in which entries of the current term were replaced", async () => {
     const [a, b, c] = healthy();
     c.add({ event: "term", term: 2 }, { event: "hard-state", term: 2, vote: null });
     c.add(progress({ ...entries(11, 15, 2), durable: 15 }));

@@ -4,7 +4,7 @@ import { del, put, text } from "../support.ts";
 
 renewBench();
 
-/** How operations are applied: one by one, in a batch, all or none. */
+/** Tests how the store applies single operations, batches and atomic batches. */
 
 describe("operations", () => {
   test("a put stores its bytes and flags exactly", () => {

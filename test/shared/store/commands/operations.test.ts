@@ -50,7 +50,7 @@ function refusalOf(work: () => unknown): RaftLiteError {
   throw new Error("not refused");
 }
 
-/** With plain numbers for bytes, which are faster to compare. */
+/** Converts an operation's value to an array of numbers, which is faster to compare. */
 const listed = (item: Operation) => (item.type === "delete" ? item : { ...item, value: [...item.value] });
 
 describe("the encoding", () => {
@@ -166,7 +166,7 @@ describe("the encoding", () => {
         return;
       }
       const again = encodeOperations(decoded);
-      // Flags in decimal digits are the only part with more than one spelling.
+      // Compare the decoded form here, because flags in decimal digits are the only field with several valid encodings.
       if (bytes[0]! & WIDE_FLAGS)
         expect(decodeOperations(again)).toEqual(decodeOperations(Uint8Array.from(bytes)));
       else expect([...again]).toEqual([...bytes]);
@@ -218,7 +218,7 @@ describe("the encoding", () => {
     expect(error.message).toContain(says);
   });
 
-  test("a key with a byte order mark keeps it", () => {
+  test("encoding and decoding preserves a byte order mark in a key", () => {
     const bytes = encodeOperations({ atomic: false, operations: [del("\ufeffk")] });
     expect(decodeOperations(bytes).operations[0]!.key).toBe("\ufeffk");
   });
@@ -233,17 +233,17 @@ describe("validation before encoding", () => {
     ["flags beyond 2^53-1", put("k", "v", { flags: 2 ** 53 }), "bad-operation"],
     ["a fractional cas", del("k", { cas: 1.5 }), "bad-operation"],
     ["a cas with recurse", del("k", { cas: 1, recurse: true }), "bad-operation"],
-  ])("encodeOperations rejects %s, and names the operation", (_, bad, code) => {
+  ])("`encodeOperations` rejects %s, and names the operation", (_, bad, code) => {
     const error = refusalOf(() => encodeOperations({ atomic: false, operations: [del("good"), bad] }));
     expect(error).toMatchObject({ code, status: 400, details: { operation: 1 } });
   });
 
-  test("encodeOperations rejects a key over 512 bytes with 413", () => {
+  test("`encodeOperations` rejects a key over 512 bytes with 413", () => {
     const error = refusalOf(() => encodeOperations({ atomic: true, operations: [put("k".repeat(513), "")] }));
     expect(error).toMatchObject({ code: "key-too-large", status: 413, details: { operation: 0 } });
   });
 
-  test("encodeOperations rejects an empty batch, or one with too many operations", () => {
+  test("`encodeOperations` rejects an empty batch, or one with too many operations", () => {
     const many = Array.from({ length: 4097 }, () => del("k"));
     for (const operations of [[], many]) {
       expect(refusalOf(() => encodeOperations({ atomic: false, operations })).code).toBe("bad-operation");

@@ -4,7 +4,7 @@ import type { ByteRange } from "../../../../shared/store/commands/text-commands.
 import { acceptCommand, parseCommand } from "../../../../shared/store/commands/text-commands.ts";
 import { utf8 } from "../support.ts";
 
-/** What a range of a command covers, read back from its bytes. */
+/** Returns the part of a command's text that a byte range covers. */
 function covered(text: string, { offset, length }: ByteRange): string {
   return Buffer.from(utf8(text))
     .subarray(offset, offset + length)
@@ -63,7 +63,7 @@ describe("SET", () => {
       verb: "SET",
       text: "SET schlüssel😀‰ = ö€😀",
       key: "schlüssel😀‰",
-      // "SET " 4, "schlüssel" 10, "😀" 4, "‰" 3, " = " 3; then "ö" 2, "€" 3, "😀" 4
+      // In bytes, the offset is "SET " 4 + "schlüssel" 10 + "😀" 4 + "‰" 3 + " = " 3. The length is "ö" 2 + "€" 3 + "😀" 4.
       value: { offset: 24, length: 9 },
     });
   });
@@ -120,7 +120,7 @@ describe("invalid commands", () => {
     ["INCR x", "unknown-verb", '"INCR"'],
     ["SETx=5", "unknown-verb", '"SETx=5"'],
     ["x=5", "unknown-verb", '"x=5"'],
-    // Its upper case is SET.
+    // This verb starts with a long s (U+017F). It must be rejected although its upper case is SET.
     ["\u017fet x=5", "unknown-verb", "unknown verb"],
   ])("the invalid command %j is rejected with a usage hint", (input, code, says) => {
     const error = refusalOf(() => parseCommand(input));
@@ -173,7 +173,7 @@ describe("acceptCommand", () => {
     },
   );
 
-  test("acceptCommand rejects a command that the store would reject when it is applied", () => {
+  test("`acceptCommand` rejects a command that the store would reject when it is applied", () => {
     expect(refusalOf(() => acceptCommand("FOO x")).code).toBe("unknown-verb");
   });
 });

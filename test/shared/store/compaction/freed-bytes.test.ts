@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Bench, del, put } from "../support.ts";
 
-/** The node compacts for space by `freedBytes`, so an entry that is rolled back must not change that count. */
+/** The node uses `freedBytes` to decide when to compact, so a rolled-back entry must not change that count. */
 
 const LARGE = new Uint8Array(100_000);
 const MISMATCH = put("other", "x", { cas: 99 });

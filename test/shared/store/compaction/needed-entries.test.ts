@@ -1,11 +1,14 @@
 import { expect, test } from "vitest";
 import { Bench, del, put, text } from "../support.ts";
 
-/** Which entries of the log stay for lists that are being read. No value is read before the log is shortened, so none is cached. */
+/**
+ * Tests that compaction keeps the log entries that open lists still need. No value is read before compaction, so no value is
+ * cached.
+ */
 
 const KEYS = Array.from({ length: 20 }, (_, n) => `k${String(n).padStart(2, "0")}`);
 
-/** `isWritten`: whether the key table has the first values when the list begins. */
+/** Creates a store with `KEYS`. With `isWritten`, their initial values are in the key table before the list begins. */
 function benchWithKeys(isWritten: boolean): Bench {
   const bench = new Bench(isWritten ? undefined : { dirtyKeys: 1e6, dirtyChanges: 1e6, deletedKeys: 5 });
   for (const key of KEYS) bench.operations([put(key, `first ${key}`)]);
@@ -33,9 +36,9 @@ test.each(
   ({ change, isWritten }) => {
     const bench = benchWithKeys(isWritten);
     const [begun, unread] = [bench.store.scan(""), bench.store.scan("")];
-    // Eight values are read together. The others are still to be read.
+    // The scan reads eight values at a time, so it still needs the log for the remaining values.
     const first = begun.next().value;
-    // An entry that nothing needs.
+    // Overwrite a key, to create an entry that compaction may remove.
     bench.operations([put("other", "1")]);
     bench.operations([put("other", "2")]);
     change(bench);
@@ -44,7 +47,7 @@ test.each(
     const expected = KEYS.map((key) => `first ${key}`);
     expect([first!, ...begun].map(({ value }) => text(value))).toEqual(expected);
     expect([...unread].map(({ value }) => text(value))).toEqual(expected);
-    // Now nothing needs the first values.
+    // No list needs the initial values any more, so compaction may remove them.
     bench.flush();
     shorten(bench);
   },

@@ -3,7 +3,7 @@ import { Bench, del, put } from "../support.ts";
 
 const names = Array.from({ length: 2000 }, (_, n) => `job/${n}`);
 
-/** A store that has written `names` and deleted them with its second entry, and does not have them in memory. */
+/** Returns a store in which entry 2 has deleted the keys in `names`. None of those keys is cached. */
 function afterDeletion(): Bench {
   const bench = new Bench({ dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1e6 });
   bench.operations(names.map((name) => put(name, "v")));

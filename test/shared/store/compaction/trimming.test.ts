@@ -41,7 +41,7 @@ test("nothing is trimmed while a member of an older release may need the entry",
   expect(bytesOf(benchWithBatch(LEVEL_WITH_LOCKS))).toBeGreaterThan(100_000);
 });
 
-test("every value survives trimming between any writes, flushes and crashes, also for an open list", () => {
+test("trimming log entries loses no value under random writes, flushes and crashes, even for an open list", () => {
   const key = fc.constantFrom("a/1", "a/2", "a/3", "b/1", "b/2", "c");
   const operation = fc.oneof(
     {
@@ -76,7 +76,7 @@ test("every value survives trimming between any writes, flushes and crashes, als
       } else expect(bench.operations(one)).toEqual(whole.operations(one));
     }
     readList();
-    // Without the values that are cached.
+    // Restart to empty the value cache, so that the values are read from the trimmed entries.
     bench.crash();
     expect(contentOf(bench)).toEqual(contentOf(whole));
   });

@@ -4,7 +4,7 @@ import type { Operation } from "../../../../shared/store/commands/operations.ts"
 import { Model } from "../model.ts";
 import { Bench, del, put } from "../support.ts";
 
-/** Deletions of prefixes over keys that fill several blocks of the table, among lists, watchers and disks that fail. */
+/** Tests prefix deletions that span several blocks of the key table, with concurrent lists, watchers and disk failures. */
 
 type Step =
   | { readonly type: "write"; readonly operations: readonly Operation[]; readonly atomic: boolean }
@@ -12,7 +12,7 @@ type Step =
   | { readonly type: "list"; readonly prefix: string }
   | { readonly type: "crash" | "give-up" };
 
-// The last one sorts after the previous one by its bytes, and before it by its code units.
+// The emoji sorts after U+FFEE in UTF-8, but before it in UTF-16.
 const directories = ["a/", "a/b/", "c/", "\uffee", "😀"];
 const prefix = fc.oneof(
   { weight: 1, arbitrary: fc.constant("") },
@@ -109,14 +109,14 @@ class Comparison {
     expect([...woken].sort()).toEqual(expected.sort());
   }
 
-  /** Forgets deletions, except for those by the last `kept` entries. */
+  /** Garbage-collects tombstones, except those of the last `kept` entries. */
   #forget(kept: number): void {
     const upTo = Math.max(0, this.bench.durable - kept);
     this.model.forgotten = Math.max(this.model.forgotten, upTo);
     this.bench.removeTombstones(upTo);
   }
 
-  /** The disk takes some statements of a flush and no more. */
+  /** Runs a flush in which the disk fails after the given number of SQL statements. */
   #failAt(statements: number): void {
     const { sql } = this.bench.storage;
     const { exec } = sql;
@@ -171,7 +171,7 @@ class Comparison {
   }
 }
 
-test("a store that sweeps range tombstones answers like one that has none", () => {
+test("a store that uses range tombstones returns the same results as the reference model, which has none", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: "max" }), limits, (steps, few) => {
       const both = new Comparison(few);

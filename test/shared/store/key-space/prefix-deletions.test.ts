@@ -4,7 +4,7 @@ import { readMeta } from "../../../../shared/storage/meta.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { Bench, del, put } from "../support.ts";
 
-/** Many keys under a prefix that are deleted by a range tombstone, which is swept later. */
+/** Tests deleting a prefix with a range tombstone. A later sweep removes the individual keys. */
 
 const names = ["a/1", "a/2", "a/3", "a/4", "b"];
 const all = del("a/", { recurse: true });
@@ -48,7 +48,7 @@ test("keys under a deleted prefix are gone at once, after a restart, and after t
 test("under a deleted prefix, a key stays deleted after a failed put, and a recreated key survives the sweep", () => {
   const bench = filled();
   bench.operations([all]);
-  // Refused: there is no such key any more.
+  // This CAS put fails, because the key has been deleted.
   bench.operations([put("a/3", "w", { cas: 1 })]);
   bench.operations([put("a/4", "w")]);
   rest(bench);
@@ -169,7 +169,10 @@ test("a woken subscriber may subscribe again at once, for the next change", () =
   expect(woken).toEqual(["a/2", "a/3"]);
 });
 
-/** Puts this many keys under each of some prefixes and deletes these; how many deletions are left to sweep. */
+/**
+ * Writes `keys` keys under each of `prefixes` new prefixes, then deletes the prefixes. Returns the number of range
+ * tombstones still to sweep.
+ */
 function replaceAll(bench: Bench, prefixes: number, keys: number): number {
   const under = Array.from({ length: prefixes }, (_, i) => `${bench.last}/${i}/`);
   bench.operations(under.flatMap((prefix) => Array.from({ length: keys }, (_, i) => put(prefix + i, "v"))));
@@ -184,14 +187,17 @@ function replaceAll(bench: Bench, prefixes: number, keys: number): number {
 test.each([
   [20, 2],
   [1, 1000],
-])("deletions of %i prefixes with %i keys each do not pile up", (prefixes, keys) => {
-  const limits = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1, deletedKeys: 0 };
-  const bench = new Bench({ ...limits, deletionsWaiting: 8 * prefixes });
-  const left = Array.from({ length: 60 }, () => replaceAll(bench, prefixes, keys));
-  expect(Math.max(...left)).toBeLessThan(24 * prefixes);
-});
+])(
+  "range tombstones do not accumulate when %i prefixes of %i keys each are deleted repeatedly",
+  (prefixes, keys) => {
+    const limits = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1, deletedKeys: 0 };
+    const bench = new Bench({ ...limits, deletionsWaiting: 8 * prefixes });
+    const left = Array.from({ length: 60 }, () => replaceAll(bench, prefixes, keys));
+    expect(Math.max(...left)).toBeLessThan(24 * prefixes);
+  },
+);
 
-test("a flush sweeps a few range tombstones, and more only while too many wait", () => {
+test("a flush sweeps only a few range tombstones, unless their backlog is over the limit", () => {
   const flushesFor = (deletionsWaiting: number) => {
     const limits = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 512, deletedKeys: 0 };
     const bench = new Bench({ ...limits, deletionsWaiting });

@@ -31,7 +31,7 @@ test.each(["/", "::", "\u00ff", "\u{10ffff}"])(
   },
 );
 
-test("keys without a separator are read in whole pages", () => {
+test("listing with a separator still reads whole pages if no key contains the separator", () => {
   const keys = Array.from({ length: 5000 }, (_, at) => `k${at}`);
   const bench = filled(keys);
   const read = countReads(bench.storage.sql);

@@ -6,7 +6,7 @@ import { step, transaction } from "../locks/commands.ts";
 import { Bench, put, text, utf8 } from "../support.ts";
 import { batchesOf, countReads, hashedIds } from "./support.ts";
 
-/** The cache holds a small part of every import here. */
+/** These limits keep the value cache much smaller than the data that each test writes. */
 const LIMITS = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1e6, cachedBytes: 64 << 10 };
 
 const valueFor = (key: string, length: number) => key.padEnd(length, ".");
@@ -21,7 +21,7 @@ function imported(
   for (const batch of batchesOf(keys, perBatch))
     bench.operations(batch.map((key) => put(key, valueFor(key, length))));
   bench.flush();
-  // The first scan of new rows reads them twice, to verify their blocks.
+  // Scan once before measuring, because the first scan reads new rows twice to verify their blocks.
   expect([...bench.store.scanKeys("")]).toHaveLength(keys.length);
   return bench;
 }
@@ -173,7 +173,7 @@ test("compaction keeps the values that an open list has not read yet", () => {
   const bench = imported(keys, 200, 200);
   const rows = bench.store.openList("").rows(null);
   const seen: (StoredKey | null)[] = [];
-  // All pages are read by then, and few of the entries.
+  // After 11 iterations the list has read all pages of keys, but few of the log entries with the values.
   for (let steps = 0; steps < 11; steps++) seen.push(rows.next().value ?? null);
   for (const batch of batchesOf(keys, 200)) bench.operations(batch.map((key) => put(key, "later")));
   for (let steps = 0; steps < 30; steps++) bench.compact();

@@ -27,7 +27,7 @@ describe("the point-in-time view of a scan", () => {
     let step = 0;
     for (const row of scan) {
       seen.push(row);
-      // Before and after the scan's position: changed, deleted, put again, and added.
+      // Change, delete, recreate and add keys, both before and after the scan's position.
       const at = (step++ * 37) % 1000;
       bench.operations([put(name(at), "later"), del(name((at + 1) % 1000)), put(`${name(at)}+`, "new")]);
       if (step % 10 === 0) bench.flush();
@@ -86,13 +86,13 @@ test.each(["\ud800", "k".repeat(513)])("a scan of the invalid prefix %j throws",
   expect(() => bench.store.hasChangedUnder(prefix, 0)).toThrow();
 });
 
-test("hasChangedUnder agrees with lastChangeUnder for recent and old indexes, flushed or not", () => {
+test("`hasChangedUnder` agrees with lastChangeUnder for recent and old indexes, flushed or not", () => {
   const key = fc.constantFrom("a", "a/1", "a/2", "b", "b/1", "");
   const action = fc.oneof(
     fc.record({ type: fc.constant("put" as const), key: fc.constantFrom("a", "a/1", "a/2", "b", "b/1") }),
     fc.record({ type: fc.constant("delete" as const), key: fc.constantFrom("a", "a/1", "b/1") }),
     fc.record({ type: fc.constant("flush" as const) }),
-    // Beyond the distance up to which changes are looked through.
+    // Jumps far ahead, beyond the range in which `hasChangedUnder` searches recent changes.
     fc.record({ type: fc.constant("far" as const) }),
   );
   fc.assert(
@@ -151,7 +151,7 @@ test("each open list shows the keys as of its start, under random changes", () =
   );
 });
 
-test("a slow list costs nothing for changes to keys that it has already returned or that were added later", () => {
+test("an open list does no extra work when keys are added, or when keys that it has already returned change", () => {
   fill(1000);
   bench.flush();
   const statements = vi.spyOn(bench.storage.sql, "exec");
@@ -165,7 +165,7 @@ test("a slow list costs nothing for changes to keys that it has already returned
   expect([...scan].map(({ value }) => text(value))).toEqual(
     Array.from({ length: 999 }, (_, i) => `${i + 1}`),
   );
-  // Nothing is looked for in old changes, however many there are.
+  // The scan never queries the change log, however many changes there were.
   expect(statements.mock.calls.filter(([query]) => query.includes("change_segments"))).toEqual([]);
 });
 
@@ -198,7 +198,7 @@ test("repeated rolled-back changes of one key do not abort a list", () => {
   expect(scan.isAborted).toBe(false);
 });
 
-test("hasChangedUnder needs few queries, also with many unrelated rows and old changes", () => {
+test("`hasChangedUnder` needs few queries, also with many unrelated rows and old changes", () => {
   const keys = Array.from({ length: 1000 }, (_, i) => put(`k${i}`, "v"));
   bench.operations([put("quiet", "v")]); // 1
   for (let i = 0; i < 30; i++) bench.operations(keys);

@@ -1,6 +1,6 @@
 import type { SqlStorage, SqlValue } from "../../../../shared/storage/port.ts";
 
-/** Distinct names in the order of a hash. */
+/** Returns `count` distinct names in pseudo-random order. */
 export function hashedIds(count: number): string[] {
   return Array.from({ length: count }, (_, at) =>
     (Math.imul(at, 2654435761) >>> 0).toString(16).padStart(8, "0"),

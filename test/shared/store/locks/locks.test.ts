@@ -25,7 +25,7 @@ const NEW_COMMANDS = [
   expire(ONE, `delay ${ONE}`),
 ];
 
-/** Session ONE holds the key `k`, whose value is `v`. */
+/** Returns a store in which session ONE has locked the key `k`, whose value is `v`. */
 function withLock(): Bench {
   const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
   bench.execute(create(ONE));
@@ -34,7 +34,7 @@ function withLock(): Bench {
   return bench;
 }
 
-test("session and transaction commands change nothing below the cluster level that introduced them", () => {
+test("session and transaction commands change nothing if the cluster's feature level is too low for them", () => {
   const bench = new Bench().atLevel(LEVEL_WITH_LOCKS - 1);
   for (const command of NEW_COMMANDS)
     expect(JSON.stringify(bench.execute(command))).toContain("unknown-schema");
@@ -97,7 +97,7 @@ test("corrupt lock commands never make the store throw, and a replay gives the s
   expect(bench.crash()).toEqual(results);
 });
 
-test("a transaction that reads too much is undone; large values are read in several turns", () => {
+test("a transaction that reads too much is rolled back, and large values are read over several loop turns", () => {
   const bench = withLock();
   for (let n = 0; n < 5; n++) bench.operations([put(`large/${n}`, new Uint8Array(1 << 20))]);
   bench.flush();
@@ -113,7 +113,7 @@ test("a transaction that reads too much is undone; large values are read in seve
 
 const keysUnder = (prefix: string, length: number) => Array.from({ length }, (_, n) => prefix + n);
 
-test("a session holds 1024 keys at most, and deleted ones do not count", () => {
+test("a session can lock at most 1024 keys, not counting deleted keys", () => {
   const bench = withLock();
   const locks = keysUnder("many/", 1023).map((key) => step("lock", key, { session: ONE }));
   while (locks.length > 0) bench.execute(transaction(...locks.splice(0, 128)));
@@ -123,7 +123,7 @@ test("a session holds 1024 keys at most, and deleted ones do not count", () => {
   expect(bench.execute(acquire("more", ONE))).toMatchObject({ errors: [] });
 });
 
-test("get-tree among many deleted keys reads them once, over several turns, before the entry is applied", () => {
+test("`get-tree` scans many deleted keys only once, over several loop turns, before its entry is applied", () => {
   const bench = new Bench({ dirtyKeys: 2000, keysPerFlush: 2000 }).atLevel(LEVEL_WITH_LOCKS);
   const keys = keysUnder("t/", 2000);
   bench.operations(keys.map((key) => put(key, "v")));

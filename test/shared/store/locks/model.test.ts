@@ -15,19 +15,19 @@ import { seeds } from "../../../support/seed.ts";
 import { Bench, del, text, utf8 } from "../support.ts";
 import { sessionCommand, sessionId, step, transaction } from "./commands.ts";
 
-/** Stores with different limits, which flush, crash, compact and are copied at random, must all do what the model does. */
+/** Compares stores with various limits to the reference model, under random flushes, crashes, compactions and snapshots. */
 
 const SEEDS = Number(process.env.LOCK_SEEDS ?? 8);
 const KEYS = ["a", "a/1", "a/2", "a/2/x", "a/\0", "b/1", "b/é", "c"];
 const PREFIXES = ["", "a/", "a/2", "b/", "c", "d"];
 
-/** A key, fit for comparison. Only the reference's rows have `acquiredAt`. */
+/** Normalises a key's row for comparison. Drops `acquiredAt`, which only the reference model has. */
 function rowOf(row: StoredKey & { readonly acquiredAt?: number }) {
   const { value, flags, exactFlags, session = "", lockIndex = 0, acquiredAt: _, ...rest } = row;
   return { ...rest, value: text(value), flags: exactFlags ?? String(flags), session, lockIndex };
 }
 
-/** A result, fit for comparison. The reference has no error messages. */
+/** Normalises a result for comparison. Drops error messages, which the reference model lacks. */
 function resultOf(result: unknown) {
   const { rows, errors, token } = result as TransactionResult;
   return { rows: rows.map(rowOf), errors: errors.map(({ position, code }) => ({ position, code })), token };
@@ -95,7 +95,7 @@ function startFromCopy(bench: Bench, meanwhile: () => void): void {
   for (const rows of [...early, ...late]) incoming.add(rows);
   incoming.replaceOwn(copy.tables);
   bench.durable = durable;
-  // A copy comes without the sums over its keys, and the table `meta` of a node says so.
+  // A snapshot copy lacks the key table's checksums. Create the `meta` table in which a real node records that.
   const { sql } = bench.storage;
   sql.exec("CREATE TABLE meta (key TEXT PRIMARY KEY, value, checksum INTEGER)");
   for (const key of ["id", "storeId"] as const) writeMeta(sql, key, "A");

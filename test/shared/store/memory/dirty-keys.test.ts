@@ -9,7 +9,7 @@ function dirty(...keys: string[]): KeyRecord[] {
 
 const keysOf = (records: readonly KeyRecord[]) => records.map(({ key }) => key).sort();
 
-/** Asks until all are sorted. */
+/** Returns the dirty keys under `prefix`, after enough other queries to make `DirtyKeys` sort all its keys. */
 function ask(keys: DirtyKeys, prefix = ""): KeyRecord[] {
   for (let i = 0; i < 20; i++) keys.under("\uffff");
   return keys.under(prefix);

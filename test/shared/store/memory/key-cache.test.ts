@@ -81,7 +81,7 @@ test("a restart while the key table is half written finds the newest state of ev
     bench.operations([put(key, "1")]);
     bench.flush();
   }
-  // The first two are written, the last two are not.
+  // Of the four keys changed here, the first two are already in the key table and the last two are not.
   bench.operations([put(keys[0]!, "2"), del(keys[1]!), put(keys[4]!, "2"), del(keys[5]!)]);
   const expected = ["2", null, "1", "1", "2", null];
   for (const step of [() => undefined, () => bench.flush(), () => bench.flush(), () => bench.flush()]) {
@@ -102,7 +102,7 @@ test("keys that changed while the key table was being written are in memory afte
   bench.operations(puts(keys.slice(5), "1"));
   bench.flush();
   expect(writtenKeys(bench)).toHaveLength(2);
-  // One that the round has passed, one that is still to come.
+  // Change one key that the write-back round has already written, and one that it has not reached yet.
   bench.operations(puts([keys[0]!, keys[5]!], "2"));
   for (let i = 0; i < 3; i++) bench.flush();
   expect(writtenKeys(bench)).toEqual(keys);
@@ -115,7 +115,7 @@ test("a key that is dirty at the end of every write-back round is never read fro
   const keys = names(30);
   const versions = new Map<string, number>();
   for (let i = 0; i < 400; i++) {
-    // One key changes all the time, at every place of a round, and the others come by in turn.
+    // The key `hot` changes in every phase of a write-back round. The other keys change in rotation.
     for (const key of i % 3 === 0 ? ["hot"] : [keys[(i * 7) % 30]!]) {
       bench.operations([put(key, `${i}`)]);
       versions.set(key, (versions.get(key) ?? 0) + 1);
@@ -162,7 +162,7 @@ test("rolled-back records are dropped from the cache and use no memory", () => {
 test("a record that was rolled back is found unchanged, also after its memory is reused", () => {
   const bench = new Bench({ dirtyKeys: 4, dirtyChanges: 1000, keysPerFlush: 2 });
   const keys = names(12);
-  // The table has an older state of the first one, which is in memory since a generation before.
+  // Arrange that the first key has an outdated row in the key table, and has been cached since an earlier cache generation.
   for (const some of [keys.slice(0, 3), keys.slice(3, 6), keys.slice(0, 1), keys.slice(6, 8)]) {
     bench.operations(puts(some, "1"));
     bench.flush();
@@ -318,7 +318,7 @@ test("a batch that was rolled back leaves every key as it was", () => {
 });
 
 test("all changes of an entry are found even if they span several change log segments", () => {
-  // Segments are removed once the key table has their changes.
+  // Use high limits to keep the segments, which are removed once the key table has their changes.
   const bench = new Bench({ dirtyKeys: 1e6, dirtyChanges: 1e6 });
   const keys = names(2000);
   bench.operations(puts(keys, "then"));
@@ -397,7 +397,7 @@ test.each([
     bench.operations(puts(["k1"], "not in the table of keys"));
     bench.flush();
     bench.storage.database.exec(damage);
-    // A store that trusted this row would take the table's states for the newest.
+    // If the store trusted this row, it would treat outdated rows of the key table as current.
     expect(() => bench.crash()).toThrow(`table keys_written, id=1: ${says}`);
   },
 );

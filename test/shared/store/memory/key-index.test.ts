@@ -9,13 +9,13 @@ import { text, utf8 } from "../support.ts";
 
 const recordOf = (key: string) => new KeyRecord(key, utf8(key));
 
-/** The key's bytes lie between other bytes. */
+/** Looks up a key whose bytes are in the middle of a larger buffer. */
 function find(index: KeyIndex, hash: number, key: string): KeyRecord | undefined {
   const bytes = utf8(`<<${key}>>`);
   return index.find(hash, bytes, 2, bytes.length - 4);
 }
 
-/** The first slot, the last, and those between: most keys share a hash with others, or a slot, or the one after. */
+/** A few hashes that map to the first, last and middle slots of the hash table, so that most keys collide or are adjacent. */
 const HASHES = [0, 1, -1, -2, 0x7fff_ffff, -0x8000_0000];
 const hashOf = (key: string) => HASHES[utf8(key).reduce((sum, byte) => sum + byte, 0) % HASHES.length]!;
 
@@ -65,7 +65,7 @@ describe("the index", () => {
 });
 
 describe("a hash", () => {
-  /** Weights that are the same in every run. */
+  /** Returns deterministic weights for `KeyHash`. */
   function weights(seed: number): Int32Array<ArrayBuffer> {
     let state = seed;
     return new Int32Array(MAX_KEY_BYTES + 1).map(() => {
@@ -133,7 +133,7 @@ describe("the bytes of keys", () => {
     const kept = added(index, "kept");
     const { keys } = kept;
     for (let round = 0; round < 10; round++) {
-      // More than a chunk.
+      // Add more key bytes than fit into one shared buffer.
       const taken = Array.from({ length: 40 }, (_, number) =>
         added(index, `${number}`.padEnd(MAX_KEY_BYTES, "x")),
       );

@@ -13,7 +13,7 @@ test("a cached key does not retain the text of its command in memory", () => {
   const store = new KeyValueStore();
   store.open(storage, 0);
   const change = (index: number): void => {
-    // Engines copy a short slice of a string. A longer slice refers to the whole string.
+    // Use a long key, because JavaScript engines copy a short substring, but a long substring retains the whole string.
     store.apply(
       commandEntry(index, TEXT_SCHEMA, utf8(`SET a-name-that-is-long/${index}=${"v".repeat(100_000)}`)),
     );
@@ -24,6 +24,6 @@ test("a cached key does not retain the text of its command in memory", () => {
   const before = process.memoryUsage().heapUsed;
   for (let index = 2; index <= 400; index++) change(index);
   collectGarbage();
-  // 40 MB were put.
+  // The commands totalled 40 MB, so retaining their text would exceed this limit.
   expect(process.memoryUsage().heapUsed - before).toBeLessThan(10_000_000);
 });

@@ -4,7 +4,7 @@ import { describe, expect, test, vi } from "vitest";
 import { Random } from "../../../../sim/random.ts";
 import { Bench, del, put, text } from "../support.ts";
 
-/** The limits of a group's member. */
+/** The store limits that a member of a Raft group uses. */
 const LIMITS = { dirtySegments: 128, cachedBytes: 256 << 10 };
 
 setFlagsFromString("--expose-gc");
@@ -17,7 +17,7 @@ function liveBytes(): number {
   return heapUsed + arrayBuffers;
 }
 
-/** In no order. */
+/** Returns the key for a number. Consecutive numbers give keys in pseudo-random order. */
 const keyOf = (number: number) =>
   `users/${(Math.imul(number, 0x9e3779b1) >>> 0).toString(16).padEnd(36, "-")}`;
 
@@ -39,34 +39,37 @@ function statementsOf({ storage }: Bench, part: string, work: () => unknown): un
   return found;
 }
 
-describe("a quiet store", () => {
+describe("a store that has dropped its caches", () => {
   test.for([
     ["in the change log", {}],
     ["in the table", { dirtyKeys: 1 }],
-  ] as const)("a quiet store uses only a few bytes of memory per key %s, even after a list", ([, limits]) => {
-    const bench = filled(8000, limits);
-    bench.flush();
-    const stores = Array.from({ length: 5 }, () => {
-      bench.crash();
-      bench.store.list("");
-      bench.store.dropCaches();
-      return bench.store;
-    });
-    let before = liveBytes();
-    const freed = stores.map((store) => {
-      store.close();
-      const after = liveBytes();
-      const bytes = before - after;
-      before = after;
-      return bytes;
-    });
-    // The median, because any one collection may also free code that V8 has not run for a while.
-    const median = freed.sort((a, b) => a - b)[2];
-    expect(median).toBeGreaterThan(8000);
-    expect(median).toBeLessThan(150_000);
-  });
+  ] as const)(
+    "after `dropCaches`, a store uses only a few bytes of memory per key %s, even after a list",
+    ([, limits]) => {
+      const bench = filled(8000, limits);
+      bench.flush();
+      const stores = Array.from({ length: 5 }, () => {
+        bench.crash();
+        bench.store.list("");
+        bench.store.dropCaches();
+        return bench.store;
+      });
+      let before = liveBytes();
+      const freed = stores.map((store) => {
+        store.close();
+        const after = liveBytes();
+        const bytes = before - after;
+        before = after;
+        return bytes;
+      });
+      // Use the median, because a garbage collection may also free code that V8 has not run for a while.
+      const median = freed.sort((a, b) => a - b)[2];
+      expect(median).toBeGreaterThan(8000);
+      expect(median).toBeLessThan(150_000);
+    },
+  );
 
-  test("a quiet store reads one change log segment for an evicted key, and none for unrelated keys", () => {
+  test("after `dropCaches`, a store reads one change log segment for an evicted key, and none for unrelated keys", () => {
     const bench = filled(3000);
     const { store } = bench;
     const segmentsOf = (work: () => unknown) => {
@@ -74,14 +77,14 @@ describe("a quiet store", () => {
       return statementsOf(bench, "change_segments", work).length;
     };
     expect(segmentsOf(() => expect(text(store.get(keyOf(7))!.value)).toBe("7"))).toBe(1);
-    // One key in some hundred has the mark of another.
+    // Allow false positives: one key in a few hundred has the same fingerprint as another key.
     expect(segmentsOf(() => ["a", "b", "c", "d"].map((key) => store.get(key)))).toBeLessThan(3);
     expect(segmentsOf(() => store.list("settings/"))).toBe(0);
     expect(segmentsOf(() => expect(store.list("users/")).toHaveLength(3000))).toBeLessThan(50);
     expect(store.hasChangedUnder("users/", bench.last - 1)).toBe(true);
   });
 
-  test("a quiet store still finds its keys after their filter has shrunk", () => {
+  test("a store still finds its keys after `dropCaches` has shrunk its key filter", () => {
     const bench = filled(20_000, { dirtyKeys: 1, keysPerFlush: 1e6 });
     bench.flush();
     bench.store.dropCaches();

@@ -3,13 +3,13 @@ import { runInNewContext } from "node:vm";
 import { expect, test, vi } from "vitest";
 import { Bench } from "../support.ts";
 
-/** Thousands of stores share an isolate when each belongs to a member of a group. */
+/** Tests the memory use of small stores. With Raft groups, thousands of stores share one isolate. */
 
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
 
 function bufferBytes(): number {
-  // Buffers are freed in the background, which the next collection waits for.
+  // Collect twice: buffers are freed in the background, and the second collection waits for that.
   collectGarbage();
   collectGarbage();
   return process.memoryUsage().arrayBuffers;
@@ -39,7 +39,7 @@ test("the cache of values keeps to its limit, and is empty after dropCaches", ()
   };
   expect(keys.filter(isCached)).toEqual([]);
   expect(isCached("key39")).toBe(true);
-  // Six values are more than the limit.
+  // The sixth most recent value has been evicted, because six values exceed the cache limit.
   expect(isCached("key34")).toBe(false);
   expect(isCached("key34")).toBe(true);
   bench.store.dropCaches();

@@ -18,7 +18,7 @@ test("the largest change still fits into a segment that is one byte short of ful
     writer.add({ ...next, keys: next.keyBytes, keyOffset: 0, keyLength: next.keyBytes.length });
     written.push(next);
   };
-  // Seven numbers of a byte, and the length of the key in one or two: 508 and 31 bytes with their keys.
+  // A change takes seven one-byte numbers, one or two bytes for the key's length, and the key: here 508 or 31 bytes.
   for (let at = 1; at <= 8; at++) add(change(`${at}`.repeat(499), at));
   add(change("9".repeat(23), 9));
   const numbers = { version: LARGEST, valueOffset: LARGEST, valueLength: LARGEST, flags: LARGEST };

@@ -87,7 +87,7 @@ test.each(DAMAGES)("damage to the key table at run time never produces a wrong r
   expect(refused).toBeGreaterThan(0);
 });
 
-test("an entry that is damaged after the start gives no value, and is reported to the node", () => {
+test("reading a value from an entry that was corrupted after startup throws, and notifies the node", () => {
   const bench = filled();
   const failures: unknown[] = [];
   bench.store.open(bench.storage, bench.durable, (error) => failures.push(error));

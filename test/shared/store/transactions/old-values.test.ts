@@ -4,14 +4,14 @@ import { sumOfValue } from "../../../../shared/store/memory/key-record.ts";
 import { acquire, create, ONE, step, transaction } from "../locks/commands.ts";
 import { Bench, del, put, text, utf8 } from "../support.ts";
 
-/** A put of a key's own value changes nothing. A transaction must know that, and reads old values only where it has to. */
+/** Putting a key's current value changes nothing. Tests that a transaction detects this, and reads old values only if it must. */
 
 const KEYS = Array.from({ length: 64 }, (_, n) => `k/${n}`);
 
 const set = (key: string, value: string, flags = 0) => step("set", key, { value: utf8(value), flags });
 const setAll = (value: string, flags = 0) => transaction(...KEYS.map((key) => set(key, value, flags)));
 
-/** Each key has its value in an entry of its own, and no value is in memory. */
+/** Returns a store in which each key was written by a separate log entry, and no value is cached. */
 function afterSinglePuts(value: string): Bench {
   const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
   for (const key of KEYS) bench.operations([put(key, value)]);
@@ -69,14 +69,14 @@ test("a different value with the same checksum counts as a change", () => {
   expect(text(bench.store.get("k/0")!.value)).toBe(value);
 });
 
-test("a transaction that fails leaves no checksum of its own values", () => {
+test("a failed transaction also rolls back the cached checksums of the values that it wrote", () => {
   const bench = afterSinglePuts("one");
   bench.execute(transaction(set("k/0", "two"), set("k/1", "one"), set("k/1", "two"), step("get", "absent")));
   bench.execute(setAll("one"));
   expect(bench.store.lastChange).toBe(KEYS.length);
 });
 
-test("several transactions on cached keys are applied in one turn, up to a limit", () => {
+test("several transactions on cached keys are applied in one loop turn, up to a limit", () => {
   const bench = afterSinglePuts("one");
   let pauses = 0;
   for (let n = 100; n < 300; n++) {
