@@ -36,7 +36,7 @@ beforeEach(() => {
 });
 afterEach(() => void vi.useRealTimers());
 
-/** One request in virtual time. `asked` has each attempt's member and time. */
+/** Runs one request in virtual time. In the result, `asked` lists the member and the start time of each attempt. */
 async function run(members: readonly Behaviour[], more: Partial<GroupRequest<string>> = {}) {
   const start = Date.now();
   const asked: string[] = [];
@@ -54,7 +54,7 @@ async function run(members: readonly Behaviour[], more: Partial<GroupRequest<str
   return { ...(await ended), asked, attempts };
 }
 
-describe("the Worker", () => {
+describe("the Worker's failover between a group's members", () => {
   it("the Worker contacts only member A if A responds, and leaves no timer running", async () => {
     expect(await run([answers])).toMatchObject({ answer: "A", asked: ["A@0"], tookMs: 0, timers: 0 });
   });
@@ -116,7 +116,7 @@ describe("the Worker", () => {
     expect(await run([says(status, code)])).toMatchObject({ answer: `${code} none`, asked: ["A@0"] });
   });
 
-  it("the Worker returns a command's own error whatever its code, even while another attempt is pending", async () => {
+  it("the Worker returns any error that the command itself produced, even while another attempt is pending", async () => {
     const fromLog: Behaviour = async (attempt) => ({
       ...(await says(403, "forbidden")(attempt)),
       time: Date.now(),
@@ -127,7 +127,7 @@ describe("the Worker", () => {
     });
   });
 
-  it("the Worker returns a command's own 503 without failing over", async () => {
+  it("the Worker does not fail over on a 503 that the command itself produced", async () => {
     expect((await run([says(503, "sold-out", "unknown", true), answers])).asked).toEqual(["A@0"]);
   });
 
@@ -147,19 +147,19 @@ describe("the Worker", () => {
   });
 });
 
-describe("the outcome of a write is not `none`", () => {
+describe("the outcome of a failed request", () => {
   it.each<[string, Behaviour]>([
     ["broke", breaks],
     ["is silent", silent],
     ["does not know", says(503, "no-leader", "unknown")],
-  ])("a failed write has the outcome unknown if one attempt %s", async (_, first) => {
+  ])("a failed write has the outcome `unknown` if one attempt %s", async (_, first) => {
     for (const other of [stopped, says(429, "overloaded"), says(500, "bad-configuration")]) {
       failover = createFailover();
       expect((await run([first, other, other])).answer).toMatch(/ unknown$/);
     }
   });
 
-  it("a failed read has the outcome none even if attempts broke or got no response", async () => {
+  it("a failed read has the outcome `none` even if attempts broke or got no response", async () => {
     expect((await run([breaks, silent, breaks], { isWrite: false })).answer).toBe("node-unreachable none");
   });
 });
@@ -174,7 +174,7 @@ describe.each([
   [500, "internal"],
   [500, "storage-damaged"],
   [507, "storage-full"],
-])("%d %s", (status, code) => {
+])("a rejection with status %d and code %s", (status, code) => {
   const refuses = says(status, code);
 
   it.each([true, false])(
@@ -185,7 +185,7 @@ describe.each([
     },
   );
 
-  it("the Worker returns a rejection once two members have given it", async () => {
+  it("the Worker returns a rejection to the client once two members have rejected the request", async () => {
     expect(await run([refuses, refuses])).toMatchObject({ answer: `${code} none`, asked: ["A@0", "B@0"] });
   });
 
@@ -197,7 +197,7 @@ describe.each([
 });
 
 describe("a wrong clock", () => {
-  /** A member of a log whose time is the true one. */
+  /** Simulates a member whose clock is correct. It rejects call ids that have expired or expire too far in the future. */
   const dating: Behaviour = async (attempt) => {
     const time = Date.now();
     const leftMs = attempt.call!.until - time;
@@ -252,7 +252,7 @@ describe("a wrong clock", () => {
     expect([answer, asked.length]).toEqual(["call-expired none", 5]);
   });
 
-  it("the Worker returns call-expired for a client's own call id instead of replacing the id", async () => {
+  it("if a client supplied an expired call id, the Worker returns `call-expired` and does not replace the id", async () => {
     const call = { id: "own", until: Date.now() - 1 };
     expect(await run([dating], { call })).toMatchObject({
       answer: "call-expired none",
@@ -275,11 +275,11 @@ describe("a wrong clock", () => {
 describe("a lost result", () => {
   const lost = says(500, "result-lost", "unknown", true);
 
-  it("the Worker stops retrying when a member returns result-lost", async () => {
+  it("the Worker stops retrying when a member returns `result-lost`", async () => {
     expect(await run([breaks, lost])).toMatchObject({ answer: "result-lost unknown", tookMs: 0 });
   });
 
-  it("the result of a slower, earlier attempt takes precedence over result-lost", async () => {
+  it("if a retry gets `result-lost` but the slower first attempt returns the result, the Worker uses that result", async () => {
     expect(await run([delayed(3000, answers), lost])).toMatchObject({
       answer: "A",
       asked: ["A@0", "B@2000"],

@@ -80,7 +80,7 @@ describe("a command", () => {
     expect(definition.create().apply(entry)).toEqual({ what: "x", time, index: entry.index });
   });
 
-  test("inherited property names such as toString are not treated as commands", () => {
+  test("inherited property names such as `toString` are not treated as commands", () => {
     const machine = definition.create();
     expect(machine.apply(entryOf(text("constructor")))).toBe("an own one");
     for (const name of ["toString", "__proto__", "hasOwnProperty", ""]) {
@@ -134,7 +134,7 @@ test("an argument may be nested 100 levels deep", () => {
   });
 });
 
-describe("a fault of a handler fails its command and not the node", () => {
+describe("a bug in a command handler", () => {
   test.each([
     ["an error that is none of ours", commands.fails(), "a fault of the handler"],
     ["something that is no error", commands.throwsText(), "no error"],
@@ -145,7 +145,7 @@ describe("a fault of a handler fails its command and not the node", () => {
     const result = machine.apply(entryOf(command));
     expect(result).toMatchObject({ refused: "command-failed", status: 500 });
     expect((result as { message: string }).message).toContain(message);
-    // The handler may have changed the state before it failed.
+    // The outcome is `unknown`, because the handler may have changed the state before it failed.
     expect(isRefusal(result) && refusalError(result).details).toEqual({ outcome: "unknown", applied: true });
   });
 
@@ -154,10 +154,10 @@ describe("a fault of a handler fails its command and not the node", () => {
   });
 });
 
-describe("acceptText", () => {
+describe("`acceptText`", () => {
   const accept = (cmd: string) => new TextDecoder().decode(definition.create().acceptText?.(cmd));
 
-  test("acceptText trims a valid text command", () => {
+  test("`acceptText` trims a valid text command", () => {
     expect(accept('  push "a"  ')).toBe('push "a"');
   });
 
@@ -170,7 +170,7 @@ describe("acceptText", () => {
   });
 });
 
-test("creating a command with a cyclic value, a function or a symbol throws bad-argument", () => {
+test("creating a command with a cyclic value, a function or a symbol throws `bad-argument`", () => {
   const circle: unknown[] = [];
   circle.push(circle);
   const add = commands.add as unknown as (argument: unknown) => void;
@@ -185,7 +185,7 @@ test.each(["two words", "", "line\nbreak"])("%j is rejected as a command name", 
   );
 });
 
-describe("a command that came with a later version", () => {
+describe("a command that a later program version introduced", () => {
   const { commands: newer, create } = defineStateMachine({
     initial: () => ({ count: 0 }),
     commands: {
@@ -229,14 +229,14 @@ describe("a command that came with a later version", () => {
   });
 });
 
-test("a wrapper around a defined state machine cannot be snapshotted, because it may hold extra state", () => {
+test("a wrapper around a `defineStateMachine` instance cannot be snapshotted, because it may hold extra state", () => {
   const before = Object.create(definition.create(), { apply: { value: () => 0 } }) as StateMachine;
   expect(() => before.snapshot?.()).toThrow("an object of its own");
   const { schema, bytes } = commands.next();
   expect(before.since?.(schema, bytes)).toBe(1);
 });
 
-test("a definition with encode but no decode is rejected", () => {
+test("a definition with `encode` but no `decode` is rejected", () => {
   const define = () => defineStateMachine({ initial: () => 0, commands: {}, encode: () => new Uint8Array() });
   expect(define).toThrow(expect.objectContaining({ code: "bad-definition" }));
 });

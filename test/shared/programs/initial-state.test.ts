@@ -61,7 +61,7 @@ test("constants are also copied when the state is erased or gains a new field", 
   expect(machine.state.notes).not.toBe(notes);
 });
 
-test("a class instance in the initial state is copied by encode and decode if they exist, and is shared otherwise", () => {
+test("a class instance in the initial state is copied by `encode` and `decode` if they exist, and is shared otherwise", () => {
   class Basket {
     size = 0;
   }
@@ -93,7 +93,7 @@ class Seats {
 test.each([
   ["a private field", (free: number[]) => new Seats(free)],
   ["a closure", (free: number[]) => ({ list: () => free })],
-])("a constant behind %s is copied through the program's encode and decode", (_, seatsOf) => {
+])("a constant behind %s is copied through the program's `encode` and `decode`", (_, seatsOf) => {
   const all = [1, 2];
   const shows = defineStateMachine({
     initial: () => ({ seats: seatsOf(all) }),
@@ -139,7 +139,7 @@ test("frozen plain data, an unfrozen constant with a function, and a frozen root
   expect(warned).not.toHaveBeenCalled();
 });
 
-test("a program starts although its encode fails on the initial state", () => {
+test("a program starts although its `encode` fails on the initial state", () => {
   const { state } = defineStateMachine({
     initial: () => ({ seats: new Seats([1]) }),
     commands: {},

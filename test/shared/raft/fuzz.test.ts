@@ -8,7 +8,8 @@ import { same } from "./support/observer.ts";
 import { configurationEntry, configurationOf } from "./support/settings.ts";
 
 /**
- * Schedules drawn at random, the promises checked after every step: what no script has thought of. By hand, longer:
+ * Runs random event schedules and checks Raft's invariants after every event, to find cases that no scripted test covers.
+ * For a longer run:
  * `RAFT_FUZZ_RUNS=20000 npx vitest run test/shared/raft/fuzz.test.ts`.
  */
 const runs = Number(process.env.RAFT_FUZZ_RUNS ?? 150);
@@ -44,7 +45,10 @@ function randomSourceOf(seed: number): RandomSource {
   return { below, pick: (items) => items[below(items.length)] as (typeof items)[number] };
 }
 
-/** `newcomers`: nodes that the cluster may add. Then members may also be removed, which go on with their old logs. */
+/**
+ * Runs one random schedule. `newcomers` are nodes that the cluster may add. If there are any, members may also be removed,
+ * and removed members keep running with their old logs.
+ */
 function play(seed: number, newcomers: readonly NodeId[]): void {
   const source = randomSourceOf(seed);
   const { below, pick } = source;
@@ -91,7 +95,8 @@ function play(seed: number, newcomers: readonly NodeId[]): void {
     }
     cluster.log = [];
   }
-  // Membership would then have to be derived from the log alone.
+  // Skip the convergence check if members can change, because the test would have to derive the membership from the log
+  // alone.
   if (!staysSame) return;
   for (const id of ids) {
     if (cluster.machine(id).core === null) begin(id);
@@ -112,7 +117,7 @@ function happenings(
   let payload = 0;
   const up = (id: NodeId) => cluster.machine(id).core !== null;
   const leads = (id: NodeId) => cluster.machine(id).core?.view().role === "Leader";
-  /** A leader, mostly. */
+  /** Usually picks a current leader, and otherwise a random node. */
   const leader = () => ids.find((id) => leads(id) && below(4) > 0) ?? pick(ids);
   const deadline = (id: NodeId, lateMs: number) => {
     const machine = cluster.machine(id);
@@ -224,7 +229,7 @@ function happenings(
   ];
 }
 
-/** A leader is asked to take a node in, and to remove one. */
+/** Returns the random events that ask a leader to add or remove a member. */
 function memberChanges(
   cluster: Cluster,
   ids: readonly NodeId[],
@@ -234,7 +239,7 @@ function memberChanges(
     const leaders = ids.filter((id) => cluster.machine(id).core?.view().role === "Leader");
     return leaders.length === 0 ? undefined : pick(leaders);
   };
-  /** A name is used once (join-checks.ts). */
+  /** Returns whether a member has already had this id. Each id may be used only once (join-checks.ts). */
   const isUsed = (id: NodeId) =>
     ids.some((one) => {
       const {
@@ -264,7 +269,7 @@ function memberChanges(
   ];
 }
 
-/** Faults end: the cluster must elect, commit and agree. */
+/** Runs the cluster without further injected failures, and asserts that it elects a leader, commits and agrees on the log. */
 function converge(cluster: Cluster, ids: readonly NodeId[]): void {
   for (let i = 0; i < 40; i++) {
     cluster.run(500);

@@ -22,7 +22,7 @@ test.each([
   ["a process in the log", {}, withMember("C", "http://c"), false],
   ["a member that the list names as an object", {}, withMember("B", "http://b"), true],
 ])(
-  "options and members decide whether a node hibernates: %s",
+  "whether a node hibernates depends on its options and on the cluster's members: %s",
   (_name, options, configuration, hibernates) => {
     expect(lifecycleOf({ ...OBJECT, ...options }, configuration).hibernates).toBe(hibernates);
   },

@@ -15,7 +15,7 @@ test("a put's result is serialised without StateWriter, under the same size limi
   expect(write).not.toHaveBeenCalled();
 });
 
-test("outcomeToText produces the same text as StateWriter for any result", () => {
+test("`outcomeToText` produces the same text as StateWriter for any result", () => {
   const twice = {};
   const odd = [-0, Number.NaN, [undefined], [twice, twice], { $date: 1 }, JSON.parse('{"__proto__":1}')];
   const results = fc.anything({ withBigInt: true, withDate: true, withMap: true, withNullPrototype: true });

@@ -48,7 +48,7 @@ const applied = (ordinal: number, cmd = `SET x=${ordinal}`): NodeEvent["trace"] 
   cmd,
 });
 
-describe("the exact log lines of the lab", () => {
+describe("the exact log lines that the course lab expects", () => {
   test.each<[string, string, NodeEvent["trace"]]>([
     [
       "[Node B] Resumes from data/B (term 3, 1 entry)",
@@ -100,7 +100,7 @@ describe("the exact log lines of the lab", () => {
     expect(log.lines).toEqual(Array(3).fill("[Node B] Timeout → Candidate (term 4)"));
   });
 
-  test("a pre-vote prints nothing, and with --verbose nothing that reads like an election", () => {
+  test("a pre-vote is logged only with --verbose, and its log lines cannot be mistaken for an election", () => {
     const preVote: NodeEvent["trace"][] = [
       { type: "pre-candidate", term: 3, cause: "timeout" },
       { type: "vote-received", term: 3, from: "A", preVote: true },
@@ -187,14 +187,14 @@ describe("--log json", () => {
   });
 });
 
-describe("lines of entries", () => {
+describe("log output for Raft entries", () => {
   test("every entry is logged while the rate is low", () => {
     const log = logOf("A");
     for (let i = 0; i < 200; i++) log.report(i * 51, appended(i, false), applied(i));
     expect(log.lines).toHaveLength(400);
   });
 
-  test("entry lines are summarised once a second at a high rate, and return when the rate drops", () => {
+  test("at a high write rate, one summary per second replaces the per-entry log lines until the rate drops", () => {
     const log = logOf("B");
     let ordinal = 0;
     const busyUntil = 5000;
@@ -312,7 +312,7 @@ test("counting commands in bulk produces the same log lines as reporting them on
   );
 });
 
-test("commands are counted in bulk only while entry lines are being summarised", () => {
+test("commands are counted in bulk only while a summary replaces the per-entry log lines", () => {
   const log = logOf("B");
   expect(log.count("applied", 1, 0, false, 0)).toBe(false);
   log.report(0, ...Array.from({ length: 30 }, (_, at) => applied(at)));

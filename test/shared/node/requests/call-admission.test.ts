@@ -21,7 +21,7 @@ function withCalls(untils: readonly number[]): AppliedCalls {
 const codeOf = (until: number, calls: Parameters<typeof callRefusal>[1], current = NOW) =>
   callRefusal({ id: "new", until }, calls, { applied: NOW, current })?.code;
 
-test("a call is rejected as expired before it is appended only by the applied log's time, not the wall clock", () => {
+test("admission checks a call's expiry against the timestamp of the applied log, not against the wall clock", () => {
   expect(codeOf(NOW - 1, withCalls([]))).toBe("call-expired");
   expect(codeOf(NOW, withCalls([]), NOW + DAY_MS)).toBeUndefined();
 });

@@ -23,8 +23,8 @@ function embedded<Machine extends StateMachine>(stateMachine: Machine, overrides
 
 const DEFAULTS = { timeoutMs: 5000, forward: true };
 
-describe("execute", () => {
-  test("execute passes the schema, bytes, timeout and forwarding option to the node", async () => {
+describe("`execute`", () => {
+  test("`execute` passes the schema, bytes, timeout and forwarding option to the node", async () => {
     const { node, embedded: it } = embedded(machine);
     const bytes = new TextEncoder().encode("ADD 5");
     expect(await it.execute({ schema: 7, bytes })).toMatchObject({ index: 7, result: "OK" });
@@ -35,7 +35,7 @@ describe("execute", () => {
     ]);
   });
 
-  test("execute sends a text command unchanged, or as the state machine converts it", async () => {
+  test("`execute` sends a text command unchanged, or as the state machine converts it", async () => {
     for (const [stateMachine, cmd] of [
       [machine, "push é"],
       [upperCase, "PUSH É"],
@@ -46,7 +46,7 @@ describe("execute", () => {
     }
   });
 
-  test("execute rejects with the state machine's refusal and the outcome none", async () => {
+  test("`execute` rejects with the state machine's refusal and the outcome `none`", async () => {
     const result = { refused: "queue-full", message: "two are enough", status: 409 };
     const { embedded: it } = embedded(machine, {
       execute: async () => ({ index: 1, ordinal: 0, term: 1, leader: "A", result }),
@@ -59,7 +59,7 @@ describe("execute", () => {
     });
   });
 
-  test("execute returns a result that only resembles a refusal", async () => {
+  test("`execute` does not throw for a result that merely has a `refused` field", async () => {
     const result = { refused: true, message: "by the committee" };
     const { embedded: it } = embedded(machine, {
       execute: async () => ({ index: 1, ordinal: 0, term: 1, leader: "A", result }),
@@ -68,8 +68,8 @@ describe("execute", () => {
   });
 });
 
-describe("read", () => {
-  test("read accesses the state only after the node has confirmed the read", async () => {
+describe("`read`", () => {
+  test("`read` accesses the state only after the node has confirmed the read", async () => {
     let release = () => {};
     const { embedded: it } = embedded(machine, {
       read: () =>
@@ -87,20 +87,20 @@ describe("read", () => {
     expect(seen).toEqual([2]);
   });
 
-  test("read rejects with the node's error", async () => {
+  test("`read` rejects with the node's error", async () => {
     const { embedded: it } = embedded(machine, { read: () => Promise.reject(new Error("no leader")) });
     await expect(it.read(() => 1)).rejects.toThrow("no leader");
   });
 });
 
-describe("readStale", () => {
-  test("readStale reads the local state and sends no request to the node", async () => {
+describe("`readStale`", () => {
+  test("`readStale` reads the local state and sends no request to the node", async () => {
     const { node, embedded: it } = embedded({ ...machine, value: 3 });
     expect(await it.readStale(({ value }) => value)).toBe(3);
     expect(node.asked).toEqual([]);
   });
 
-  test("readStale rejects while it is unknown whether commands from before the restart are committed", async () => {
+  test("`readStale` rejects while it is unknown whether commands from before the restart are committed", async () => {
     const undecided = { appliedIndex: 1, [Symbol.iterator]: () => [][Symbol.iterator]() };
     const { embedded: it } = embedded(machine, { undecided: () => undecided });
     await expect(it.readStale(() => 1)).rejects.toMatchObject({ code: "commit-unknown", status: 503 });
@@ -108,7 +108,7 @@ describe("readStale", () => {
 });
 
 test.each([0, -1, 60_001, Number.NaN, Number.POSITIVE_INFINITY, "5s" as unknown as number])(
-  "the invalid timeoutMs %s is rejected before the request reaches the node",
+  "the invalid `timeoutMs` %s is rejected before the request reaches the node",
   async (timeoutMs) => {
     const { node, embedded: it } = embedded(machine);
     await expect(it.execute("x", { timeoutMs })).rejects.toMatchObject({ code: "bad-timeout", status: 400 });
@@ -117,7 +117,7 @@ test.each([0, -1, 60_001, Number.NaN, Number.POSITIVE_INFINITY, "5s" as unknown 
   },
 );
 
-test("status shows the newest hundred commands unless told otherwise", () => {
+test("`status` shows the newest hundred commands unless told otherwise", () => {
   const limits: number[] = [];
   const { embedded: it, node } = embedded(machine);
   const status = node.status.bind(node);

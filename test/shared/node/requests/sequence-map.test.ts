@@ -11,7 +11,7 @@ function shown<Value>(map: SequenceMap<Value>): unknown {
 }
 
 test("SequenceMap behaves like a Map under random operations", () => {
-  // A few numbers that share their low bits with others, beside numbers in a row.
+  // Mix consecutive sequence numbers with numbers that have the same low bits.
   const sequence = fc.oneof(
     fc.integer({ min: 0, max: 200 }),
     fc.integer({ min: 0, max: 40 }).map((at) => at * 64),
@@ -49,7 +49,7 @@ test("SequenceMap behaves like a Map under random operations", () => {
   );
 });
 
-test("an old sequence is still found after 100,000 later ones came and went, and so is the next lowest", () => {
+test("`SequenceMap` keeps an old key while 100,000 later keys are added and removed, and tracks the lowest key", () => {
   const map = new SequenceMap<string>();
   map.set(5, "stays");
   for (let sequence = 6; sequence < 100_000; sequence++) {
@@ -62,7 +62,7 @@ test("an old sequence is still found after 100,000 later ones came and went, and
   expect(map.size).toBe(20);
 });
 
-test("after bursts of 10,000 sequences are added and taken, a new one is found", () => {
+test("`SequenceMap` still works after bursts of 10,000 keys were added and removed", () => {
   const map = new SequenceMap<number>();
   for (let rush = 0; rush < 3; rush++) {
     for (let at = 0; at < 10_000; at++) map.set(rush * 10_000 + at, at);
@@ -78,13 +78,13 @@ test("SequenceMap rejects negative sequence numbers", () => {
   expect(() => new SequenceMap().set(-1, 0)).toThrow("sequences are not negative");
 });
 
-test("taking the lowest of many consecutive sequence numbers probes only a few slots", () => {
+test("removing the lowest of many consecutive keys from a `SequenceMap` probes only a few hash table slots", () => {
   const looks = vi.spyOn(Math, "imul");
   const map = new SequenceMap<number>();
   for (let sequence = 0; sequence < 16_000; sequence++) map.set(sequence, sequence);
   looks.mockClear();
   for (let sequence = 0; sequence < 1000; sequence++) map.take(sequence);
-  // One for each that is taken, and one for each that may have to move up.
+  // Expect one hash computation for each removed key, and one for each key that may have to move into the gap.
   expect(looks.mock.calls.length).toBeLessThan(5000);
   looks.mockRestore();
 });

@@ -19,7 +19,7 @@ test("an unapplied command is found by its node, boot and sequence number until 
   expect(unapplied.indexOf({ node: "A", boot: 1, sequence: 2 })).toBe(13);
 });
 
-test("unapplied commands are still found while many boots come and go", () => {
+test("unapplied commands are still found while their sender restarts many times", () => {
   const unapplied = new UnappliedCommands();
   for (let boot = 1; boot <= 100; boot++) {
     unapplied.add({ node: "A", boot, sequence: 7 }, boot);

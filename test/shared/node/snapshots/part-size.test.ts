@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { MAX_PART_BYTES, PartSize } from "../../../../shared/node/snapshots/snapshot-receiver.ts";
 
-/** The sizes of the next twenty parts over a link. */
+/** Returns the sizes of the next twenty snapshot parts on a link with the given bandwidth and round trip. */
 function sizes(size: PartSize, bytesPerMs: number, roundTripMs: number): number[] {
   return Array.from({ length: 20 }, () => {
     const { bytes } = size;

@@ -6,7 +6,7 @@ import type { Configuration, Slot } from "../../../../shared/raft/types.ts";
 import type { Origin, UncountedEntry } from "../../../../shared/storage/entry.ts";
 import { TEXT_SCHEMA } from "../../../../shared/storage/entry.ts";
 
-/** Every message that one of our nodes could send, from A to N. */
+/** Generators for every valid message that node A could send to node N. */
 
 const text = fc.string({ unit: "binary", maxLength: 20 });
 const count = fc.oneof(fc.nat(1000), fc.maxSafeNat());

@@ -20,7 +20,7 @@ export function partsOf(backup: Backup): Uint8Array[] {
   return parts;
 }
 
-/** A new cluster of one machine, made of a backup. */
+/** Restores a backup into a new single-node cluster, and returns its machine. */
 export async function restored(
   world: World,
   parts: readonly Uint8Array[],

@@ -2,11 +2,11 @@ import type { ExchangeReply, SingleMessageType } from "../../../../shared/node/a
 import type { Machine } from "./machine.ts";
 import { Waiting } from "./waiting.ts";
 
-/** Messages that a test writes itself, in the name of a machine that is cut off or that does not exist. */
+/** The fields of a handwritten message. Tests send such messages in the name of a partitioned or nonexistent machine. */
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** One exchange, as `from` would make it. */
+/** Sends one RPC with handwritten messages in the name of the machine `from`. */
 export function exchangeAs(
   from: Machine,
   to: Machine,

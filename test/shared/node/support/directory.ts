@@ -37,7 +37,7 @@ export function storeOf(id: string): string {
   return `store-${id}`;
 }
 
-/** A configuration of these members, each at its own address; a name in `open` stands for an open slot. */
+/** Returns a configuration of the members `ids`, each at its own address. Each name in `open` becomes an unclaimed voter slot. */
 export function configurationOf(
   ids: readonly string[],
   open: readonly string[] = [],

@@ -12,7 +12,7 @@ import { rest } from "./objects.ts";
 import { Waiting } from "./waiting.ts";
 import { World } from "./world.ts";
 
-/** The three members of a group, with registers in them. */
+/** A simulated group of three members, whose state machine holds named string values (registers). */
 export class Group extends World {
   readonly A: Machine = this.machine("A");
   readonly B: Machine = this.machine("B");
@@ -54,7 +54,7 @@ export class Group extends World {
     return this.#stateMachines.get(machine)!;
   }
 
-  /** What the member has applied. */
+  /** Returns the register values that the member has applied. */
   stateOf(machine: Machine): Record<string, string> {
     return this.registers.read(this.stateMachineOf(machine));
   }
@@ -95,7 +95,7 @@ export class Group extends World {
   }
 }
 
-/** How many entries in the member's table belong to the call. */
+/** Returns how many entries in the member's stored log have the given call id. */
 export function entriesOf({ rows }: Machine, { id }: CallId): number {
   return rows.filter((row) => row.includes(`"#${id}"`)).length;
 }

@@ -14,7 +14,7 @@ export async function send(
   return (await world.answer(new Waiting(at.node.execute(schema, bytes, REQUEST)))).result;
 }
 
-/** Tells whether the session was renewed, the way the HTTP route finds that out. */
+/** Renews a session and resolves with whether it still exists, as the HTTP route does. */
 export function renew(at: Machine, id: string): Waiting<boolean> {
   return new Waiting(at.node.renew(id, REQUEST).then(() => at.store.sessions.has(id)));
 }

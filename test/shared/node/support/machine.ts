@@ -42,7 +42,7 @@ const turnMs = 0.01;
 /** A computer with one node on it, whose disk outlives its crashes. */
 export class Machine {
   readonly id: string;
-  /** Change it while the machine is down to move the machine. */
+  /** The machine's network address. To move the machine, change the address while the machine is down. */
   address: string;
   /** The addresses that the node announces after its next start; null for `address`. */
   announced: readonly string[] | null = null;
@@ -50,22 +50,22 @@ export class Machine {
   guessed: string | null = null;
   /** The peer list for the next start. */
   peers: readonly string[];
-  /** Whether its list of peers names their ids too. */
+  /** Whether the peer list gives each peer's id as well as its address. */
   listsIds = false;
   readonly timings: Timings;
-  /** Takes effect at the next start. */
+  /** The limit on the bytes of pending commands. A change takes effect at the next start. */
   maxWaitingBytes: number | undefined;
   limits: Partial<RaftLimits> = {};
-  /** The default is the Node host's value. */
+  /** The batch size from which the leader delays further proposals. The default is the Node host's value. */
   busyCommands: number | undefined = 8;
-  /** Its disk space; undefined: the host does not report it. */
+  /** The machine's disk space, or undefined to simulate a host that does not report it. */
   disk: DiskSpace | undefined;
-  /** Makes the state machine of its next start; null: the key-value store. */
+  /** Creates the state machine at the node's next start. If null, the node runs the key-value store. */
   program: (() => StateMachine) | null = null;
   compaction: Partial<CompactionLimits> | undefined;
   /** If set, the node joins the cluster of its peers at its next start. */
   joins: JoinOptions | undefined;
-  /** Further options of its next start. */
+  /** Additional node options for the next start. */
   options: Partial<NodeOptions> = {};
   /** The last alarm reason that the node has reported. */
   alarmReason: AlarmReason | null = null;
@@ -84,7 +84,7 @@ export class Machine {
   wallStepMs = 0;
   /** How far the wall clock is ahead. */
   wallOffsetMs = 0;
-  /** `Clock.maxErrorMs` of its next start. */
+  /** The value of `Clock.maxErrorMs` at the node's next start. */
   clockErrorMs = 0;
   storage: CrashingStorage;
   readonly #world: Surroundings;
@@ -297,7 +297,7 @@ export class Machine {
     return this.status.log.map(({ cmd }) => cmd);
   }
 
-  /** The whole log as it is stored, fit for comparison. */
+  /** The whole stored log, with one string per row so that tests can compare logs. */
   get rows(): string[] {
     const rows = this.storage.sql
       .exec<Record<string, SqlValue>>("SELECT * FROM entries ORDER BY idx")
@@ -309,7 +309,7 @@ export class Machine {
     );
   }
 
-  /** True if the node has a cluster and its current configuration has no open slot. */
+  /** True if the node has a cluster and its current configuration has no unclaimed voter slot. */
   get knowsAll(): boolean {
     return this.raft.clusterId !== null && this.raft.peers.every(({ id }) => id !== null);
   }

@@ -69,7 +69,7 @@ export class ObjectWorld extends World {
     return this.answer(new Waiting(this.embedded(at).read(read)));
   }
 
-  /** A linearizable read of the whole state at every machine that is up. */
+  /** Returns the whole state of every running machine, each from a linearizable read. */
   async states(): Promise<Untyped[]> {
     const states: Untyped[] = [];
     for (const machine of this.machines.filter(({ isUp }) => isUp))

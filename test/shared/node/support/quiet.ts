@@ -12,7 +12,7 @@ export async function quietCluster(ids?: readonly string[], options: WorldOption
   return world;
 }
 
-/** The machines lose their memory, as idle Durable Objects do. */
+/** Simulates the eviction of idle Durable Objects: the machines lose their memory and restart. */
 export async function evict(...machines: readonly Machine[]): Promise<void> {
   for (const machine of machines) {
     machine.crash();

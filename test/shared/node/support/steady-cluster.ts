@@ -31,7 +31,10 @@ export async function cluster(roundTripMs: number, ids = ["A", "B", "D"], syncMs
   scheduler.after(0, () => nodes.map((node) => node.open().then(() => node.start())));
   await run(4000);
   const leader = nodes.find(({ node }) => node!.status(0).state === "Leader")!;
-  /** Starts operations at random times, 16 in a round trip. Returns their durations in round trips, as they end. */
+  /**
+   * Starts operations at random times, 16 per round trip. The returned array collects their durations, measured in round
+   * trips.
+   */
   const load = (at: SteadyNode, operation: (node: RaftNode) => Promise<unknown>) => {
     const durations: number[] = [];
     const next = () => {

@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../../../shared/errors.ts";
 
-/** A promise that a test can look at while virtual time goes on. */
+/** Wraps a promise, so that a test can inspect its state synchronously while it advances virtual time. */
 export class Waiting<Value> {
   #settled: { readonly value: Value } | { readonly error: unknown } | null = null;
 
@@ -19,7 +19,7 @@ export class Waiting<Value> {
     return this.#settled === null;
   }
 
-  /** Throws unless it was fulfilled. */
+  /** Returns the promise's value. Throws if the promise is pending or was rejected. */
   get value(): Value {
     if (this.#settled === null) throw new Error("still pending");
     if ("error" in this.#settled) throw this.#settled.error;

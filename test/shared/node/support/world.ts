@@ -25,7 +25,7 @@ export interface WorldOptions {
   readonly seed?: number;
   /** The timings by machine id. Other machines use the defaults. */
   readonly timings?: Partial<Record<string, Timings>> | undefined;
-  /** Applies to all machines. */
+  /** The Raft limits of all machines. */
   readonly limits?: Partial<RaftLimits>;
   readonly compaction?: Partial<CompactionLimits>;
 }
@@ -34,19 +34,19 @@ const rare: Timings = { heartbeatMs: 500, electionTimeoutMinMs: 2500, electionTi
 /** `timings` for a test that waits for virtual minutes, where heartbeats would take most of the run time. */
 export const RARE_HEARTBEATS: WorldOptions["timings"] = { A: rare, B: rare, C: rare };
 
-/** Whole nodes in virtual time, with a network that the test steers by hand. */
+/** Runs complete nodes in virtual time, on a simulated network that the test controls. */
 export class World implements Surroundings {
   readonly scheduler = new Scheduler();
   readonly random: Random;
   readonly machines: Machine[];
-  /** Links that lose everything, as `A>B`. */
+  /** The links that drop all messages. `A>B` is the direction from A to B. */
   readonly cut = new Set<string>();
   /** The load balancers, by address. Each returns the target of the next RPC. */
   readonly balancers = new Map<string, () => string>();
   /** Decides what happens to each RPC whose link is not cut. */
   fate: (rpc: Rpc, to: Machine | undefined) => Fate = () => "arrives";
 
-  /** Machines that list each other; none is started. */
+  /** Creates machines that have each other in their peer lists, without starting them. */
   constructor(
     ids: readonly string[],
     { seed = 1, timings = {}, limits = {}, compaction }: WorldOptions = {},
@@ -89,7 +89,7 @@ export class World implements Surroundings {
     while (!over && (await this.scheduler.step()));
   }
 
-  /** Waits for a condition. Fails when it does not come true in a generous time. */
+  /** Advances virtual time until `isTrue` returns true. Throws if that takes longer than `limitMs`. */
   async until(isTrue: () => boolean, limitMs = generousMs): Promise<void> {
     const end = this.now + limitMs;
     await settled();
@@ -185,7 +185,7 @@ export class World implements Surroundings {
   }
 }
 
-/** A cluster in which every node is a member and knows it. */
+/** Starts a cluster, and waits until every node knows that it is a member. */
 export async function cluster(
   ids: readonly string[] = ["A", "B", "C"],
   options: WorldOptions = {},

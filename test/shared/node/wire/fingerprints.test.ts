@@ -26,7 +26,7 @@ const MESSAGES: readonly NodeMessage[] = [
 ];
 
 test.each([{}, { time: 0 }, { time: 9, checksum: 2 ** 32 - 1 }])(
-  "a fingerprint with %j round-trips in both wire encodings",
+  "a log entry's fingerprint with %j round-trips in both wire encodings",
   (known) => {
     const messages = MESSAGES.map((message) => ({
       ...message,

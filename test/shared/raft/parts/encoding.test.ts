@@ -46,22 +46,25 @@ const events: RaftEvent[] = [
 ];
 
 describe.each(Object.entries(makers))("a %s", (_role, make) => {
-  test.each(events)("a core and its clone are independent, and handle a $type event identically", (event) => {
-    const node = make();
-    const copy = node.core.clone();
-    const before = node.core.encode();
-    expect(copy.encode()).toBe(before);
-    copy.step(event, node.now + 5000);
-    copy.takeWork();
-    expect(node.core.encode()).toBe(before);
-    // And the copy went where the original goes.
-    node.core.step(event, node.now + 5000);
-    node.core.takeWork();
-    expect(node.core.encode()).toBe(copy.encode());
-    expect(node.core.hash()).toBe(copy.hash());
-  });
+  test.each(events)(
+    "a Raft instance and its clone are independent, and handle a $type event identically",
+    (event) => {
+      const node = make();
+      const copy = node.core.clone();
+      const before = node.core.encode();
+      expect(copy.encode()).toBe(before);
+      copy.step(event, node.now + 5000);
+      copy.takeWork();
+      expect(node.core.encode()).toBe(before);
+      // After the same event, the original must be in the same state as the clone.
+      node.core.step(event, node.now + 5000);
+      node.core.takeWork();
+      expect(node.core.encode()).toBe(copy.encode());
+      expect(node.core.hash()).toBe(copy.hash());
+    },
+  );
 
-  test("cores with the same history have the same encoding, and a different history changes it", () => {
+  test("Raft instances with the same history have the same encoding, and a different history changes it", () => {
     const [one, other] = [make(), make()];
     expect(one.core.encode()).toBe(other.core.encode());
     other.core.step({ type: "unreachable", peer: "nobody" }, other.now + 1);
@@ -69,7 +72,7 @@ describe.each(Object.entries(makers))("a %s", (_role, make) => {
   });
 });
 
-test("two cores that get the same events produce byte-identical state and work", () => {
+test("two Raft instances that get the same events produce byte-identical state and work", () => {
   const run = () => {
     const node = new Solo({ seed: 5 });
     const texts: string[] = [];
@@ -83,7 +86,7 @@ test("two cores that get the same events produce byte-identical state and work",
   expect(run()).toEqual(run());
 });
 
-test("times are encoded relative to now", () => {
+test("the encoded Raft state holds times relative to the current time", () => {
   const at = (now: number) => {
     const node = new Solo({ settings: { electionTimeoutMaxMs: 500 } });
     node.sleep(now);
@@ -103,7 +106,7 @@ test("the order in which votes arrived does not affect the encoded state", () =>
   expect(after("A", "B")).toBe(after("B", "A"));
 });
 
-test("hashText returns 53-bit hashes that differ for similar texts", () => {
+test("`hashText` returns 53-bit hashes that differ for similar texts", () => {
   const hashes = new Set<number>();
   for (let i = 0; i < 20_000; i++) {
     const hash = hashText(`{"term":${i},"vote":${i % 3}}`);
@@ -114,7 +117,7 @@ test("hashText returns 53-bit hashes that differ for similar texts", () => {
   expect(hashes.size).toBe(20_000);
 });
 
-test("work that was handed out is not changed by later events", () => {
+test("the output that `takeWork` has returned is not mutated by later events", () => {
   const node = leader();
   const { persist, send } = node.propose();
   const text = JSON.stringify({ persist, send });

@@ -34,7 +34,7 @@ describe("while probing", () => {
   });
 
   test.each([
-    // next, match, rejected, hint → new next, or null when it is stale
+    // Columns: nextIndex, matchIndex, rejected index, hint, and the new nextIndex (null if the rejection is stale).
     [10, 0, 9, 8, 9],
     [10, 0, 9, 3, 4],
     [10, 0, 9, 9, 9],
@@ -123,7 +123,7 @@ describe("while replicating", () => {
     },
   );
 
-  test("a message of unknown size is sent alone, and its acknowledgement sets nextIndex", () => {
+  test("a message of unknown size is sent alone, and its acknowledgement sets `nextIndex`", () => {
     const progress = replicate();
     recordSent(progress, 50, undefined, 1);
     expect(windowIsOpen(progress, window)).toBe(false);
@@ -134,7 +134,7 @@ describe("while replicating", () => {
     expect(progress.nextIndex).toBe(21);
   });
 
-  test("an acknowledgement beyond the sent entries advances matchIndex and nextIndex", () => {
+  test("an acknowledgement beyond the sent entries advances `matchIndex` and `nextIndex`", () => {
     const progress = replicate();
     acknowledged(progress, 30, 1);
     expect(progress).toMatchObject({ matchIndex: 30, nextIndex: 31 });
@@ -189,7 +189,7 @@ test("a lost probe is not repeated before the follower responds", () => {
   expect(progress).toMatchObject({ state: "probe", paused: true, nextIndex: 10 });
 });
 
-test("the time without progress is counted from the first message and from every advance", () => {
+test("a follower's stall timer starts at the first in-flight message, and restarts whenever its match index advances", () => {
   const progress = replicate();
   recordSent(progress, 10, 1, 50);
   recordSent(progress, 11, 1, 60);
@@ -200,7 +200,7 @@ test("the time without progress is counted from the first message and from every
   expect(progress.movedAt).toBe(70);
 });
 
-/** A follower that holds what the leader's messages brought, over a network that loses, repeats and reorders. */
+/** Simulates a follower that stores the entries that it receives, over a network that drops, duplicates and reorders messages. */
 test("progress never overestimates the follower under loss and reordering, and converges once messages arrive", () => {
   const event = fc.record({
     kind: fc.constantFrom("send", "send", "deliver", "deliver", "answer", "answer", "lose", "lost", "beat"),

@@ -12,7 +12,7 @@ import { configurationOf } from "../support/settings.ts";
 
 const names = ["A", "B", "C", "D", "E", "F", "G"];
 
-/** Members that have a name, and open slots. */
+/** Generates configurations with 1 to 7 identified members and up to 3 unclaimed voter slots. */
 const sizes = fc
   .tuple(fc.integer({ min: 1, max: 7 }), fc.integer({ min: 0, max: 3 }))
   .map(([named, open]) => ({
@@ -36,7 +36,7 @@ test.each([
   expect([result(quorum - 1), result(quorum)]).toEqual(["pending", "won"]);
 });
 
-test("any two majorities share a member, open slots or not", () => {
+test("any two majorities share a member, with or without unclaimed voter slots", () => {
   fc.assert(
     fc.property(sizes, fc.func(fc.boolean()), fc.func(fc.boolean()), ({ ids, configuration }, one, other) => {
       const voters = (choose: (id: string) => boolean) => ids.filter((id) => choose(id));
@@ -61,7 +61,7 @@ describe("an election", () => {
     expect(voteResult(configurationOf(["A", "B", "C"]), { granted, refused })).toBe(result);
   });
 
-  test("voteResult agrees with a direct count for any set of votes", () => {
+  test("`voteResult` agrees with a direct count for any set of votes", () => {
     fc.assert(
       fc.property(
         sizes,
@@ -91,7 +91,7 @@ test.each([
   [[9, 7], 1, 7],
   [[9, 7], 2, 0],
   [[9], 1, 0],
-])("match indexes %j with %i open slots give the commit index %i", (held, open, committed) => {
+])("match indexes %j with %i unclaimed voter slots give the commit index %i", (held, open, committed) => {
   const configuration = configurationOf(names.slice(0, held.length), names.slice(0, open));
   expect(quorumValue(configuration, (id) => held[names.indexOf(id)] ?? 0, 0)).toBe(committed);
 });
@@ -109,7 +109,7 @@ test("the committed index is the highest that a quorum holds", () => {
   );
 });
 
-test("quorumValue uses the caller's default value for open slots", () => {
+test("`quorumValue` uses the caller's default value for unclaimed voter slots", () => {
   const configuration = configurationOf(["A"], ["b", "c"]);
   expect(quorumValue(configuration, () => 7, 0)).toBe(0);
   expect(quorumValue(configuration, () => 7, Number.POSITIVE_INFINITY)).toBe(Number.POSITIVE_INFINITY);
@@ -121,7 +121,7 @@ test("a quorum needs a majority of identified members", () => {
   expect(canReachQuorum(configurationOf(["A", "B"], ["c", "d"]))).toBe(false);
 });
 
-test("members are found by id; open slots have none", () => {
+test("members can be looked up by id, and unclaimed voter slots do not count as members", () => {
   const configuration = configurationOf(["A", "B"], ["c"]);
   expect(members(configuration).map(({ id }) => id)).toEqual(["A", "B"]);
   expect([isMember(configuration, "B"), isMember(configuration, "c")]).toEqual([true, false]);

@@ -12,7 +12,7 @@ import {
   truncateFrom,
 } from "../../../../shared/raft/term-log.ts";
 
-/** The log as a plain list of entries: what the runs and sizes must agree with. */
+/** The reference model for `TermLog`: a plain list with each entry's term and size. */
 type Naive = { term: number; size: number }[];
 
 function logOf(terms: readonly number[]): TermLog {
@@ -34,7 +34,7 @@ const change = fc.oneof(
 test("TermLog matches a plain list under random appends and truncations", () => {
   fc.assert(
     fc.property(risingTerms, fc.array(change, { maxLength: 30 }), (start, changes) => {
-      // Restored: the sizes of these are not known.
+      // The initial entries count as restored from storage, so their sizes are unknown.
       const runs = start.flatMap((term, i) => (start[i - 1] === term ? [] : [{ term, first: i + 1 }]));
       const log = createTermLog(runs, 0, start.length);
       const naive: Naive = start.map((term) => ({ term, size: Number.NaN }));
@@ -61,12 +61,12 @@ test("TermLog matches a plain list under random appends and truncations", () => 
   );
 });
 
-test("termAt returns 0 for index 0, and undefined outside the log", () => {
+test("`termAt` returns 0 for index 0, and undefined outside the log", () => {
   const log = logOf([1, 1, 3]);
   expect([0, 1, 2, 3, 4, -1].map((index) => termAt(log, index))).toEqual([0, 1, 1, 3, undefined, undefined]);
 });
 
-test("appendEntry rejects a gap or a decreasing term", () => {
+test("`appendEntry` rejects a gap or a decreasing term", () => {
   const log = logOf([1, 3]);
   const entry = { kind: "command", size: 1 } as const;
   expect(() => appendEntry(log, { ...entry, index: 4, term: 3 })).toThrow("log is contiguous");
@@ -96,9 +96,9 @@ test("entry sizes are kept only for the newest entries, but for far more than an
   expect(bytesOf(log, { first: 10, last: 10 })).toBe(7);
 });
 
-describe("findConflictByTerm", () => {
+describe("`findConflictByTerm`", () => {
   test.each([
-    // own terms, asked index and term, answer
+    // Columns: the terms in the log, the requested index, the requested term, and the expected result.
     [[1, 1, 4, 4, 5, 5, 6, 6, 6], 9, 6, 9],
     [[1, 1, 4, 4, 5, 5, 6, 6, 6], 12, 6, 9],
     [[1, 1, 4, 4, 5, 5, 6, 6, 6], 9, 5, 6],
@@ -108,13 +108,13 @@ describe("findConflictByTerm", () => {
     [[], 5, 3, 0],
     [[1], 0, 0, 0],
   ] as const)(
-    "findConflictByTerm in the log %j for index %i and term %i returns %i",
+    "`findConflictByTerm` in the log %j for index %i and term %i returns %i",
     (terms, index, term, agreed) => {
       expect(findConflictByTerm(logOf(terms), index, term)).toBe(agreed);
     },
   );
 
-  test("findConflictByTerm returns the last index, up to the given one, whose term is not above the given term", () => {
+  test("`findConflictByTerm` returns the last index, up to the given one, whose term is not above the given term", () => {
     fc.assert(
       fc.property(risingTerms, fc.nat(15), fc.nat(15), (terms, index, term) => {
         let expected = Math.min(index, terms.length);
@@ -124,14 +124,15 @@ describe("findConflictByTerm", () => {
     );
   });
 
-  test("findConflictByTerm never goes back past the last entry that two logs share", () => {
+  test("`findConflictByTerm` never goes back past the last entry that two logs share", () => {
     fc.assert(
       fc.property(risingTerms, risingTerms, risingTerms, (common, mine, theirs) => {
         const base = common.at(-1) ?? 0;
-        // From here on the terms differ: one took the odd ones.
+        // After the common prefix, the two logs share no term: one uses even offsets and the other odd offsets.
         const own = [...common, ...mine.map((term) => base + 2 * term)];
         const other = [...common, ...theirs.map((term) => base + 2 * term + 1)];
-        // A leader asks at its end; the follower's hint and the leader's own search in turn.
+        // The leader probes at its last entry. The follower computes a hint, and the leader then searches its own log from
+        // that hint.
         const hint = findConflictByTerm(logOf(own), other.length, other.at(-1) ?? 0);
         const next = findConflictByTerm(logOf(other), hint, own[hint - 1] ?? 0);
         expect(next).toBeGreaterThanOrEqual(common.length);

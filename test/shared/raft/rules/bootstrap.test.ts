@@ -4,7 +4,10 @@ import { ack, append, preVoteReply, requestVote, voteReply } from "../support/me
 import { configurationEntry, configurationOf, entry } from "../support/settings.ts";
 import { held, leader, Solo, sent } from "../support/solo.ts";
 
-/** The first configuration and claims of open slots: the design's page on identity, thesis 4.1, rules 8 and 23. */
+/**
+ * Tests the first configuration, and how nodes take unclaimed voter slots. See the design's page on identity, thesis 4.1,
+ * and rules 8 and 23.
+ */
 
 const empty = (configuration: Configuration | null) => {
   const node = new Solo({ log: [] });
@@ -15,7 +18,10 @@ const claim = (id: string, address = `http://${id}`) =>
   ({ type: "claim", member: { id, storeId: `store-${id}`, address } }) as const;
 const names = ({ view }: Solo) => view.configuration?.slots.map(({ id }) => id);
 
-/** A leader of N, A and open slots, whose first entry is committed unless it is to be fresh. */
+/**
+ * Returns the leader of a cluster of N, A and the unclaimed voter slots `open`. Its first entry is committed unless `fresh`
+ * is set.
+ */
 function founder(open: string[], fresh = false): Solo {
   const node = empty(configurationOf(["N", "A"], open));
   node.timeout();
@@ -27,7 +33,7 @@ function founder(open: string[], fresh = false): Solo {
   return node;
 }
 
-test("an empty node campaigns once it knows a majority of the listed nodes, not before", () => {
+test("a node with an empty log campaigns only after it has identified a majority of the initial members", () => {
   expect(new Solo({ log: [] }).timeout().send).toEqual([]);
   expect(empty(configurationOf(["N"], ["a", "b"])).timeout().send).toEqual([]);
   expect(empty(configurationOf(["N", "A"], ["b"])).timeout().send).toMatchObject([
@@ -39,7 +45,7 @@ test("an empty node campaigns once it knows a majority of the listed nodes, not 
   expect(withdrawn.timeout().send).toEqual([]);
 });
 
-test("an empty node votes for its listed peers, and for no unknown node", () => {
+test("at bootstrap, a node votes only for candidates in its peer list", () => {
   for (const [configuration, granted] of [
     [null, false],
     [configurationOf(["N", "B"]), false],
@@ -76,7 +82,7 @@ test("a log with a client's entry and a committed first entry is not replaced by
   expect(node.view).toMatchObject({ lastIndex: 2, configuration: { clusterId: "mine" } });
 });
 
-test("an uncommitted log is replaced entirely by a rival founding entry, even one of the same term", () => {
+test("an uncommitted log is replaced entirely by a rival bootstrap entry, even one of the same term", () => {
   const node = new Solo({ log: [] });
   node.receive(append("A", 1, [0, 0], [founded("mine", 1), entry(2, 1, "noop"), entry(3, 1, "noop")]));
   const refused = node.receive(append("B", 2, [1, 1], [], { logClusterId: "theirs" }));
@@ -87,7 +93,7 @@ test("an uncommitted log is replaced entirely by a rival founding entry, even on
   expect(node.view).toMatchObject({ lastIndex: 1, configuration: { clusterId: "theirs" } });
 });
 
-test("a committed founding entry is never replaced", () => {
+test("a committed bootstrap entry is never replaced", () => {
   const node = new Solo({ log: [] });
   node.receive(append("A", 1, [0, 0], [founded("mine", 1)], { leaderCommit: 1 }));
   const before = node.core.encode();
@@ -109,7 +115,7 @@ test("a discovered configuration is ignored once the log has a configuration", (
   expect(names(node)).toEqual(["N", "A", null]);
 });
 
-test("an open slot counts towards the cluster size, but never towards a majority", () => {
+test("an unclaimed voter slot counts towards the cluster size, but never towards a majority", () => {
   const node = empty(configurationOf(["N", "A", "B"], ["c", "d"]));
   node.timeout();
   node.receive(preVoteReply("A", 1, true));
@@ -128,7 +134,7 @@ test.each([
   [0, "Candidate"],
   [1, "Leader"],
 ])(
-  "with commit index %i, a node with two votes among three members and two open slots is a %s",
+  "with commit index %i, a node with two votes among three members and two unclaimed voter slots is a %s",
   (leaderCommit, role) => {
     const node = empty(null);
     const first = configurationEntry(1, 1, configurationOf(["N", "A", "B"], ["c", "d"]));
@@ -142,7 +148,7 @@ test.each([
   },
 );
 
-test("a claim fills the slot listed under the member's address, or the first open one", () => {
+test("a new member takes the unclaimed voter slot that has its address, or else the first unclaimed slot", () => {
   const node = founder(["http://B", "http://C"].map((url) => url.replace("http://", "")));
   const wide = empty(configurationOf(["N", "A", "X"], ["B", "C"]));
   expect(wide.view.configuration?.slots).toHaveLength(5);
@@ -166,7 +172,7 @@ function leaderOf(node: Solo): Solo {
   return node;
 }
 
-test("a member that claims an open slot gets entries and counts towards commits at once", () => {
+test("a member that takes an unclaimed voter slot gets entries and counts towards commits at once", () => {
   const node = founder(["B"]);
   const work = node.step(claim("B"));
   expect(sent(work, "AppendEntries").map(({ to }) => to)).toEqual(["A", "B"]);
@@ -174,7 +180,7 @@ test("a member that claims an open slot gets entries and counts towards commits 
   expect(node.receive(ack("B", 1, 2)).commit).toEqual({ first: 2, last: 2 });
 });
 
-test("a leader fills no open slot before it has committed an entry of its own term (rule 7)", () => {
+test("a leader fills no unclaimed voter slot before it has committed an entry of its own term (rule 7)", () => {
   const node = founder(["B"]);
   for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();
   node.timeout();
@@ -195,7 +201,7 @@ test.each([
   ["of the leader itself", () => founder(["B"]), "N"],
   ["when no slot is open", () => leader(), "C"],
   ["at a follower", () => new Solo(), "B"],
-])("a leader rejects a slot claim %s", (_when, make, id) => {
+])("a leader rejects a claim to a voter slot %s", (_when, make, id) => {
   const node = make();
   const { lastIndex } = node.view;
   node.step(claim(id));

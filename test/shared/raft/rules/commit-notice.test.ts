@@ -8,7 +8,7 @@ import { leader, sent, spans } from "../support/solo.ts";
 const noticeMs = 2;
 const delayingLeader = () => leader({ settings: { commitNoticeMs: noticeMs } });
 
-/** Proposes one entry and has A hold it: it commits. Returns what is sent then. */
+/** Proposes one entry and commits it with A's acknowledgement. Returns the leader's resulting output. */
 function commitOne(node: Solo): ReturnType<Solo["step"]> {
   node.propose();
   node.persist();
@@ -23,11 +23,12 @@ test("without a delay for commit notices, a commit is announced at once", () => 
 });
 
 describe("with a delay for commit notices", () => {
-  test("a commit notice that goes out late does not count as a late wake of the leader", () => {
+  test("sending a delayed commit index behind schedule does not emit a `late-wake` event", () => {
     const node = delayingLeader();
     node.timeout();
     commitOne(node);
-    // More than a heartbeat interval after the notice was due, but less than one after the next heartbeat was due.
+    // Sleep until the commit notice is overdue by more than a heartbeat interval, while the next heartbeat is overdue by
+    // less.
     node.sleep(noticeMs + 101);
     const work = node.step({ type: "deadline" });
     expect(work.trace.filter(({ type }) => type === "late-wake")).toEqual([]);
@@ -97,7 +98,7 @@ describe("with a delay for commit notices", () => {
   test("a follower with a pending read gets the commit index without delay", () => {
     const node = delayingLeader();
     node.timeout();
-    // A does not hold the entry yet when it asks.
+    // Commit the entry through B, so that A has not acknowledged it yet when A sends its ReadIndex.
     node.propose();
     node.persist();
     node.receive(ack("B", node.view.term, node.view.lastIndex));

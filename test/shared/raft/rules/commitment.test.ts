@@ -6,7 +6,7 @@ import { leader, sent } from "../support/solo.ts";
 
 const others = (size: number) => ["A", "B", "C", "D", "E", "F"].slice(0, size - 1);
 
-describe.each([1, 2, 3, 4, 5, 6, 7])("of %i nodes", (size) => {
+describe.each([1, 2, 3, 4, 5, 6, 7])("a cluster of %i nodes", (size) => {
   test.each(Array.from({ length: size }, (_, i) => i))(
     "with %i follower acknowledgements, an entry commits only if they make a majority",
     (acks) => {
@@ -54,7 +54,7 @@ test("a committed range is reported once, and its index is sent to the followers
   expect(work.commit).toEqual({ first: 3, last: 4 });
   expect(sent(work, "AppendEntries")).toMatchObject([{ to: "A", prevLogIndex: 4, leaderCommit: 4 }]);
   expect(node.receive(ack("A", 2, 4)).commit).toBeNull();
-  // B is told when it has them.
+  // B gets the commit index once it has acknowledged the entries.
   expect(sent(node.receive(ack("B", 2, 4)), "AppendEntries")).toMatchObject([{ to: "B", leaderCommit: 4 }]);
 });
 

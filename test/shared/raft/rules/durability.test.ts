@@ -60,7 +60,7 @@ describe("a write", () => {
     expect(node.persist().persist).toBeNull();
   });
 
-  test("a write omits entries that were appended and replaced within the same turn", () => {
+  test("a write omits entries that were appended and replaced within the same loop turn", () => {
     const node = new Solo();
     const work = node.step(
       { type: "message", message: append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)) },
@@ -69,7 +69,7 @@ describe("a write", () => {
     expect(work.persist?.entries.map(({ index, term }) => `${index}@${term}`)).toEqual(["2@2", "3@3"]);
   });
 
-  test("a completed write does not mark entries as durable that have since replaced its own (rule 6)", () => {
+  test("if entries are replaced during their disk write, that write does not make the replacements durable (rule 6)", () => {
     const node = new Solo();
     const numbers = [
       append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)),
@@ -83,7 +83,7 @@ describe("a write", () => {
     expect(durable).toEqual([1, 1, 2]);
   });
 
-  test("a write does not count for entries that are replaced in the turn in which it completes", () => {
+  test("entries that are replaced in the same loop turn in which their write completes do not count as durable", () => {
     const node = new Solo();
     const { persist } = node.receive(append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)));
     node.step(
@@ -119,7 +119,7 @@ describe("a write", () => {
   });
 });
 
-test("a core starts from what was restored: term, vote, log, configuration and commit index", () => {
+test("a Raft instance starts from what was restored: term, vote, log, configuration and commit index", () => {
   const node = new Solo({ log: [1, 2, 2], term: 4, votedFor: "B", commit: 2 });
   expect(node.view).toMatchObject({
     role: "Follower",
@@ -132,7 +132,7 @@ test("a core starts from what was restored: term, vote, log, configuration and c
   expect(node.work.commit).toBeNull();
 });
 
-test("the core rejects a restored state whose log conflicts with its commit index or term (rule 2)", () => {
+test("the Raft instance rejects a restored state whose log conflicts with its commit index or term (rule 2)", () => {
   expect(() => new Solo({ log: [1], commit: 2 })).toThrow("restored state is consistent");
   expect(() => new Solo({ log: [1, 5], term: 4 })).toThrow("restored state is consistent");
 });

@@ -5,7 +5,7 @@ import { configurationOf, timings } from "../support/settings.ts";
 import type { SoloOptions } from "../support/solo.ts";
 import { Solo, sent } from "../support/solo.ts";
 
-/** The first election of a new cluster whose listed nodes have all answered. The node under test is N. */
+/** Tests the first election of a new cluster after all nodes in the peer list have responded. The node under test is N. */
 
 const { electionTimeoutMinMs } = timings;
 const N_FIRST = configurationOf(["N", "X", "Y"]);
@@ -62,7 +62,7 @@ test("a node that has voted gives the candidate a whole election timeout", () =>
   expect(node.work.deadline).toBeGreaterThanOrEqual(electionTimeoutMinMs);
 });
 
-test("a node that has since found a cluster does not campaign", () => {
+test("a node cancels its bootstrap campaign if it discovers an existing cluster", () => {
   const node = discovered(configurationOf(["N", "A", "X"]));
   node.step({ type: "discovered", configuration: null });
   expect(node.timeout().send).toEqual([]);

@@ -28,7 +28,7 @@ test("a candidate that gets no votes starts a new election in the next term", ()
   expect(node.view).toMatchObject({ role: "Candidate", term: 3 });
 });
 
-describe.each([1, 2, 3, 4, 5, 6, 7])("of %i nodes", (size) => {
+describe.each([1, 2, 3, 4, 5, 6, 7])("a cluster of %i nodes", (size) => {
   const quorum = Math.floor(size / 2) + 1;
 
   test.each(Array.from({ length: size }, (_, i) => i))(
@@ -105,7 +105,7 @@ describe("a voter", () => {
     const work = node.receive(requestVote("A", 3, [1, 1]));
     const answers = [...sent(work, "RequestVoteResponse"), ...held(work, "RequestVoteResponse")];
     expect(answers).toMatchObject([{ to: "A", voteGranted: granted, term: 3 }]);
-    // Repeating what is durable costs no write.
+    // Only a new vote needs a disk write, because an earlier vote is already durable.
     expect(work.persist === null).toBe(votedFor !== null);
   });
 

@@ -5,8 +5,8 @@ import { configurationEntry, configurationOf, entriesOf } from "../support/setti
 import { held, leader, Solo, sent, spans } from "../support/solo.ts";
 
 /**
- * Two first entries of one term: a voter that lost its disk before anything was committed can have elected twice in
- * it. Index and term do not tell such logs apart; the cluster that each founds does.
+ * Tests two different first entries of the same term. They can exist if a voter lost its disk before the first commit and
+ * voted twice in that term. Only the cluster id distinguishes such logs, because index and term are equal.
  */
 
 const own = "cluster";
@@ -29,15 +29,15 @@ const answersOf = (node: Solo) => [
   ...held(node.work, "AppendEntriesResponse"),
 ];
 
-describe("a log that begins with another founding of the same term", () => {
-  test("a follower with a rival founding entry rejects AppendEntries, and sends the leader back to index 0", () => {
+describe("a log that begins with a rival bootstrap entry of the same term", () => {
+  test("a follower with a rival bootstrap entry rejects AppendEntries, and sends the leader back to index 0", () => {
     const node = follower([1, 1, 1]);
     node.receive(fromA([1, 1], []));
     expect(answersOf(node)).toMatchObject([{ success: false, conflictIndex: 0, conflictTerm: 0 }]);
     expect(node.view.lastIndex).toBe(3);
   });
 
-  test("a follower's whole uncommitted log is replaced by the leader's rival founding entry", () => {
+  test("a follower's whole uncommitted log is replaced by the leader's rival bootstrap entry", () => {
     const node = follower([1, 1, 1]);
     node.receive(fromA([0, 0], [founding(theirs)]));
     expect(node.view).toMatchObject({ lastIndex: 1, configurationIndex: 1 });
@@ -54,7 +54,7 @@ describe("a log that begins with another founding of the same term", () => {
     expect(answersOf(node)).toMatchObject([{ success: true, matchIndex: 0 }]);
   });
 
-  test("a follower with a rival founding entry ignores the leader's commit index until its log is replaced", () => {
+  test("a follower with a rival bootstrap entry ignores the leader's commit index until its log is replaced", () => {
     const node = follower([1, 1]);
     node.receive(fromA([1, 1], [], { leaderCommit: 1 }));
     node.receive(fromA([0, 0], [], { leaderCommit: 1 }));
@@ -74,7 +74,7 @@ describe("a log that is not replaced", () => {
     expect(answersOf(node)).toMatchObject([{ success: true, matchIndex: 2 }]);
   });
 
-  test("a rival founding entry does not replace a log that has a committed entry", () => {
+  test("a rival bootstrap entry does not replace a log that has a committed entry", () => {
     const node = follower([1, 1], 1);
     node.receive(fromA([0, 0], [founding(theirs)]));
     expect(node.view).toMatchObject({ lastIndex: 2, commitIndex: 1, leader: null });
@@ -83,7 +83,7 @@ describe("a log that is not replaced", () => {
   });
 });
 
-test("an empty log accepts any founding entry", () => {
+test("an empty log accepts any bootstrap entry", () => {
   const node = new Solo({ log: [] });
   node.receive(fromA([0, 0], [founding(theirs)]));
   expect(clusterIdOf(node)).toBe(theirs);

@@ -7,14 +7,17 @@ import { configurationEntry, configurationOf, entriesOf } from "../support/setti
 import type { SoloOptions } from "../support/solo.ts";
 import { leader, Solo, sent } from "../support/solo.ts";
 
-/** When a hibernating cluster becomes quiet, also in trouble. `Cluster.run` fails if deadlines never end. */
+/**
+ * Tests when a hibernating cluster enters the quiet state, including after failures. `Cluster.run` throws if timers keep
+ * firing without end.
+ */
 
 const command: RaftEvent = { type: "propose", proposals: [{ size: 1, data: "x" }] };
 const quietOnes = ({ machines }: Cluster) =>
   [...machines.values()].flatMap(({ id, core }) => (core?.quiet ? [id] : [])).join("");
 
 describe("an idle cluster", () => {
-  test("an idle hibernating cluster goes quiet at its idle deadline, before the next heartbeat", () => {
+  test("an idle hibernating cluster enters the quiet state at its idle deadline, before the next heartbeat", () => {
     const cluster = evicted("ABC");
     cluster.step("A", command);
     cluster.run(29);
@@ -24,7 +27,7 @@ describe("an idle cluster", () => {
     expect(cluster.core("A").isAnyBehind).toBe(false);
   });
 
-  test("followers learn the commit index from the leader's request to go quiet", () => {
+  test("followers learn the commit index from the leader's request to enter the quiet state", () => {
     const cluster = evicted("ABC", "ABC", { A: { commitNoticeMs: 50 } });
     cluster.step("A", command);
     cluster.run(29);
@@ -33,7 +36,7 @@ describe("an idle cluster", () => {
     expect(cluster.core("B").view()).toMatchObject({ commitIndex: 2, quiet: true });
   });
 
-  test("an idle single-member cluster also goes quiet", () => {
+  test("an idle single-member cluster also enters the quiet state", () => {
     const cluster = evicted("A");
     cluster.step("A", command);
     cluster.run(30);
@@ -53,14 +56,14 @@ describe("an idle cluster", () => {
     expect(node.work.deadline).toBe(node.now + 100);
   });
 
-  test("a leader repeats its request to go quiet after the idle time if a follower refuses", () => {
+  test("a leader repeats its request to enter the quiet state after the idle time if a follower refuses", () => {
     const node = leader({ settings: hibernating });
     const [asked] = sent(node.timeout(), "AppendEntries");
     expect(asked?.quiesce).toBe(true);
     expect(node.receive(ack("A", 2, 2, { round: asked?.round ?? 0 })).deadline).toBe(node.now + 30);
   });
 
-  test("a low-priority leader transfers leadership before the cluster goes quiet", () => {
+  test("a low-priority leader transfers leadership before the cluster enters the quiet state", () => {
     const cluster = evicted("ABC", "ABC", { A: { electionPriority: "low" } });
     cluster.step("A", command);
     cluster.run(60);
@@ -70,7 +73,7 @@ describe("an idle cluster", () => {
 });
 
 describe("a silent member", () => {
-  test("a cluster goes quiet without an unresponsive member one election timeout after it woke", () => {
+  test("a cluster enters the quiet state without an unresponsive member one election timeout after it woke", () => {
     const cluster = evicted("ABC", "AB");
     cluster.run(60_000);
     cluster.step("A", command);
@@ -81,7 +84,7 @@ describe("a silent member", () => {
     expect(cluster.core("A").isAnyBehind).toBe(true);
   });
 
-  test("a leader does not wait again for an unresponsive member at the next wake, and catches it up when it returns", () => {
+  test("a leader waits only once for an unresponsive member before going quiet, and catches it up when it returns", () => {
     const cluster = evicted("ABC", "AB");
     cluster.step("A", command);
     cluster.run(60_000);
@@ -95,7 +98,7 @@ describe("a silent member", () => {
     expect(cluster.core("A").isAnyBehind).toBe(false);
   });
 
-  /** Wakes A and gives it the event every 10 ms, as the node does in each turn. Returns when its log grew. */
+  /** Wakes A and passes it `event` every 10 ms, as a node does in each loop turn. Returns the milliseconds until A's log grew. */
   function raisedAfterMs(cluster: Cluster, event: RaftEvent): number {
     const began = cluster.now;
     const { lastIndex } = cluster.core("A").view();
@@ -122,14 +125,14 @@ describe("a silent member", () => {
     expect(cluster.core("A").configuration).toMatchObject(raised);
   });
 
-  test("a cluster with an unresponsive member stays awake until its level has risen", () => {
+  test("a cluster with an unresponsive member stays awake until its feature level has risen", () => {
     const cluster = evicted("ABC", "AB");
     cluster.step("A", command);
     cluster.run(60_000);
     expect(raisedAfterMs(cluster, level)).toBe(500);
   });
 
-  test("an open slot counts as a lagging member, and delays a level change by one election timeout", () => {
+  test("an unclaimed voter slot counts as a lagging member, and delays a feature level change by one election timeout", () => {
     const cluster = evicted("AB", "");
     const log = [configurationEntry(1, 1, configurationOf(["A", "B"], ["C"]))];
     for (const { disk } of cluster.machines.values()) disk.image = { ...disk.image, log };
@@ -150,7 +153,7 @@ describe("a member without a leader", () => {
     return node.now;
   }
 
-  test("a member without a leader goes quiet after 10 s, and searches for another 10 s after each wake", () => {
+  test("a member without a leader enters the quiet state after 10 s, and searches for another 10 s after each wake", () => {
     const node = leaderless();
     expect(givesUpAt(node)).toBe(10_000);
     expect(node.work).toMatchObject({ trace: [{ type: "gave-up" }], deadline: Number.POSITIVE_INFINITY });
@@ -161,7 +164,7 @@ describe("a member without a leader", () => {
     expect(givesUpAt(node)).toBe(25_000);
   });
 
-  test("a member that started quiet does not count as having given up on finding a leader", () => {
+  test("a member that started in the quiet state does not count as having given up on finding a leader", () => {
     expect(leaderless({ quiet: true }).core.hasGivenUp).toBe(false);
   });
 
@@ -190,7 +193,7 @@ describe("a member without a leader", () => {
     ["wakes for a candidate with a shorter log", {}, 1, false],
     ["wakes if it knows a leader", { leader: { id: "B", starts: 1 } }, 2, false],
     ["wakes in a cluster that does not hibernate", { settings: {} }, 2, false],
-  ])("on a pre-vote request, a quiet member %s", (_what, options, lastIndex, quiet) => {
+  ])("on a pre-vote request, a quiet (quiesced) member %s", (_what, options, lastIndex, quiet) => {
     const node = leaderless({ quiet: true, ...options });
     const work = node.receive(requestVote("A", 2, [lastIndex, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toHaveLength(1);
@@ -198,7 +201,7 @@ describe("a member without a leader", () => {
   });
 
   test.each(["AB", "BC"])(
-    "the minority %s of five members goes quiet again, whenever each of them wakes",
+    "if only %s of five members run, they enter the quiet state again regardless of when each of them wakes",
     (minority) => {
       for (const first of minority) {
         for (const laterMs of [0, 5000, 10_500, 12_000]) {
@@ -214,7 +217,7 @@ describe("a member without a leader", () => {
     },
   );
 
-  test("a minority with different logs becomes quiet too", () => {
+  test("a minority with different logs enters the quiet state too", () => {
     const cluster = evicted("ABCDE", "ABC");
     cluster.cut.add("A>C");
     cluster.step("A", command);
@@ -229,7 +232,7 @@ describe("a member without a leader", () => {
   });
 });
 
-describe("a quiet follower", () => {
+describe("a quiet (quiesced) follower", () => {
   const follower = (options: SoloOptions = {}) =>
     new Solo({
       log: [1, 2, 2],
@@ -241,7 +244,7 @@ describe("a quiet follower", () => {
     });
   const repeated = append("A", 2, [1, 1], entriesOf([2], 2));
 
-  test("a quiet follower acknowledges duplicate entries without waking", () => {
+  test("a quiet (quiesced) follower acknowledges duplicate entries without waking", () => {
     const node = follower();
     expect(node.receive(repeated).send).toMatchObject([{ success: true, matchIndex: 3 }]);
     expect(node.core.quiet).toBe(true);
@@ -253,7 +256,7 @@ describe("a quiet follower", () => {
     ["entries that it does not know to be committed", repeated, { commit: 1 }],
     ["repeated entries of a later term", { ...repeated, term: 3 }, {}],
     ["repeated entries in a cluster that does not hibernate", repeated, { settings: {} }],
-  ])("a quiet follower wakes for %s", (_what, message, options) => {
+  ])("a quiet (quiesced) follower wakes for %s", (_what, message, options) => {
     const node = follower(options);
     node.receive(message);
     expect(node.core.quiet).toBe(false);
@@ -315,7 +318,7 @@ describe.each([
   });
 });
 
-test("a removal that waits for a voter's answer keeps the cluster awake, so that the wait can end", () => {
+test("a member removal that waits for a voter's response keeps the cluster awake, so that the wait can end", () => {
   const node = leader({ settings: hibernating, level: 5 });
   node.step({ type: "remove", id: "A" });
   node.sleep(20);

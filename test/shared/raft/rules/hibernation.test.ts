@@ -6,12 +6,15 @@ import { ack, append, reject, self, voteReply } from "../support/messages.ts";
 import type { SoloOptions } from "../support/solo.ts";
 import { candidate, leader, Solo, sent, spans } from "../support/solo.ts";
 
-/** How the leader of a hibernating cluster resumes its term. hibernation-sleep.test.ts: how the cluster sleeps. */
+/**
+ * Tests how the leader of a hibernating cluster resumes its term. hibernation-sleep.test.ts tests how the cluster enters the
+ * quiet state.
+ */
 
 const settings = { hibernates: true };
 const four = ["A", "B", "C", "D"];
 
-/** N has led term 2 and starts again. */
+/** Returns node N just after a restart. N was the leader of term 2. */
 function restarted(options: SoloOptions = {}): Solo {
   return new Solo({ log: [1, 2, 2], commit: 3, leader: { id: self, starts: 1 }, settings, ...options });
 }
@@ -62,7 +65,7 @@ describe("a leader that starts again", () => {
     expect(appendsTo("A", node)).toEqual(["3"]);
   });
 
-  test("a leader that restarts quiet sends nothing", () => {
+  test("a leader that restarts in the quiet state sends nothing", () => {
     const node = restarted({ quiet: true });
     expect(node.view.role).toBe("Leader");
     expect(node.work).toMatchObject({ send: [], deadline: Number.POSITIVE_INFINITY });
@@ -117,8 +120,8 @@ describe("a leader that starts again", () => {
     expect(node.receive(ack("A", 2, 3, { round })).reads).toEqual([{ readId: 7, readIndex: 3 }]);
   });
 
-  test("a resumed leader steps down before its round numbers reach those reserved for its next start", () => {
-    // A fraction of a start stands for a billion rounds.
+  test("a resumed leader steps down before its heartbeat round numbers reach the range reserved for its next start", () => {
+    // A fractional start count puts the leader near the end of its range without running a billion heartbeat rounds.
     const node = restarted({ leader: { id: self, starts: 2 - (2 ** 20 + 2) / roundsPerStart } });
     node.timeout();
     expect(node.view.role).toBe("Leader");
@@ -150,14 +153,14 @@ describe("entries that are not durable at the leader", () => {
     expect(appendsTo("L", node)).toEqual(["2"]);
   });
 
-  test("a hibernating leader ignores acknowledgements of non-durable entries, which are meant for a later instance", () => {
+  test("a hibernating leader ignores acknowledgements beyond its durable log, as they are meant for a newer instance", () => {
     const node = restarted();
     node.propose();
     node.receive(ack("A", 2, 4), ack("B", 2, 4));
     expect(node.view.commitIndex).toBe(3);
   });
 
-  test("a quiet leader wakes its followers with the new entries once durable, without a heartbeat first", () => {
+  test("a quiet (quiesced) leader wakes its followers with the new entries once durable, without a heartbeat first", () => {
     const node = restarted({ quiet: true });
     node.sleep(5000);
     expect(node.propose().send).toEqual([]);

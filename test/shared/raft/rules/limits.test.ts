@@ -13,7 +13,7 @@ describe("the in-flight window", () => {
     expect(appends(node.propose())).toEqual(["3: 4..4"]);
     expect(appends(node.propose())).toEqual([]);
     expect(appends(node.propose())).toEqual([]);
-    // What was held back goes out in one message.
+    // The two delayed entries are sent in one message.
     expect(appends(node.receive(ack("A", 2, 3)))).toEqual(["4: 5..6"]);
     expect(appends(node.receive(ack("A", 2, 3)))).toEqual([]);
   });
@@ -44,13 +44,13 @@ describe("the in-flight window", () => {
 });
 
 describe("a message", () => {
-  test("an AppendEntries holds at most maxMessageEntries entries", () => {
+  test("an AppendEntries holds at most `maxMessageEntries` entries", () => {
     const node = leader({ settings: { maxMessageEntries: 2 } });
     expect(appends(node.propose(5))).toEqual(["2: 3..4", "4: 5..6", "6: 7..7"]);
   });
 
-  test("an AppendEntries exceeds maxMessageBytes only if it holds a single entry", () => {
-    // 36 bytes and a header of 64 each.
+  test("an AppendEntries exceeds `maxMessageBytes` only if it holds a single entry", () => {
+    // Each entry counts as 100 bytes: 36 bytes of data and a 64-byte header.
     for (const [maxMessageBytes, spans] of [
       [1, ["2: 3..3", "3: 4..4", "4: 5..5"]],
       [199, ["2: 3..3", "3: 4..4", "4: 5..5"]],

@@ -2,12 +2,12 @@ import { expect, test } from "vitest";
 import { ack, append, reject } from "../support/messages.ts";
 import { leader, Solo } from "../support/solo.ts";
 
-/** Entries that were acknowledged or committed, and are gone: a disk that went back in time. */
+/** Tests disks that were rolled back and so lost acknowledged or committed entries. */
 
 const lossOf = (work: ReturnType<Solo["receive"]>) =>
   work.trace.filter(({ type }) => type === "follower-lost-entries");
 
-test("a follower that rejects an entry that it had acknowledged no longer counts towards commits", () => {
+test("a follower no longer counts towards commits after it rejects a previously acknowledged entry", () => {
   const node = leader();
   node.propose(2);
   node.persist();
@@ -23,7 +23,7 @@ test("a follower that rejects an entry that it had acknowledged no longer counts
   expect(node.view.commitIndex).toBe(4);
 });
 
-test("a follower counts again when it shows that it has the entry that it had lost", () => {
+test("a follower that lost an entry counts towards commits again once it acknowledges that entry anew", () => {
   const node = leader();
   node.propose(2);
   node.persist();

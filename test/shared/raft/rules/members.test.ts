@@ -4,7 +4,7 @@ import { ack, append, requestVote } from "../support/messages.ts";
 import type { SoloOptions } from "../support/solo.ts";
 import { held, leader, Solo, sent } from "../support/solo.ts";
 
-/** Nodes come and go one at a time: thesis 4.1 and its erratum. */
+/** Tests single-server membership changes: thesis 4.1 and its erratum. */
 
 const join = (options: Partial<Learner> = {}): RaftEvent => ({
   type: "join",
@@ -14,12 +14,15 @@ const leaderOfTwo = (options: SoloOptions = {}, settled = true): Solo =>
   leader({ level: 2, ...options }, settled);
 const votersOf = ({ view }: Solo): string => view.configuration!.slots.map(({ id }) => id).join(" ");
 
-/** Heartbeats go on, and these nodes answer each. Returns the voters of each configuration. */
+/**
+ * Runs heartbeats, which the nodes in `alive` acknowledge. Returns the voters of each configuration that the leader goes
+ * through.
+ */
 function beat(node: Solo, ...alive: readonly NodeId[]): string[] {
   return beatUntil(node, null, alive);
 }
 
-/** The same, but it ends early with these voters. */
+/** Runs heartbeats like `beat`, but stops as soon as the configuration's voters equal `voters`. */
 function beatUntil(node: Solo, voters: string | null, alive: readonly NodeId[]): string[] {
   const seen = [votersOf(node)];
   for (let i = 0; i < 20 && seen.at(-1) !== voters; i++) {
@@ -60,7 +63,7 @@ test("in a replacement, an unreachable old voter is removed before the new node 
   expect(beat(node, "B", "D")).toEqual(["N A B", "N B", "N B D"]);
 });
 
-test("a replacement that dies before the old node has gone can itself be replaced", () => {
+test("if a new voter crashes before the voter that it replaces is removed, the new voter can be replaced too", () => {
   const node = leaderOfTwo();
   for (let i = 0; i < 2; i++) {
     node.step({ type: "remove", id: "B" });

@@ -15,7 +15,7 @@ function idleLeader(options: SoloOptions = {}): Solo {
   return node;
 }
 
-/** Lets heartbeats pass for this long; every one is answered. */
+/** Runs heartbeats for `ms`. The followers `ids` acknowledge each heartbeat. */
 function beat(node: Solo, ms: number, ids: readonly string[] = ["A", "B"]): void {
   const end = node.now + ms;
   while (node.work.deadline <= end) {
@@ -37,8 +37,8 @@ function agree(node: Solo, asked: Solo["work"], ...ids: readonly string[]): void
   }
 }
 
-describe("a leader asks to go quiet", () => {
-  test("a leader asks its followers to go quiet with the first heartbeat after quiesceAfterMs of idleness", () => {
+describe("a leader asks to enter the quiet state", () => {
+  test("a leader asks its followers to enter the quiet state with the first heartbeat after `quiesceAfterMs` of idleness", () => {
     const node = idleLeader();
     const work = node.timeout();
     expect(asks(work).map(({ to }) => to)).toEqual(["A", "B"]);
@@ -50,7 +50,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.work).toMatchObject({ send: [], deadline: Number.POSITIVE_INFINITY });
   });
 
-  test("a leader never goes quiet unless quiesceAfterMs is set", () => {
+  test("a leader never enters the quiet state unless `quiesceAfterMs` is set", () => {
     const node = leader();
     beat(node, 3_600_000);
     expect(node.view.quiet).toBe(false);
@@ -70,7 +70,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.now - since).toBeLessThanOrEqual(quiesceAfterMs + 100);
   });
 
-  test("a leader does not ask to go quiet while a follower lacks entries or has missed the last heartbeat", () => {
+  test("a leader does not ask to enter the quiet state while a follower lacks entries or has missed the last heartbeat", () => {
     const behind = leader({ settings: { quiesceAfterMs } });
     behind.propose();
     behind.persist();
@@ -83,7 +83,7 @@ describe("a leader asks to go quiet", () => {
     expect(asks(silent.timeout())).toEqual([]);
   });
 
-  test("a leader does not go quiet with uncommitted entries or during a leadership transfer", () => {
+  test("a leader does not enter the quiet state with uncommitted entries or during a leadership transfer", () => {
     const uncommitted = idleLeader();
     uncommitted.propose();
     beat(uncommitted, 5 * quiesceAfterMs, []);
@@ -93,7 +93,7 @@ describe("a leader asks to go quiet", () => {
     expect(asks(handing.timeout())).toEqual([]);
   });
 
-  test("a leader repeats a rejected request to go quiet after another idle period", () => {
+  test("a leader repeats a rejected request to enter the quiet state after another idle period", () => {
     const node = idleLeader();
     const [asked] = asks(node.timeout());
     node.receive(ack("A", node.view.term, 2, { round: asked?.round ?? 0 }));
@@ -106,7 +106,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.now - since).toBeGreaterThanOrEqual(quiesceAfterMs - 100);
   });
 
-  test("a request to go quiet stays valid for longer than one heartbeat, so that slow responses count", () => {
+  test("a request to enter the quiet state stays valid for longer than one heartbeat, so that slow responses count", () => {
     const node = idleLeader();
     const first = node.timeout();
     const second = node.timeout();
@@ -115,7 +115,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.view.quiet).toBe(true);
   });
 
-  test("a leader abandons a request to go quiet within an election timeout, and wakes the followers that agreed", () => {
+  test("a leader abandons a request to enter the quiet state within an election timeout, and wakes the followers that agreed", () => {
     const node = idleLeader();
     const since = node.now;
     agree(node, node.timeout(), "A");
@@ -128,7 +128,7 @@ describe("a leader asks to go quiet", () => {
     expect(node.view).toMatchObject({ role: "Leader", quiet: false });
   });
 
-  test("a leader ignores an agreement to an earlier request to go quiet", () => {
+  test("a leader ignores an agreement to an earlier request to enter the quiet state", () => {
     const node = idleLeader();
     const earlier = node.timeout();
     agree(node, earlier, "A");
@@ -167,7 +167,7 @@ function answerAll(node: Solo): void {
   }
 }
 
-describe("a follower goes quiet", () => {
+describe("a follower enters the quiet state", () => {
   const follower = (log: readonly number[] = [1, 1]): Solo => {
     const node = new Solo({ log, settings: { electionTimeoutMaxMs: 500 } });
     node.receive(append("A", 2, [log.length, log.at(-1) ?? 0], [], { leaderCommit: log.length }));
@@ -177,7 +177,7 @@ describe("a follower goes quiet", () => {
   const request = (index: number, term: number) =>
     append("A", 2, [index, term], [], { leaderCommit: index, quiesce: true });
 
-  test("a follower goes quiet on request if its whole log is committed and durable", () => {
+  test("a follower enters the quiet state on request if its whole log is committed and durable", () => {
     const node = follower();
     const work = node.receive(request(2, 1));
     expect(sent(work, "AppendEntriesResponse")).toMatchObject([
@@ -193,7 +193,7 @@ describe("a follower goes quiet", () => {
     ["its log is not so long", () => undefined, [3, 2]],
     ["another leads a later term", (node) => laterLeader(node), [2, 1]],
     ["its disk does not answer", (node) => void node.step({ type: "storage-stalled" }), [2, 1]],
-  ])("a follower does not go quiet when %s", (_what, prepare, at) => {
+  ])("a follower does not enter the quiet state when %s", (_what, prepare, at) => {
     const node = follower();
     prepare(node);
     const work = node.receive(request(...at));
@@ -202,7 +202,7 @@ describe("a follower goes quiet", () => {
     expect(sent(work, "AppendEntriesResponse")[0]?.quiet).toBeUndefined();
   });
 
-  test("a follower does not go quiet before its entries and its term are durable", () => {
+  test("a follower does not enter the quiet state before its entries and its term are durable", () => {
     const entries = follower();
     entries.receive(
       append("A", 2, [2, 1], [{ index: 3, term: 2, kind: "command", size: 1 }], { leaderCommit: 2 }),
@@ -228,7 +228,7 @@ describe("a follower goes quiet", () => {
     const node = follower();
     node.receive(request(2, 1));
     node.sleep(10_000);
-    // The first request for a vote wakes it: it asks its leader before it agrees.
+    // The first pre-vote request wakes the follower, which rejects it and checks whether its leader is alive.
     const first = node.receive(requestVote("B", 3, [2, 1], { preVote: true }));
     expect(sent(first, "RequestVoteResponse")).toMatchObject([{ voteGranted: false }]);
     expect(sent(first, "ReadIndex", "A")).toHaveLength(1);
@@ -237,7 +237,7 @@ describe("a follower goes quiet", () => {
     expect(sent(second, "RequestVoteResponse")).toMatchObject([{ voteGranted: true }]);
   });
 
-  test("a quiet follower grants a pre-vote at once if its own leader requests it", () => {
+  test("a quiet (quiesced) follower grants a pre-vote at once if its own leader requests it", () => {
     const node = follower();
     node.receive(request(2, 1));
     const work = node.receive(requestVote("A", 3, [2, 1], { preVote: true }));
@@ -246,7 +246,7 @@ describe("a follower goes quiet", () => {
   });
 });
 
-describe("a quiet leader", () => {
+describe("a quiet (quiesced) leader", () => {
   function quietLeader(): Solo {
     const node = idleLeader();
     agree(node, node.timeout(), "A", "B");
@@ -254,7 +254,7 @@ describe("a quiet leader", () => {
     return node;
   }
 
-  test("a quiet leader confirms its leadership before it serves a read", () => {
+  test("a quiet (quiesced) leader confirms its leadership before it serves a read", () => {
     const node = quietLeader();
     const work = node.step({ type: "read", readId: 5 });
     expect(work.reads).toEqual([]);
@@ -274,19 +274,19 @@ describe("a quiet leader", () => {
     expect(node.now - since).toBe(500);
   });
 
-  test("a duplicate acknowledgement does not wake a quiet leader", () => {
+  test("a duplicate acknowledgement does not wake a quiet (quiesced) leader", () => {
     const node = quietLeader();
     node.receive(ack("A", node.view.term, node.view.lastIndex, { round: 3 }));
     expect(node.view.quiet).toBe(true);
   });
 
-  test("a quiet leader wakes if a follower rejects entries that it had acknowledged", () => {
+  test("a quiet (quiesced) leader wakes if a follower rejects entries that it had acknowledged", () => {
     const node = quietLeader();
     const refusal = ack("A", node.view.term, 0, { success: false, prevLogIndex: 2 });
     expect(node.receive(refusal).deadline).toBeLessThan(Number.POSITIVE_INFINITY);
   });
 
-  test("a quiet leader rejects a pre-vote, and sends heartbeats", () => {
+  test("a quiet (quiesced) leader rejects a pre-vote, and sends heartbeats", () => {
     const node = quietLeader();
     const work = node.receive(requestVote("A", node.view.term + 1, [2, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: false }]);
@@ -294,7 +294,7 @@ describe("a quiet leader", () => {
   });
 });
 
-test("a node that was quiet before a restart stays quiet, and campaigns as soon as it is needed", () => {
+test("a node that restarts in the quiet state sets no timer, and campaigns as soon as it is woken", () => {
   const node = new Solo({ log: [1, 1], commit: 2, quiet: true });
   expect(node.work.deadline).toBe(Number.POSITIVE_INFINITY);
   const work = node.step({ type: "wake" });

@@ -35,14 +35,14 @@ test("acknowledgements of what was sent before the read do not confirm it (rule 
   expect(node.receive(ack("A", 2, 2, { round: 3 })).reads).toHaveLength(1);
 });
 
-test("acknowledgements in the same turn as the read, before its round has left, do not confirm it", () => {
+test("acknowledgements do not confirm a read if they arrive before the read's heartbeat round is sent", () => {
   const node = leader();
   const round = 9;
   const event = (from: string) => ({ type: "message", message: ack(from, 2, 2, { round }) }) as const;
   expect(node.step(read(7), event("A"), event("B")).reads).toEqual([]);
 });
 
-test("acknowledgements of a round that was never started confirm nothing later", () => {
+test("acknowledgements of a heartbeat round that was never started do not confirm a later read", () => {
   const node = leader();
   node.receive(ack("A", 2, 2, { round: 1000 }), ack("B", 2, 2, { round: 1000 }));
   expect(node.step(read(7)).reads).toEqual([]);
@@ -55,7 +55,7 @@ test("a rejected AppendEntries also confirms a read, since it comes from a follo
   expect(node.receive({ ...reject("B", 2, 3, [0, 0]), round: 2 }).reads).toHaveLength(1);
 });
 
-test("reads of one turn share a heartbeat round, and a later read needs a new round", () => {
+test("reads of one loop turn share a heartbeat round, and a later read needs a new round", () => {
   const node = leader();
   expect(sent(node.step(read(1), read(2)), "AppendEntries", "A")).toHaveLength(1);
   node.step(read(3));

@@ -11,7 +11,7 @@ describe("a leader", () => {
     expect(node.view).toMatchObject({ lastIndex: 3, role: "Leader", leader: "N" });
   });
 
-  test("a leader sends a proposal in parallel with its write, with prevLogIndex, prevLogTerm and leaderCommit", () => {
+  test("a leader sends a proposal in parallel with its write, with `prevLogIndex`, `prevLogTerm` and `leaderCommit`", () => {
     const node = leader();
     const work = node.propose();
     expect(node.result).toEqual({ accepted: true, first: 3, term: 2 });
@@ -34,16 +34,16 @@ describe("a leader", () => {
     const node = leader({}, false);
     node.receive(ack("A", 2, 2));
     expect(node.view.commitIndex).toBe(2);
-    // B has answered nothing: for all that is known its log ends at 0.
+    // B has not responded yet, so the leader knows of no entry that B holds.
     expect(sent(node.timeout(), "AppendEntries", "B")).toMatchObject([{ prevLogIndex: 1, leaderCommit: 1 }]);
   });
 
   test("a leader backtracks by whole terms, using the follower's hint and its own log (rule 16)", () => {
     const node = leader({ log: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6], term: 6 }, false);
-    // A: 1 1 1 2 2 2 3 3 3 3 3; its refusal of 10@6 names its last entry of a term not above that.
+    // A's log has the terms 1 1 1 2 2 2 3 3 3 3 3. A rejects index 10 of term 6, and its hint is index 10 of term 3.
     const work = node.receive(reject("A", 7, 10, [10, 3]));
     expect(spans(sent(work, "AppendEntries", "A"))).toEqual(["3: 4..10"]);
-    // B is short.
+    // B's log ends at index 4, so the leader continues from there.
     expect(spans(sent(node.receive(reject("B", 7, 10, [4, 4])), "AppendEntries", "B"))).toEqual(["4: 5..10"]);
   });
 
@@ -70,7 +70,7 @@ describe("a leader", () => {
     expect(node.view.peers[0]?.matchIndex).toBe(5);
   });
 
-  test("replicatedIndex is the lowest match index at a leader, and the last index at other nodes", () => {
+  test("`replicatedIndex` is the lowest match index at a leader, and the last index at other nodes", () => {
     const node = leader();
     node.propose(3);
     node.receive(ack("A", 2, 5));
@@ -80,7 +80,7 @@ describe("a leader", () => {
     expect(new Solo({ log: [1, 1, 1] }).core.replicatedIndex).toBe(3);
   });
 
-  test("a leader sends all proposals of one turn to each follower in one message", () => {
+  test("a leader sends all proposals of one loop turn to each follower in one message", () => {
     const node = leader();
     const proposals = [{ size: 1 }];
     const work = node.step({ type: "propose", proposals }, { type: "propose", proposals });
@@ -97,7 +97,7 @@ describe("a leader", () => {
 });
 
 describe("a follower", () => {
-  // Log 1@1 2@1 3@2, committed up to 1.
+  // The follower's three entries have the terms 1, 1 and 2. Only the first entry is committed.
   const follower = () => new Solo({ log: [1, 1, 2], term: 2, commit: 1 });
 
   test.each([
@@ -108,7 +108,7 @@ describe("a follower", () => {
     ["differs", [3, 3], [3, 2]],
     ["differs, and skips its own later terms", [3, 1], [2, 1]],
   ] as const)(
-    "a follower checks prevLogIndex and prevLogTerm, and gives a hint on a mismatch (its log %s)",
+    "a follower checks `prevLogIndex` and `prevLogTerm`, and gives a hint on a mismatch (its log %s)",
     (_how, prev, hint) => {
       const work = follower().receive(append("A", 3, prev, []));
       const [answer] = held(work, "AppendEntriesResponse");
@@ -147,7 +147,7 @@ describe("a follower", () => {
     [9, [2, 1], 1, 3],
     [9, [3, 2], 2, 5],
   ] as const)(
-    "a follower that gets leaderCommit %i, previous entry %j and %i entries commits up to %i",
+    "a follower that gets `leaderCommit` %i, previous entry %j and %i entries commits up to %i",
     (leaderCommit, prev, more, to) => {
       const node = follower();
       const terms = prev[0] === 2 ? [2] : [3, 3];

@@ -59,7 +59,7 @@ test("a node sends no response in a new term before that term is durable", () =>
   expect(work.send).toEqual([]);
   expect(held(work, "AppendEntriesResponse")).toHaveLength(1);
   expect(node.core.hardStateIsDurable()).toBe(false);
-  // Nor does the next answer overtake it.
+  // The next response also waits until the new term is durable.
   expect(held(node.receive(append("A", 5, [9, 9])), "AppendEntriesResponse")).toHaveLength(1);
   node.persist();
   expect(node.core.hardStateIsDurable()).toBe(true);

@@ -3,7 +3,10 @@ import { ack, append, requestVote } from "../support/messages.ts";
 import type { SoloOptions } from "../support/solo.ts";
 import { leader, Solo, sent, spans } from "../support/solo.ts";
 
-/** A leader defers entries for the followers that its quorum does not need. Its log ends at entry 2. */
+/**
+ * Tests that a leader defers entries for spare followers, which its quorum does not need. The leader's log initially ends at
+ * index 2.
+ */
 
 const thriftyMs = 15;
 type Work = ReturnType<Solo["step"]>;
@@ -18,13 +21,16 @@ function thrifty(options: SoloOptions = {}): Solo {
 const acks = (node: Solo, ids: string, rest = {}) =>
   node.receive(...[...ids].map((id) => ack(id, node.view.term, node.view.lastIndex, rest)));
 
-/** The followers that get entries. */
+/** Returns the ids of the followers to which `work` sends entries. */
 const called = (work: Work) =>
   sent(work, "AppendEntries")
     .flatMap(({ to, range }) => (range.last < range.first ? [] : to))
     .join("");
 
-/** A put that the leader's disk and then `ids` acknowledge. Returns the followers that were sent it. */
+/**
+ * Proposes and persists an entry, which the followers `ids` then acknowledge. Returns the followers to which the leader sent
+ * it.
+ */
 function put(node: Solo, ids: string): string {
   const to = called(node.propose());
   node.persist();
@@ -37,12 +43,15 @@ test.each([
   ["AB", "A"],
   ["BA", "B"],
   ["CADB", "AC"],
-])("after acknowledgements in the order %s, entries go to %s", (order, needed) => {
-  const node = thrifty({ peers: [...order].sort() });
-  expect(put(node, order)).toHaveLength(order.length);
-  expect([put(node, needed), put(node, needed)]).toEqual([needed, needed]);
-  expect(node.view.commitIndex).toBe(5);
-});
+])(
+  "after followers acknowledge in the order %s, the leader sends the next entries only to %s",
+  (order, needed) => {
+    const node = thrifty({ peers: [...order].sort() });
+    expect(put(node, order)).toHaveLength(order.length);
+    expect([put(node, needed), put(node, needed)]).toEqual([needed, needed]);
+    expect(node.view.commitIndex).toBe(5);
+  },
+);
 
 test("no entries are deferred by default, or before the first entry of a deferral window commits", () => {
   const plain = leader();
@@ -59,7 +68,7 @@ test("entries go to both followers if the leader's disk is the slowest", () => {
   expect(put(node, "AB")).toBe("AB");
 });
 
-test("a spare follower gets its deferred entries and the commit index in one message when the window ends", () => {
+test("a follower outside the quorum gets its deferred entries and the commit index in one message after the delay", () => {
   const node = thrifty();
   const since = node.now;
   for (const ids of ["AB", "A", "A"]) put(node, ids);
@@ -94,7 +103,7 @@ test("if the quorum's follower stalls, one commit is delayed until the deferral 
   expect([put(node, "B"), put(node, "B")]).toEqual(["AB", "B"]);
 });
 
-test("a read's heartbeat round goes to all followers, including spare ones", () => {
+test("a read's heartbeat round goes to all followers, including those whose entries are deferred", () => {
   const node = thrifty();
   put(node, "AB");
   put(node, "A");
@@ -110,7 +119,7 @@ test.each([
     "reads",
     (node: Solo) => node.receive({ type: "ReadIndex", from: "B", to: "N", term: node.view.term, readId: 1 }),
   ],
-])("no entries are deferred for one second for a follower that %s", (_what, ask) => {
+])("after a follower %s, the leader sends it entries without deferral for one second", (_what, ask) => {
   const node = thrifty();
   put(node, "AB");
   put(node, "A");
@@ -146,7 +155,7 @@ test("a lagging follower keeps catching up during a deferral window", () => {
   expect(spans(sent(node.receive(ack("B", node.view.term, 3)), "AppendEntries", "B"))).toEqual(["3: 4..4"]);
 });
 
-test("entries are not deferred for a normal-priority follower because a low-priority one is faster", () => {
+test("a normal-priority follower gets entries at once, even if a low-priority follower acknowledges faster", () => {
   const node = thrifty();
   node.propose();
   node.persist();
@@ -178,7 +187,7 @@ function campaignsForSpare(
 }
 
 test.each(["silence", "crash"] as const)(
-  "a spare follower that detects the leader's %s first makes the up-to-date follower campaign",
+  "if a lagging follower detects the leader's %s first, its pre-vote makes the up-to-date follower campaign",
   (loss) => {
     const low = { settings: { electionPriority: "low" } } as const;
     expect(campaignsForSpare(loss)).toBe(true);
@@ -188,6 +197,6 @@ test.each(["silence", "crash"] as const)(
   },
 );
 
-test("a spare follower's pre-vote does not make a follower with a live leader campaign", () => {
+test("a lagging follower's pre-vote does not make another follower campaign while the leader is alive", () => {
   expect(campaignsForSpare("none")).toBe(false);
 });

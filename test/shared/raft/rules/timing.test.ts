@@ -2,7 +2,10 @@ import { describe, expect, test } from "vitest";
 import { ack, append, preVoteReply, requestVote } from "../support/messages.ts";
 import { candidate, leader, Solo, sent } from "../support/solo.ts";
 
-/** Deadlines: paper 5.2 and 9.3, check-quorum of thesis 6.2, announced timings, peer lost, late wakes. */
+/**
+ * Tests Raft's timers: election timeouts (paper 5.2 and 9.3), check-quorum (thesis 6.2), announced heartbeat intervals, lost
+ * connections, and timers that fire late.
+ */
 
 describe("an election timeout", () => {
   const followerDraw = (seed: number) => new Solo({ seed }).work.deadline;
@@ -155,7 +158,7 @@ describe("a lost connection to the leader", () => {
     node.step(lost);
     expect(node.receive(append("A", 1, [1, 1])).deadline).toBeGreaterThanOrEqual(500);
     node.timeout();
-    // The next silence is an ordinary one.
+    // After the next timeout, the follower waits a full election timeout instead of retrying quickly.
     expect(node.work.deadline - node.now).toBeGreaterThanOrEqual(500);
   });
 
@@ -178,7 +181,8 @@ describe("a lost connection to the leader", () => {
       node.timeout();
       const work = node.receive(requestVote(rival, 2, last, { preVote: true }));
       expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: granted }]);
-      // A node that grants waits long enough for the rival to be elected, and does not become a candidate itself.
+      // A node that grants the pre-vote waits long enough for the rival to be elected, and does not become a candidate
+      // itself.
       if (granted) expect(work.deadline - node.now).toBeGreaterThanOrEqual(20);
       node.receive(preVoteReply("B", 2, true));
       expect(node.view.role).toBe(granted ? "Follower" : "Candidate");

@@ -3,12 +3,12 @@ import type { RaftEvent } from "../../../../shared/raft/types.ts";
 import { ack, append, requestVote } from "../support/messages.ts";
 import { leader, Solo, sent } from "../support/solo.ts";
 
-/** Leadership transfer: thesis 3.10, rule 22; and the hand-over of a node whose disk stops, rule 24. */
+/** Tests leadership transfer (thesis 3.10, rule 22), including the transfer by a leader whose disk stalls (rule 24). */
 
 const transfer = (to?: string): RaftEvent =>
   to === undefined ? { type: "transfer" } : { type: "transfer", to };
 
-test("an up-to-date target gets TimeoutNow at once, any other when it has caught up", () => {
+test("a transfer target gets TimeoutNow at once if it is up to date, and otherwise when it has caught up", () => {
   const node = leader();
   expect(node.step(transfer("A")).send).toMatchObject([{ type: "TimeoutNow", to: "A", term: 2 }]);
   const behind = leader();
@@ -16,11 +16,11 @@ test("an up-to-date target gets TimeoutNow at once, any other when it has caught
   expect(sent(behind.step(transfer("A")), "TimeoutNow")).toEqual([]);
   expect(sent(behind.receive(ack("B", 2, 3)), "TimeoutNow")).toEqual([]);
   expect(sent(behind.receive(ack("A", 2, 3)), "TimeoutNow")).toHaveLength(1);
-  // Once.
+  // TimeoutNow is sent only once, even if the acknowledgement is repeated.
   expect(sent(behind.receive(ack("A", 2, 3)), "TimeoutNow")).toEqual([]);
 });
 
-test("proposals and slot claims are rejected during a leadership transfer", () => {
+test("proposals and claims to voter slots are rejected during a leadership transfer", () => {
   const node = leader();
   node.propose();
   node.step(transfer("A"));
@@ -63,7 +63,7 @@ test.each(["X", "N"])("a leader starts no transfer to %s, which is not one of it
   expect(new Solo().step(transfer("A")).send).toEqual([]);
 });
 
-test("no hand-over starts to a target that has not answered for an election timeout", () => {
+test("no leadership transfer starts to a target that has not answered for an election timeout", () => {
   const node = leader({ peers: ["A", "B", "C", "D"] });
   for (let i = 0; i < 5; i++) {
     node.timeout();
@@ -73,7 +73,7 @@ test("no hand-over starts to a target that has not answered for an election time
   expect(node.step(transfer("B")).trace).toEqual([{ type: "transfer-started", to: "B" }]);
 });
 
-test("a leader that is deposed during a hand-over reports whether TimeoutNow was sent", () => {
+test("a leader that is deposed before it has sent TimeoutNow reports the transfer as aborted", () => {
   const node = leader();
   node.propose();
   node.step(transfer("A"));
@@ -102,7 +102,7 @@ test.each([
   expect(node.view).toMatchObject({ role: "Follower", term: 1, leader: "A" });
 });
 
-test("the old leader votes for the target of its hand-over", () => {
+test("the old leader votes for the target of its leadership transfer", () => {
   const node = leader();
   node.step(transfer("A"));
   const work = node.receive(requestVote("A", 3, [2, 2], { leadershipTransfer: true }));

@@ -37,7 +37,7 @@ interface Machine {
   readonly disk: Disk;
   /** Whether writes complete as soon as they are handed out. */
   diskIsFast: boolean;
-  /** The core's entries, durable or not. Outgoing messages are filled from them, as in the node's loop. */
+  /** The Raft instance's entries, durable or not. Outgoing messages are filled from them, as in the node's loop. */
   log: readonly Entry[];
   applied: number;
   held: Held[];
@@ -59,7 +59,7 @@ export class Cluster {
   /** The messages in flight, oldest first. */
   letters: Letter[] = [];
   now = 0;
-  /** Links that lose everything, as `A>B`. */
+  /** The links that drop all messages. `A>B` is the direction from A to B. */
   readonly cut = new Set<string>();
   /** One line for each event since this log was last read. */
   log: string[] = [];
@@ -67,7 +67,7 @@ export class Cluster {
   readonly #observer: Observer;
   #nextLetter = 1;
 
-  /** `quorum`: how many disks must hold what is committed. */
+  /** `quorum` is the number of disks that must hold each committed entry. */
   constructor(quorum: number) {
     this.#observer = new Observer(quorum);
   }
@@ -147,7 +147,7 @@ export class Cluster {
     return result;
   }
 
-  /** Steps several events before any of their work is done, as the node loop does in one turn. */
+  /** Passes several events to a Raft instance before handling any of its output, as a node does in one loop turn. */
   stepTogether(id: NodeId, events: readonly RaftEvent[]): void {
     for (const event of events) this.core(id).step(event, this.clock(id));
     this.#work(this.machine(id));
@@ -184,7 +184,7 @@ export class Cluster {
     }
   }
 
-  /** Lets time pass: messages arrive at once, deadlines are served when they are due. */
+  /** Advances time by `ms`. Messages arrive at once, and timers fire when they are due. */
   run(ms: number): void {
     const end = this.now + ms;
     for (let i = 0; ; i++) {
@@ -263,7 +263,7 @@ export class Cluster {
     }
   }
 
-  /** A reply that depends on the disk may not leave before the disk has it (paper Figure 2). */
+  /** Checks that a response is sent only after the state that it confirms is durable (paper Figure 2). */
   #checkPromise(machine: Machine, message: Message): void {
     const { hardState, log } = machine.disk.image;
     if (message.type === "RequestVoteResponse" && message.voteGranted && !message.preVote) {
@@ -289,7 +289,7 @@ export class Cluster {
   }
 }
 
-/** Fills an AppendEntries with its entries as soon as the core emits it, as the node's loop must. */
+/** Fills an AppendEntries with its entries as soon as the Raft instance emits it, as the node's loop must. */
 function fill(machine: Machine, message: OutgoingMessage): Message {
   if (message.type !== "AppendEntries") return message;
   const { range, upTo, ...rest } = message;

@@ -1,6 +1,6 @@
 import type { Entry, Message, Persist, RaftTrace } from "../../../../shared/raft/types.ts";
 
-/** Formats each input and output of a core as one line, in the same way for all scripts. */
+/** Formats each input and output of a Raft instance as one line, in the same way for all scripts. */
 
 const at = (index: number, term: number) => (index === 0 ? "0" : `${index}@${term}`);
 
@@ -49,7 +49,7 @@ function describeBody(message: Message): string {
   }
 }
 
-/** The words by which a script picks a message out of the queue. */
+/** Returns the keyword by which a test script selects this kind of message from the queue. */
 export function messageKind(message: Message): string {
   return describeBody(message).split(/[ ?(]/, 1)[0] as string;
 }

@@ -2,7 +2,7 @@ import type { StoredLeader } from "../../../../shared/raft/hibernation.ts";
 import type { RestoredState } from "../../../../shared/raft/raft.ts";
 import type { Entry, HardState, Persist, TermRun } from "../../../../shared/raft/types.ts";
 
-/** What a crash leaves: term, vote and log as the last completed write made them. */
+/** The durable state that survives a crash: term, vote and log as of the last completed write. */
 export interface Image {
   readonly hardState: HardState;
   readonly log: readonly Entry[];
@@ -12,7 +12,7 @@ export interface Image {
 
 export const emptyImage: Image = { hardState: { term: 0, votedFor: null }, log: [] };
 
-/** The log after a write that replaces everything from its first entry's index on. */
+/** Returns the log after writing `entries`, which replace all existing entries from their first index on. */
 export function written(log: readonly Entry[], entries: readonly Entry[]): readonly Entry[] {
   const [first] = entries;
   return first === undefined ? log : [...log.slice(0, first.index - 1), ...entries];
@@ -56,7 +56,7 @@ export class Disk {
   }
 }
 
-/** The image as storage hands it to a core that starts. */
+/** Converts a disk image to the state from which a Raft instance starts. */
 export function restoredFrom(image: Image, commitIndex: number): RestoredState {
   const runs: TermRun[] = [];
   for (const { index, term } of image.log) if (runs.at(-1)?.term !== term) runs.push({ term, first: index });

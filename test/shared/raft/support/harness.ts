@@ -12,7 +12,7 @@ import { describeEntries, messageKind } from "./describe.ts";
 import type { SettingOverrides } from "./settings.ts";
 import { configurationEntry, configurationOf, entry, timings } from "./settings.ts";
 
-/** The words of a command after its verb. */
+/** The arguments of a script command. */
 type Words = readonly string[];
 
 /** Executes a script's commands one by one, and returns the output of each. */
@@ -40,24 +40,27 @@ export class CoreHarness {
   readonly #actions: Record<string, (words: Words) => string[] | undefined> = {
     // ---- members ----
 
-    /** `settings heartbeatMs=50`: for the machines that are added from here on. */
+    /** `settings heartbeatMs=50`: sets Raft settings for all machines that are added afterwards. */
     settings: (words) => {
       for (const word of words) {
         const [name = "", value = ""] = word.split("=");
         this.#settings = { ...this.#settings, [name]: /^\d/.test(value) ? Number(value) : value };
       }
     },
-    /** `members A B _C`: the configuration of the cluster to come; `_` is an open slot. */
+    /** `members A B _C`: sets the configuration for the machines that are added next. `_` marks an unclaimed voter slot. */
     members: (words) => {
       this.#configuration = slots(words);
       this.#cluster = new Cluster(Math.floor(words.length / 2) + 1);
     },
-    /** `cluster A B C`: members that all hold the first entry, committed. */
+    /** `cluster A B C`: creates members that all hold the committed first entry. */
     cluster: (words) => {
       this.perform(`members ${words.join(" ")}`);
       for (const id of words) this.perform(`machine ${id} log 1 term 1 commit 1`);
     },
-    /** `machine A log 1 1 4 term 6 vote B commit 1`: the terms of its entries; the first one is the configuration. */
+    /**
+     * `machine A log 1 1 4 term 6 vote B commit 1`: adds a machine with this state. `log` lists the term of each entry, and
+     * the first entry is the configuration.
+     */
     machine: (words) => {
       const [id = ""] = words;
       const field = (name: string) => wordsAfter(words, name);
@@ -71,11 +74,11 @@ export class CoreHarness {
         Number(field("commit")[0] ?? 0),
       );
     },
-    /** `empty A`: a directory that was just made. */
+    /** `empty A`: adds a machine with an empty disk. */
     empty: (words) => {
       for (const id of words) this.#cluster.add(id, undefined, this.#settings);
     },
-    /** `discovered A: A B _C` */
+    /** `discovered A: A B _C`: tells A that peer discovery has found this configuration. */
     discovered: ([id = "", ...words]) => {
       const configuration = words.length === 0 ? null : slots(words, `cluster of ${id.replace(":", "")}`);
       this.#cluster.step(id.replace(":", ""), { type: "discovered", configuration });
@@ -101,9 +104,9 @@ export class CoreHarness {
     wake: ([id = ""]) => {
       this.#cluster.step(id, { type: "deadline" });
     },
-    /** `run 300`: time passes, messages arrive at once, deadlines are served. */
+    /** `run 300`: advances time by 300 ms. Messages arrive at once, and timers fire when they are due. */
     run: ([ms]) => this.#cluster.run(Number(ms)) as undefined,
-    /** `deadline A`: how long until its deadline. */
+    /** `deadline A`: prints the time until A's timer is due. */
     deadline: ([id = ""]) => [
       `${Math.round(this.#cluster.machine(id).deadline - this.#cluster.clock(id))} ms`,
     ],
@@ -114,7 +117,7 @@ export class CoreHarness {
     deliver: (words) => {
       for (const letter of this.#pick(words)) this.#cluster.deliver(letter);
     },
-    /** `duplicate A>B vote`: delivers, and keeps a copy under way. */
+    /** `duplicate A>B vote`: delivers the matching messages, and keeps a copy of each in flight. */
     duplicate: (words) => {
       for (const letter of this.#pick(words)) this.#cluster.deliver(letter, true);
     },
@@ -175,7 +178,7 @@ export class CoreHarness {
 
     // ---- the host's events ----
 
-    /** `propose A 3`: that many commands in one step. */
+    /** `propose A 3`: proposes three commands at A in one event. */
     propose: ([id = "", count = "1"]) => {
       const proposals = Array.from({ length: Number(count) }, () => ({
         size: 100,
@@ -186,7 +189,7 @@ export class CoreHarness {
     read: ([id = "", readId]) => {
       this.#cluster.step(id, { type: "read", readId: Number(readId) });
     },
-    /** `reads A 1 2`: starts several reads in one turn. */
+    /** `reads A 1 2`: starts several reads in one loop turn. */
     reads: ([id = "", ...readIds]) =>
       this.#cluster.stepTogether(
         id,
@@ -212,7 +215,7 @@ export class CoreHarness {
 
     // ---- disks and power ----
 
-    /** `slow A`: from here on its writes wait for `persist`. */
+    /** `slow A`: from now on, A's disk writes complete only at a `persist` command. */
     slow: (words) => {
       for (const id of words) this.#cluster.machine(id).diskIsFast = false;
     },
@@ -233,7 +236,7 @@ export class CoreHarness {
       const quiet = words.at(-1) === "quiet";
       for (const id of quiet ? words.slice(0, -1) : words) this.#cluster.start(id, 0, quiet);
     },
-    /** `prefix A 2`: messages of entries whose size A does not know carry at most two. */
+    /** `prefix A 2`: limits A's AppendEntries to two entries if A does not know the sizes of the entries. */
     prefix: ([id = "", count]) => {
       this.#cluster.machine(id).prefix = Number(count);
     },

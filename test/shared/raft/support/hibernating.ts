@@ -3,10 +3,13 @@ import { Cluster } from "./cluster.ts";
 import type { SettingOverrides } from "./settings.ts";
 import { configurationEntry, configurationOf } from "./settings.ts";
 
-/** A hibernating cluster that becomes quiet sooner than its next heartbeat. */
+/** Settings for a hibernating cluster whose idle timeout is shorter than its heartbeat interval. */
 export const hibernating = { hibernates: true, quiesceAfterMs: 30 } as const;
 
-/** A led term 1, and all members have been evicted since. Those in `running` have started again, quiet. */
+/**
+ * Returns a cluster whose members were all evicted while node A led term 1. The members in `running` have restarted in the
+ * quiet state.
+ */
 export function evicted(
   members: string,
   running = members,

@@ -1,13 +1,19 @@
 import type { NodeId, RoleName } from "../../../../shared/raft/types.ts";
 
-/** The invariants of paper Figure 3, checked from outside the core: after each step of a test's cluster, and by the model checker. */
+/**
+ * The invariants of paper Figure 3, checked from outside the Raft instance: after each step of a test's cluster, and by the
+ * model checker.
+ */
 
 export interface Observed {
   readonly id: NodeId;
   readonly role: RoleName;
   readonly term: number;
   readonly commitIndex: number;
-  /** A name for each entry in memory, and on disk. It begins with the term, and tells entries of one index apart. */
+  /**
+   * A label for each entry in memory (`log`) and on disk (`disk`). A label begins with the term, and distinguishes different
+   * entries at the same index.
+   */
   readonly log: readonly string[];
   readonly disk: readonly string[];
   /** Whether another instance has replaced this instance. A replaced instance has no disk. */
@@ -16,7 +22,10 @@ export interface Observed {
   readonly voters: readonly NodeId[];
 }
 
-/** What was seen so far: who led which term, and each committed entry's name with the term and the voters of its commit. */
+/**
+ * The observations so far: the leader of each term, and for each committed entry its label and the term and voters at its
+ * commit.
+ */
 export interface History {
   readonly leaders: readonly (NodeId | null)[];
   readonly committed: readonly (readonly [name: string, inTerm: number, voters: readonly NodeId[]])[];
@@ -45,8 +54,8 @@ export interface Broken {
 }
 
 /**
- * The invariant that the step of the node at `at` has violated, if any. `quorum`: how many disks must hold a committed entry.
- * Default: those of a majority of its voters.
+ * Returns the invariant that the latest event at `nodes[at]` has violated, if any. `quorum` is the number of disks that must
+ * hold a committed entry. By default, a majority of the entry's voters must hold it.
  */
 export function broken(
   before: History,
@@ -100,7 +109,7 @@ export function broken(
   return null;
 }
 
-/** Up to the last index where both have an entry of one term, all entries are the same. */
+/** Checks the Log Matching property: both logs are identical up to the last index at which their terms are equal. */
 function matching(one: readonly string[], other: readonly string[]): boolean {
   let index = Math.min(one.length, other.length) - 1;
   while (index >= 0 && termOf(one[index]) !== termOf(other[index])) index--;

@@ -50,7 +50,7 @@ export function voteReply(
   };
 }
 
-/** A voter that grants a pre-vote for `term` is itself in the term before. */
+/** Returns a response to a pre-vote request for `term`. The voter itself is still in the previous term. */
 export function preVoteReply(from: NodeId, term: number, voteGranted: boolean): RequestVoteResponse {
   return voteReply(from, term - 1, voteGranted, { requestTerm: term, preVote: true });
 }

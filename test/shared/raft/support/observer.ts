@@ -8,7 +8,7 @@ export interface MachineState {
   readonly id: NodeId;
   /** The number of the node's starts. Volatile state may go back from one start to the next. */
   readonly boot: number;
-  /** Null while the machine is down. */
+  /** The node's volatile state, or null while the machine is down. */
   readonly running: null | {
     readonly role: RoleName;
     readonly term: number;
@@ -18,18 +18,21 @@ export interface MachineState {
   readonly image: Image;
 }
 
-/** Checks the core's invariants after each step, and that terms, commits and a leader's log never go back. */
+/** Checks the Raft instance's invariants after each step, and that terms, commits and a leader's log never go back. */
 export class Observer {
   readonly #quorum: number;
   #history: History = { leaders: [], committed: [] };
   #before: readonly MachineState[] = [];
 
-  /** `quorum`: how many disks must hold what is committed. */
+  /** `quorum` is the number of disks that must hold each committed entry. */
   constructor(quorum: number) {
     this.#quorum = quorum;
   }
 
-  /** The first rule that does not hold, if any. Machines keep their positions from call to call. */
+  /**
+   * Returns the first violated invariant, or null. Pass the machines in the same order each time, because they are compared
+   * by position.
+   */
   check(machines: readonly MachineState[]): Broken | null {
     const before = this.#before;
     this.#before = machines;

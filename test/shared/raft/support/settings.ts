@@ -2,7 +2,7 @@ import type { RaftSettings } from "../../../../shared/raft/core.ts";
 import { defaultLimits } from "../../../../shared/raft/core.ts";
 import type { Configuration, Entry, EntryKind, NodeId } from "../../../../shared/raft/types.ts";
 
-/** Timings of every test that does not say otherwise: an election timeout is five heartbeats, at most ten. */
+/** The default timings of these tests. An election timeout lasts five to ten heartbeats. */
 export const timings = { heartbeatMs: 100, electionTimeoutMinMs: 500, electionTimeoutMaxMs: 1000 } as const;
 
 export type SettingOverrides = Partial<Omit<RaftSettings, "id" | "storeId">>;
@@ -12,7 +12,10 @@ export function settingsFor(id: NodeId, overrides: SettingOverrides = {}): RaftS
   return { id, storeId: `store-${id}`, ...rest, ...overrides };
 }
 
-/** A configuration of these members; a name in `open` stands for a listed address that has never answered. */
+/**
+ * Returns a configuration of the members `ids`. Each name in `open` becomes an unclaimed voter slot, for a peer that has
+ * never responded.
+ */
 export function configurationOf(
   ids: readonly NodeId[],
   open: readonly string[] = [],

@@ -23,13 +23,13 @@ export interface SoloOptions {
   readonly term?: number;
   readonly votedFor?: NodeId;
   readonly commit?: number;
-  /** The cluster's level. Default: 1. */
+  /** The cluster's feature level. Default: 1. */
   readonly level?: number;
   readonly settings?: SettingOverrides;
   readonly seed?: number;
   /** Whether the node was quiet before this start. */
   readonly quiet?: boolean;
-  /** The leader that it has stored for its term. */
+  /** The leader that the node has stored for its current term. */
   readonly leader?: StoredLeader;
 }
 
@@ -37,7 +37,7 @@ export interface SoloOptions {
 export class Solo {
   readonly core: Raft;
   now = 0;
-  /** The work that the latest step produced. */
+  /** The Raft instance's output for the latest event, like etcd's `Ready`. */
   work: Work;
   result: StepResult = { accepted: true, first: 0, term: 0 };
   #issued = 0;
@@ -84,7 +84,7 @@ export class Solo {
     return this.step({ type: "persisted", number: this.#issued });
   }
 
-  /** Advances the clock to the core's deadline, and fires its timer. */
+  /** Advances the clock to the Raft instance's deadline, and fires its timer. */
   timeout(): Work {
     this.now = this.work.deadline;
     return this.step({ type: "deadline" });

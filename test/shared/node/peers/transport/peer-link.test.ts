@@ -31,8 +31,8 @@ function link(...messages: readonly NodeMessage[]): PeerLink {
   return made;
 }
 
-describe("lanes", () => {
-  test("log entries use the entries lane, and other messages use the control lane", () => {
+describe("the two send queues (lanes) of a peer link", () => {
+  test("log entries go into the `entries` send queue, and other messages go into the `control` send queue", () => {
     const made = link(heartbeat(), entries(6, 2), vote(2), forward(1, 10), {
       ...heartbeat(),
       type: "TimeoutNow",
@@ -46,7 +46,7 @@ describe("lanes", () => {
     ]);
   });
 
-  test("messages wait for the in-flight RPC of their own lane only", () => {
+  test("an in-flight RPC blocks only its own send queue (lane), not the other queue", () => {
     const made = link(entries(7, 1), heartbeat());
     const rpc = { lane: "entries", startedAt: 0, bytes: 100 } as const;
     made.window.begin(rpc, false);
@@ -160,7 +160,7 @@ describe("the reply to a peer's RPC", () => {
     expect(made.slots).toEqual([]);
   });
 
-  test("acknowledgements use a reply on the entries lane, and other responses a reply on the control lane", () => {
+  test("acknowledgements travel in the reply to an `entries` RPC, and other responses in the reply to a `control` RPC", () => {
     const made = link();
     const control = open(made, "control");
     const other = open(made, "entries");
@@ -172,7 +172,7 @@ describe("the reply to a peer's RPC", () => {
     expect(other.sent).toEqual([[acknowledged]]);
   });
 
-  test("a response uses an open reply on either lane rather than a new RPC", () => {
+  test("a response message travels in the pending reply to any RPC of the peer, rather than in a new RPC", () => {
     const made = link();
     const { slot, sent } = open(made, "control");
     made.add(acknowledged, false);
@@ -201,7 +201,7 @@ describe("the reply to a peer's RPC", () => {
     expect(made.take("control")).toEqual([acknowledged]);
   });
 
-  test("a link with an open reply is not empty", () => {
+  test("a peer link does not count as empty while a reply is pending", () => {
     const made = link();
     const { slot } = open(made, "control");
     expect(made.isEmpty).toBe(false);
@@ -210,7 +210,7 @@ describe("the reply to a peer's RPC", () => {
   });
 });
 
-test("a request for a read index never travels in a reply, which may reach a leader that was replaced", () => {
+test("a ReadIndex request is never sent in an RPC's reply, because the reply may reach a replaced leader", () => {
   const made = new PeerLink();
   const slot: ReplySlot = { lane: "control", messages: [], waitsFor: 0, deadline: 0, send: () => undefined };
   made.open(slot);

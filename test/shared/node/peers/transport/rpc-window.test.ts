@@ -28,12 +28,12 @@ test.each([
   ["a peer that has not answered yet", new RpcWindow(), {}],
   ["a transport that keeps no order", measured(80), { isOrdered: false }],
   ["a large call", measured(80), { bytes: 300_000 }],
-])("a lane allows only one RPC in flight with %s", (_what, window, rpc) => {
+])("RPCs are sent one at a time, without pipelining, with %s", (_what, window, rpc) => {
   begin(window, 100, rpc);
   expect(window.opensAt("entries")).toBe(NEVER);
 });
 
-test("a full lane allows another RPC as soon as one completes", () => {
+test("a full pipeline allows another RPC as soon as one in-flight RPC completes", () => {
   const window = measured(80);
   const rpcs = Array.from({ length: MAX_PIPELINED_RPCS }, (_, at) => begin(window, 100 + 10 * at));
   expect(window.opensAt("entries")).toBe(NEVER);
