@@ -1,12 +1,15 @@
 import type { Host } from "./ports.ts";
 import type { Introduction, JoinOptions } from "./wire/messages.ts";
 
-/** The port through which a host decides whether a node founds, joins or waits (docs/internals/bootstrap.md#auto-join). */
+/**
+ * A hook with which the host decides whether a new node bootstraps a cluster, joins one or waits
+ * (docs/internals/bootstrap.md#auto-join).
+ */
 export type AutoJoin = (node: SurveyingNode) => Surveyor;
 
-/** A node without a cluster. */
+/** The interface that auto-join uses on a node that is not in a cluster yet. */
 export interface SurveyingNode {
-  /** The listed addresses, without those that are known to be the node's own. */
+  /** The addresses in the peer list, except those that are known to lead to this node. */
   readonly addresses: readonly string[];
   readonly timeoutMs: number;
   readonly host: Pick<Host, "transport" | "clock">;
@@ -18,7 +21,10 @@ export interface SurveyingNode {
 }
 
 export interface Surveyor {
-  /** Called at the start of each turn while the log has no configuration. Returns the same object until the plan changes. */
+  /**
+   * Returns the current plan, as the same object until the plan changes. Called at the start of each loop turn while the log
+   * has no configuration.
+   */
   poll(now: number): AutoJoinPlan;
   /** When `poll` is due. */
   readonly pollAt: number;
@@ -26,7 +32,7 @@ export interface Surveyor {
 
 export interface AutoJoinPlan {
   readonly action: "found" | "join" | "wait";
-  /** The request to send, with the action `join`. */
+  /** The join request to send if `action` is `join`. */
   readonly joins?: JoinOptions;
   /** Why the node is not a member yet, in one line. */
   readonly reason: string;

@@ -4,8 +4,8 @@ import type { Clock, Timer } from "../ports.ts";
 const MAX_DELAY_MS = 2 ** 31 - 1;
 
 /**
- * The Timer port over `setTimeout`. Infinity is a deadline that never comes. A deadline that has passed goes to `soon`,
- * which runs a task after the pending input is read and returns a function that cancels it.
+ * Implements `Timer` with `setTimeout`. A deadline of Infinity never fires. A deadline in the past is scheduled with `soon`,
+ * which runs a task after pending input is read, and returns a function that cancels the task.
  */
 export class TimeoutTimer implements Timer {
   readonly #clock: Clock;
@@ -26,8 +26,8 @@ export class TimeoutTimer implements Timer {
     if (at === Number.POSITIVE_INFINITY) this.clear();
     this.#wake = wake;
     this.#at = at;
-    // Every message of a leader postpones its followers' deadlines. A timer that fires too early re-arms itself, which
-    // is cheaper than re-arming for every message.
+    // Keep a timer that is armed for an earlier time: it re-arms itself when it fires. That is cheaper than re-arming now,
+    // because every message from the leader postpones a follower's deadline.
     if (this.#armedFor <= at) return;
     this.#cancel();
     this.#arm();

@@ -8,16 +8,22 @@ type RetentionContext = Uses<"log" | "raft">;
 type RetentionPeers = Pick<Peers, "canReach">;
 
 const POLL_EVERY_MS = 1000;
-/** In a space round, a follower that has acknowledged nothing for this long counts as absent, even if it answers. */
+/**
+ * When compaction must free space, it keeps no entries for a follower that has made no progress for this long, even if the
+ * follower responds.
+ */
 const STUCK_MS = 30_000;
 
-/** Decides how much of its log a leader keeps for followers that lack it. A follower that lacks more gets a snapshot. */
+/** Decides how much of its log a leader keeps for lagging followers. A follower that needs older entries gets a snapshot. */
 export class LogRetention {
   readonly #context: RetentionContext;
   readonly #peers: RetentionPeers;
   readonly #snapshotSender: SnapshotSender;
   readonly #limits: CompactionLimits;
-  /** Each follower's last entry, and when it was last up to date or advanced. A pause of the leader resets nothing. */
+  /**
+   * For each follower: its last log index, and when it last advanced or was up to date. A pause of the leader does not reset
+   * these times.
+   */
   #progress = new Map<NodeId, { readonly last: LogIndex; readonly at: number }>();
   #polledAt = Number.NEGATIVE_INFINITY;
 
@@ -33,7 +39,7 @@ export class LogRetention {
     this.#limits = limits;
   }
 
-  /** Called in each turn. */
+  /** Refreshes the followers' progress if that is due. Called in each loop turn. */
   poll(now: number): void {
     if (now >= this.#polledAt + POLL_EVERY_MS) this.#refresh(now);
   }
@@ -52,8 +58,9 @@ export class LogRetention {
   }
 
   /**
-   * The last entry that may be removed. Infinity: any. `wantsSpace`: nothing is kept for absent followers. A quiet
-   * leader keeps nothing for them either, because it has no timer to end the wait.
+   * Returns the last index that compaction may remove, or Infinity if no follower sets a limit. With `wantsSpace`, no
+   * entries are kept for absent followers. A quiet (quiesced) leader keeps none for them either, because it has no timer to
+   * end the wait.
    */
   limit(now: number, wantsSpace: boolean): LogIndex {
     const { log, raft } = this.#context;

@@ -30,7 +30,8 @@ export function outcomeToText(outcome: FirstOutcome, maxLength: number): string 
   const stored: StoredOutcome = isLookalike(outcome.result) ? { ...outcome, isResult: true } : outcome;
   let text = "";
   try {
-    // Every node does this for every call. JSON.stringify is faster than the general writer, and leaves less garbage.
+    // Use JSON.stringify for small results, because every node runs this code for every client call. It is faster than
+    // `stateToText`, and allocates less.
     const parts = isSmallJson(outcome.result, []) ? [JSON.stringify(stored)] : stateToText(stored, true);
     for (const part of parts) {
       text += part;
@@ -64,7 +65,7 @@ function isSmallJson(value: unknown, seen: object[]): boolean {
 
 function hasSmallItems(items: readonly unknown[], seen: object[]): boolean {
   if (items.length > MAX_SMALL_PARTS || Object.keys(items).length !== items.length) return false;
-  // Unlike `every`, the loop visits holes.
+  // Use a loop because `every` would skip the holes of a sparse array.
   for (const item of items) if (!isSmallJson(item, seen)) return false;
   return true;
 }
@@ -145,7 +146,7 @@ export class LargeResults {
     for (const id of this.#results.keys()) this.remove(id);
   }
 
-  /** The text to store; null: it has not changed. */
+  /** Returns the serialized results to store, or null if they have not changed since they were last stored. */
   takeChanged(): string | null {
     if (this.#isWritten) return null;
     this.#isWritten = true;

@@ -4,7 +4,7 @@ import type { DiskSpace } from "../ports.ts";
 
 /** The largest disk reserve: enough for the Node host's write-ahead log, the largest group commit and a recording. */
 const MAX_RESERVE_BYTES = 128 << 20;
-/** Deletions may use this share of the reserve. The last part is for terms and votes. */
+/** The fraction of the disk reserve that delete commands may use. The rest is kept for storing terms and votes. */
 const FOR_DELETIONS = 0.75;
 const POLL_EVERY_MS = 100;
 /** A command is written twice: to the write-ahead log, and from there to the database. */
@@ -42,7 +42,7 @@ export class DiskQuota {
     this.#readSpace = readSpace;
   }
 
-  /** The disk space at the last poll. null: the host does not report disk space. */
+  /** The disk space at the last poll, or null if the host does not report disk space. */
   get space(): DiskSpace | null {
     return this.#space;
   }
@@ -59,7 +59,7 @@ export class DiskQuota {
     }
   }
 
-  /** New values are refused. */
+  /** Whether the disk counts as full, so that commands that write values are rejected. */
   get isFull(): boolean {
     return this.#isFull;
   }
@@ -100,8 +100,8 @@ export class DiskQuota {
   }
 
   /**
-   * Whether a command of this size fits. `deletes`: it only deletes. After a value did not fit, smaller ones are
-   * refused too, so that the state does not flap between full and not full.
+   * Whether the disk has space for a command of this size. `deletes` is true for a command that only deletes. Once a value
+   * has been rejected, smaller values are rejected too, so that the state does not flap between full and not full.
    */
   fits(bytes: number, deletes: boolean): boolean {
     if (deletes) return bytes <= this.#forDeletions;

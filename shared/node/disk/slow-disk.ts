@@ -3,7 +3,7 @@ import type { NodeOptions } from "../node-options.ts";
 import type { NodeReporter } from "../observe/node-reporter.ts";
 import type { Clock } from "../ports.ts";
 
-/** The members of the node's context that this part uses. */
+/** The fields of `NodeContext` that `SlowDisk` uses. */
 interface SlowDiskContext {
   readonly options: NodeOptions;
   readonly clock: Clock;
@@ -15,7 +15,7 @@ interface SlowDiskContext {
 const KEPT_SYNCS = 8;
 /** A write is stalled when it takes this many times the usual time. */
 const STALL_FACTOR = 3;
-/** A leader waits at most this many election timeouts, however slow its disk is known to be. */
+/** A leader treats a write as stalled after at most this many election timeouts, even if its disk is known to be slow. */
 const MAX_STALL_TIMEOUTS = 10;
 /** How long a slow sync is reported as a problem if no further sync follows. */
 const SHOWN_MS = 30_000;
@@ -36,7 +36,7 @@ export class SlowDisk {
     this.#syncStartedAt = syncStartedAt;
   }
 
-  /** A sync has just ended. */
+  /** Records the duration of a sync that has just ended, and logs a rate-limited warning if it was slow. */
   recordSync(startedAt: number): void {
     const now = this.#context.clock.now();
     const ms = now - startedAt;

@@ -1,6 +1,6 @@
 import type { LogIndex } from "../../raft/types.ts";
 
-/** An increase of the index is backdated by at most this share of the span. That bounds the number of samples. */
+/** Increases of the commit index within this fraction of the time span share one sample, which limits the number of samples. */
 const RESOLUTION = 1 / 16;
 
 /** Remembers what the commit index was a short time span ago. */
@@ -25,7 +25,7 @@ export class CommitHistory {
     this.#recent.push({ at: now, index });
   }
 
-  /** The index as it was `spanMs` before `now`. Forgets what is older. */
+  /** Returns the commit index as it was `spanMs` before `now`, and discards older samples. */
   before(now: number, spanMs: number): LogIndex {
     const recent = this.#recent;
     while (recent.length > 0 && recent[0]!.at <= now - spanMs) this.#past = recent.shift()!.index;

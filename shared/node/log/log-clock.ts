@@ -1,10 +1,16 @@
-/** If the log's time is ahead by more than this, some clock is or was wrong. NTP keeps clocks much closer. */
+/**
+ * If the log's newest timestamp is ahead of the wall clock by more than this, some clock is or was wrong. NTP keeps clocks
+ * much closer.
+ */
 const TOLERATED_MS = 10_000;
-/** The speed of the log's time while it is ahead. The wall clock catches up after twice the difference. */
+/**
+ * The rate at which log timestamps advance while they are ahead of the wall clock. At half speed, a lead of 1 s is gone
+ * after 2 s.
+ */
 const RATE_WHILE_AHEAD = 0.5;
 /**
- * While the log's time is far ahead, each restart advances it by this much, because a node cannot know how long it was down
- * or evicted.
+ * While log timestamps are far ahead of the wall clock, each restart advances them by this much, because a node cannot know
+ * how long it was down or evicted.
  */
 const START_MS = 1000;
 
@@ -34,7 +40,7 @@ export class LogClock {
   }
 }
 
-/** Returns a warning for the operator if the log's time is far ahead of this node's clock, otherwise null. */
+/** Returns a warning for the operator if the log's newest timestamp is far ahead of this node's clock, otherwise null. */
 export function clockWarning(logTime: number, wallTime: number): string | null {
   const aheadMs = logTime - wallTime;
   if (aheadMs <= TOLERATED_MS) return null;

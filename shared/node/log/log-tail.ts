@@ -92,7 +92,7 @@ export class LogTail {
     return staged;
   }
 
-  /** At least one entry and at most `maxBytes` of them, from `first` on. */
+  /** Returns the entries from `first` to `last`, limited to `maxBytes`. Always returns at least one entry. */
   read(first: LogIndex, last: LogIndex, maxBytes: number): LogEntry[] {
     const entries: LogEntry[] = [];
     let bytes = 0;
@@ -152,7 +152,7 @@ export class LogTail {
         // Log matching: the same term at the same index implies that all earlier entries are the same.
         const isSame = last <= this.lastIndex && this.#termAt(last) === term;
         if (this.#isClosed || !isSame || list.next <= this.#store.start.index) throw logChangedError();
-        // Jump to the next listed command, because thousands of session entries may precede it.
+        // Jump to the next command that /status shows, because thousands of session entries may precede it.
         const ordinal = this.ordinalAfter(list.next - 1);
         if (ordinal === this.ordinalAfter(last)) return;
         if (ordinal === this.ordinalAfter(list.next)) list.next = this.#indexOf(ordinal, last);
@@ -204,7 +204,7 @@ export class LogTail {
     this.#bytes = this.#entries.reduce((bytes, { size }) => bytes + size, 0);
   }
 
-  /** The index of the command with that ordinal. It is at most `last`. */
+  /** Returns the log index of the client command at position `ordinal`, searching up to index `last`. */
   #indexOf(ordinal: number, last: LogIndex): LogIndex {
     const isStored = this.#first > last || this.#at(this.#first).ordinal > ordinal;
     let low = isStored ? this.#store.start.index + 1 : this.#first;

@@ -18,7 +18,8 @@ const owners = new WeakMap<StateMachine, ClaimContext>();
 export function claimStateMachine(context: ClaimContext): void {
   const { stateMachine, host } = context.options;
   const earlier = owners.get(stateMachine);
-  // A node keeps its host when it restarts from a snapshot, which replaces the state.
+  // The same host means that the same node is restarting from a snapshot. The snapshot replaces the state, so no reset is
+  // needed.
   if (earlier !== undefined && earlier.options.host !== host) takeOver(earlier, context);
   owners.set(stateMachine, context);
 }
@@ -27,7 +28,8 @@ function takeOver(earlier: ClaimContext, { options, log }: ClaimContext): void {
   const { stateMachine, storage } = options;
   const isSameData = earlier.log.storeId === log.storeId;
   const hasEnded = earlier.state === "stopped" || earlier.state === "failed";
-  // The platform replaces a Durable Object without stopping its node. A process may still run beside a copy of its data.
+  // An earlier Durable Object on the same data counts as replaced, because the platform replaces it without stopping its
+  // node. An earlier node in a process counts only if it is not running, because the new node may use a copy of its data.
   const isReplaced = isSameData && (earlier.options.isDurableObject !== undefined || !earlier.isRunning);
   if (!hasEnded && !isReplaced) {
     refuseOrWarn(stateMachine, `belongs to node ${earlier.id}`);
@@ -38,7 +40,7 @@ function takeOver(earlier: ClaimContext, { options, log }: ClaimContext): void {
   const { volatile } = stateMachine;
   if (volatile && applied === 0) return;
   const cannotReset = "holds the state of an earlier node, and cannot be reset";
-  // `open` loads the tables again, but only `close` discards what was never written to them.
+  // Reset the state machine explicitly: `open` reloads the tables, but only `close` discards unflushed changes.
   if ((volatile ? stateMachine.erase : stateMachine.close) !== undefined) {
     try {
       if (volatile) stateMachine.erase!(storage, 0);

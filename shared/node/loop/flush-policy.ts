@@ -14,7 +14,7 @@ export class FlushPolicy {
   readonly #context: FlushContext;
   readonly #compaction: Pick<Compaction, "hasMuchData" | "isIdle">;
   #wasQuiet = false;
-  /** The entries up to `searched` were searched for deletions. The newest one is at `last`. */
+  /** `searched` is the last index that was scanned for delete commands. `last` is the index of the newest delete command found. */
   readonly #deletions = { searched: 0, last: 0 };
 
   constructor(context: FlushContext, compaction: Pick<Compaction, "hasMuchData" | "isIdle">) {
@@ -22,7 +22,7 @@ export class FlushPolicy {
     this.#context = context;
   }
 
-  /** Call it once in each turn. True in the turn in which the node becomes quiet. */
+  /** Returns true if the node has entered the quiet state since the previous call. Call it once in each loop turn. */
   becomesQuiet(now: number): boolean {
     const { raft, applier, lifecycle } = this.#context;
     const wasQuiet = this.#wasQuiet;
@@ -56,7 +56,7 @@ export class FlushPolicy {
     return deletions.last > log.applied;
   }
 
-  /** Whether the commit index is yet to be stored in place of a flush. */
+  /** Whether the flush is deferred and the commit index, which is stored instead, still has to be written. */
   get commitIsDue(): boolean {
     const { applier, log } = this.#context;
     return this.defers && (applier.applied > log.committed || this.#settles);

@@ -54,7 +54,7 @@ export class GracefulShutdown {
     return this.#until(LAST_WRITE_MS, () => this.#groupCommit.startedAt === null);
   }
 
-  /** Wakes a quiet leader and waits for a peer to respond, because the leader does not know yet which peers are up. */
+  /** Wakes a quiet (quiesced) leader and waits for a peer to respond, because the leader does not know yet which peers are up. */
   async #awaitPeerContact(): Promise<void> {
     const { raft, options } = this.#context;
     this.#context.wake();
@@ -72,7 +72,7 @@ export class GracefulShutdown {
     const { clock } = this.#context;
     const end = clock.now() + limitMs;
     this.#deadline = end;
-    // One turn arms the timer. Scheduling further turns here would be a busy wait.
+    // Schedule only one loop turn, which arms the timer. Scheduling turns inside the `while` would be a busy wait.
     this.#context.schedule();
     while (!isTrue() && clock.now() < end && this.#context.isRunning) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));

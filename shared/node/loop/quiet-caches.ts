@@ -3,12 +3,13 @@ import type { Uses } from "../context/node-context.ts";
 
 type QuietCachesContext = Uses<"applier" | "options" | "raft" | "schedule" | "tail">;
 
-/** Stale reads that follow each other within this time share the caches. */
+/** On a quiet (quiesced) node, the caches are kept for this long between drops, so that consecutive stale reads can reuse them. */
 const KEPT_FOR_READS_MS = 150;
 
 /**
- * Drops the caches of a quiet node that shares its memory (`dropsCachesWhenQuiet`). A stale read fills them without waking the
- * node, so they are dropped again after it. A single such read sets no timer, because time with a timer is billed.
+ * Drops the caches of a quiet (quiesced) node that shares its memory with other nodes (`dropsCachesWhenQuiet`). A stale read
+ * refills the caches without waking the node, so they are dropped again afterwards. A single stale read sets no timer,
+ * because the platform bills the time in which a timer is pending.
  */
 export class QuietCaches {
   /** When the caches are to be dropped. Infinity: no drop is postponed. */
@@ -23,7 +24,10 @@ export class QuietCaches {
     this.#peers = peers;
   }
 
-  /** Call it in each turn. The entries up to `needed` are applied and durable. */
+  /**
+   * Drops the caches if the node is in the quiet state and a drop is due. Call it in each loop turn. The entries up to
+   * `needed` must be applied and durable.
+   */
   poll(now: number, needed: LogIndex): void {
     const { raft, options, tail, applier } = this.#context;
     if (!options.dropsCachesWhenQuiet) return;

@@ -48,7 +48,7 @@ export class StatusReader {
     this.#groupCommit = groupCommit;
   }
 
-  /** The log of the result is read from the disk lazily. */
+  /** Returns the node's status. Its `log` is read from disk lazily. */
   status(logLimit: number): LazyStatus {
     try {
       return this.#status(logLimit);
@@ -62,7 +62,7 @@ export class StatusReader {
     const { id, log, raft, applier, tail, view, catchUp } = this.#context;
     const space = this.#space();
     const { directory, health, commits } = this.#peers;
-    // The view may be older than a truncation that is on its way to the disk.
+    // Take the lower index, because `view` may not reflect a log truncation that is still being written.
     const durableIndex = Math.min(view.durableIndex, raft.durableIndex);
     // Entries that a crash would lose are not shown, unless a majority holds them.
     const shownIndex = Math.max(durableIndex, view.commitIndex);
@@ -110,7 +110,8 @@ export class StatusReader {
     const { view, diskQuota } = this.#context;
     const left = bytesLeft(space);
     const full = diskQuota.isFull || left === 0;
-    // A quiet leader gets no reports of its followers' disk space.
+    // Only an active leader knows whether writes are rejected. A quiet (quiesced) leader gets no reports of its followers'
+    // disk space.
     const decides = view.role === "Leader" && !view.quiet;
     const writes = decides && { writesRefused: full || !this.#peers.majorityHasSpace() };
     return { used: space.used, quota: space.quota, left, full, ...writes };
@@ -129,7 +130,8 @@ export class StatusReader {
   observe(seen: SeenEvents): Omit<Observation, "isCutOff"> {
     const { id, clock, raft, incarnations, log, reporter, view } = this.#context;
     const contactAt = raft.contactAt();
-    // A hibernating node keeps its incarnation id, but restarts the numbers of its events at each start.
+    // Append the boot number for a hibernating node, because it keeps its incarnation id but numbers its events from 1 at
+    // each start.
     const run = raft.settings.hibernates ? `${incarnations.run}-${log.boot}` : incarnations.run;
     return {
       run,
@@ -166,7 +168,7 @@ export class StatusReader {
       return { healthy: true, quiet: true, ...disk, ...(clockWarning !== null && { warning: clockWarning }) };
     const symptom = conditions.firstOf(CHECKS.awakeHealth);
     if (symptom !== null) {
-      // The text of stalled commits names their cause already.
+      // Add no cause to `commits-stalled`, because its text already includes the cause.
       const cause = symptom.name === "commits-stalled" ? null : conditions.firstOf(CHECKS.healthCause);
       const because = cause === null || cause.name === symptom.name ? "" : ` (${cause.text})`;
       return { healthy: false, reason: symptom.text + because };

@@ -6,12 +6,12 @@ import type { Peers } from "../peers/peers.ts";
 import type { ClientRequests } from "../requests/client-requests.ts";
 import type { PersistAndSend } from "./persist-and-send.ts";
 
-/** Only this part assigns `lifecycle` and `view`. */
+/** `lifecycle` and `view` are writable here, because `WorkHandler` is the only component that updates them. */
 type WorkContext = Uses<"applier" | "options" | "raft" | "reporter" | "tail"> &
   Pick<NodeContext, "lifecycle" | "view">;
 type WorkPeers = Pick<Peers, "directory" | "rollbackDetector">;
 
-/** Routes the core's output of a turn (node-loop.ts): its write, messages, events, commits and confirmed reads. */
+/** Routes the Raft instance's output of one loop turn (node-loop.ts): its write, messages, events, commits and confirmed reads. */
 export class WorkHandler {
   readonly #context: WorkContext;
   readonly #peers: WorkPeers;

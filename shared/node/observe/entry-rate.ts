@@ -21,7 +21,10 @@ export class EntryRate {
   /** The current counting period; null while entries are shown individually. */
   #counting: { since: number; counts: Record<EntryStep, number> } | null = null;
 
-  /** Whether this entry is to be shown; if not it is counted. Call `summary` first. */
+  /**
+   * Returns true if this entry gets its own log line, and otherwise counts it. Call `summary` first, because it ends an
+   * expired counting period.
+   */
   admit(step: EntryStep, now: number): boolean {
     if (this.#counting === null) {
       const shown = this.#shown[step];
@@ -37,8 +40,8 @@ export class EntryRate {
   }
 
   /**
-   * Counts several entries at once. Returns false, without counting, while entries are shown individually. Call `summary`
-   * first.
+   * Counts several entries at once. Returns false, without counting, while entries are logged individually. Call `summary`
+   * first, because it ends an expired counting period.
    */
   count(step: EntryStep, count: number): boolean {
     if (this.#counting === null) return false;

@@ -20,7 +20,7 @@ export type NodeTrace =
       readonly directory: string;
       readonly term: Term;
       readonly entries: number;
-      /** How to start afresh, where that is safe advice. */
+      /** Instructions for starting with empty data. Present only if doing so is safe. */
       readonly advice?: string;
     }
   | { readonly type: "stopping" }
@@ -43,7 +43,7 @@ export type NodeTrace =
       readonly ordinal: number;
       readonly index: LogIndex;
     }
-  /** A client's command was applied. `cmd` as above. */
+  /** A client's command was applied. `cmd` may be a lazy getter, as in `entry-appended`. */
   | { readonly type: "entry-applied"; readonly ordinal: number; readonly cmd: string }
   /** A user has cut the links between this node and the others, or has restored them. */
   | { readonly type: "links"; readonly isCutOff: boolean }
@@ -54,7 +54,10 @@ export type NodeTrace =
   | { readonly type: "snapshot-begun"; readonly from: NodeId; readonly after: LogIndex }
   /** This node aborted a snapshot that a follower was reading, or could not start it. */
   | { readonly type: "snapshot-not-sent"; readonly to: NodeId; readonly problem: string }
-  /** The node fetches the snapshot again. `problem` follows "the snapshot cannot be used:". */
+  /**
+   * A received snapshot is unusable, so the node fetches it again. `problem` completes the sentence "the snapshot cannot be
+   * used:".
+   */
   | { readonly type: "snapshot-failed"; readonly problem: string }
   /** The node has replaced its data by the snapshot, which ends with the entry `index`. */
   | { readonly type: "snapshot-taken"; readonly index: LogIndex }
@@ -62,7 +65,7 @@ export type NodeTrace =
   | { readonly type: "recording"; readonly message: string }
   /** A human-readable message about the host, for example that a token file or a certificate was reloaded. */
   | { readonly type: "notice"; readonly message: string; readonly isAboutProgram?: true }
-  /** A function of an object's program has thrown. `what` names it, and `error` has the stack. */
+  /** A user function of a `defineObject` object has thrown. `what` names the function, and `error` has the stack trace. */
   | { readonly type: "program-failed"; readonly what: string; readonly error: string }
   /** The state machine's state cannot be stored, so every start applies the log from an earlier entry on. Reported once. */
   | { readonly type: "state-not-stored"; readonly reason: string }
@@ -76,7 +79,10 @@ export type NodeTrace =
       readonly quota: number;
       readonly free: number;
     }
-  /** The program cannot apply what is committed, because it is older than that of other members: it serves no client. */
+  /**
+   * This node's program is older than the other members' and cannot apply the committed entries, so the node serves no
+   * clients.
+   */
   | { readonly type: "program-too-old"; readonly problem: string }
   /** Every RPC to a peer has failed for some seconds. `peer` is null if its id is unknown. */
   | {
@@ -120,7 +126,7 @@ export interface AwaitedPeer {
 }
 
 export type NodeEvent = {
-  /** When, in the host's clock (`Clock.now`). */
+  /** The time of the event, by the host's monotonic clock (`Clock.now`). */
   readonly now: number;
   readonly trace: RaftTrace | NodeTrace;
 };
@@ -129,8 +135,8 @@ export type NodeEvent = {
 export type EntryStep = "appended" | "committed" | "applied";
 
 /**
- * Called before commands are reported one by one: `count` of them, up to `ordinal`. A sink that only counts them
- * returns true, and no events are created. That matters at a hundred thousand commands a second.
+ * Receives the number of commands (`count`, ending at `ordinal`) before they are reported individually. If it returns true,
+ * no individual events are created. That saving matters at a hundred thousand commands a second.
  */
 export type EntryCounter = (
   step: EntryStep,

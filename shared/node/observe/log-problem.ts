@@ -9,7 +9,7 @@ export function contradictionText(leader: NodeId): string {
   );
 }
 
-/** `problem`: why the program cannot apply what is committed. */
+/** Returns the message for a node whose program is too old. `problem` says why it cannot apply the committed entries. */
 export function oldProgramText(problem: string): string {
   return (
     `This node's program is older than that of other members: ${problem}. ` +

@@ -35,8 +35,8 @@ const STEP_DOWN_CAUSES: Readonly<Record<StepDownCause, string>> = {
 };
 
 /**
- * The log line for one event at node `id`. Lines that the lab defines keep its exact wording. A pre-vote never reads
- * like an election.
+ * Returns the log line for one event at node `id`. Lines that the course lab specifies keep the lab's exact wording.
+ * Pre-votes are worded differently from elections.
  */
 export function logText(id: string, trace: LoggedTrace): string {
   return printable(rawText(id, trace));
@@ -184,7 +184,7 @@ function portsText({ port, clientPort }: Extract<LoggedTrace, { readonly type: "
   return ` on port ${port}${clientPort === undefined ? "" : `, for clients on port ${clientPort}`}`;
 }
 
-/** `B at http://… refuses connections, C at http://… does not answer`. */
+/** Lists the peers with their problems, as in `B at http://… refuses connections, C at http://… does not answer`. */
 export function awaitedText(peers: readonly AwaitedPeer[]): string {
   return peers.map(({ id, address, problem }) => `${id ?? "a peer"} at ${address} ${problem}`).join(", ");
 }

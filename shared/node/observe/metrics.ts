@@ -1,4 +1,4 @@
-/** Counters since the start and gauges, by the name they carry in /metrics without the `raft_lite_` prefix. */
+/** A gauge, or a counter since the node's start. `name` is the name in /metrics without the `raft_lite_` prefix. */
 export interface Metric {
   readonly name: string;
   readonly help: string;

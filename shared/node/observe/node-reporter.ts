@@ -57,7 +57,10 @@ export class NodeReporter {
     return this.#turnAt ?? this.#clock.now();
   }
 
-  /** Whether the commands are only counted, or there is no sink: no events are needed. */
+  /**
+   * Passes the commands to the bulk counter. Returns true if no individual events are needed, because the commands were
+   * counted or there is no event sink.
+   */
   #counts(step: EntryStep, count: number, ordinal: number, leader: boolean): boolean {
     if (count === 0) return true;
     const isCounted = this.#counter?.(step, count, ordinal, leader, this.#now()) ?? false;
@@ -65,8 +68,9 @@ export class NodeReporter {
   }
 
   /**
-   * Reports the commands that remain in the log after a turn. The core's own events cover those that were appended and
-   * truncated within it. `leaderTerm`: the term that this node leads; null if it does not.
+   * Reports the appended commands that are still in the log after a loop turn. Commands that were appended and truncated in
+   * the same turn appear only in Raft's own events. `leaderTerm` is the current term if this node is the leader, otherwise
+   * null.
    */
   appended(entries: readonly LogEntry[], leaderTerm: number | null): void {
     let count = 0;
@@ -107,7 +111,7 @@ export class NodeReporter {
   }
 }
 
-/** The command's text is built lazily: of a hundred thousand a second, hardly any is read. */
+/** An event about one command. The command's text is built lazily, because under load hardly any of these texts is read. */
 abstract class EntryEvent {
   readonly ordinal: number;
   readonly #entry: LogEntry;

@@ -38,9 +38,9 @@ export interface NodeRecorder {
   durable(number: number): void;
   /** The state machine has applied everything up to `index`. */
   applied(index: LogIndex): void;
-  /** This many linearizable `reads` are answered, the newest of them at `readIndex`. */
+  /** Reports that `reads` linearizable reads were served. `readIndex` is the read index of the newest one. */
   served(readIndex: LogIndex, reads: number): void;
-  /** A write takes longer than an election would. */
+  /** Reports that a storage write has stalled: it has taken longer than an election timeout. */
   stalled(): void;
   /** The node has shut down on request. */
   stopped(): void;

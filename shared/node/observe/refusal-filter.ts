@@ -4,7 +4,7 @@ type RefusedTrace = Extract<NodeTrace, { type: "refused" }>;
 
 /** A refused peer keeps retrying, so its refusal is logged only once a minute. */
 const SAY_AGAIN_AFTER_MS = 60_000;
-/** Unknown callers choose their own names, so the number that is remembered is bounded. */
+/** Limits the number of remembered refusals, because unknown callers can send any number of different names. */
 const MAX_REMEMBERED = 100;
 
 /** Rate-limits the log lines for repeated refusals. */

@@ -41,7 +41,10 @@ export class BlockingQueries {
     return this.#counters;
   }
 
-  /** Rejects with `overloaded` at the limit, with what `subscribe` throws, and with the error of `rejectAll`. */
+  /**
+   * Starts a blocking query, and resolves with the reason why it ended. Rejects with `overloaded` if too many are waiting,
+   * with any error that `subscribe` throws, or with the error passed to `rejectAll`.
+   */
   add(subscribe: Subscribe, { waitMs, signal }: WaitOptions, now: number): Promise<WaitEnd> {
     if (this.count >= this.#limit) return Promise.reject(overloadedError(this.count));
     if (signal?.aborted) return Promise.resolve("aborted");

@@ -9,8 +9,8 @@ import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusa
 /** The maximum number of unexpired call ids, in a process and in a Durable Object. Each takes about 300 bytes with its result. */
 export const MAX_CALLS = { process: 500_000, durableObject: 100_000 } as const;
 /**
- * The maximum number of calls whose `until` is too far ahead. A client learns the log's time from its first response, so
- * each client adds only a few.
+ * The maximum number of call ids whose expiry time (`until`) is too far ahead. Each client adds only a few, because its
+ * first response tells it the log's current timestamp.
  */
 const MAX_EARLY_CALLS = 1000;
 
@@ -31,7 +31,7 @@ export function callRefusal(
   { applied, current }: LogTimes,
   maxCalls: number = MAX_CALLS.process,
 ): RaftLiteError | null {
-  // The applied log is committed, so no entry of this call can take effect any more, at any member.
+  // A committed entry is already later than the call's expiry time, so the call can no longer take effect at any member.
   if (applied > until) return callExpiredError(until, Math.max(applied, current));
   const horizon = current + MAX_CALL_MS;
   if (until > horizon && calls.countBeyond(horizon) >= MAX_EARLY_CALLS)
@@ -42,8 +42,8 @@ export function callRefusal(
 }
 
 /**
- * Whether a command with schema `sent` can result in an entry with schema `logged`. For an object, the log holds the
- * command's change instead of the command.
+ * Whether a command with schema `sent` can result in an entry with schema `logged`. The two differ for a `defineObject`
+ * object, whose log holds the resulting state change instead of the command.
  */
 export function isSameKind(sent: number, logged: number): boolean {
   return sent === logged || (logged === CHANGE_SCHEMA && sent !== DELETION_SCHEMA);

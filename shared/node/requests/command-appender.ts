@@ -21,7 +21,7 @@ export type Appended =
   | { readonly outcome: "appended"; readonly index: LogIndex; readonly term: Term }
   | { readonly outcome: "refused"; readonly reason: string };
 
-/** The platform ends an isolate at 128 MB. */
+/** The limit on the in-memory state in a Durable Object, because the platform terminates an isolate at 128 MB. */
 const MAX_ISOLATE_STATE_BYTES = 100_000_000;
 
 const NOT_READY: Appended = { outcome: "refused", reason: "not-ready" };
@@ -36,8 +36,8 @@ export class CommandAppender {
   readonly #peers: AppenderPeers;
   readonly #runner: CommandRunner | undefined;
   /**
-   * The last entry whose effect the runner does not know: an entry from before this leadership, a deletion, or a command
-   * that was logged as it is.
+   * The index that must be applied before command handlers may run. It is the last entry whose effect the `CommandRunner`
+   * does not know: an entry from before this leadership, a deletion, or a command that was logged unchanged.
    */
   #barrier: LogIndex = 0;
   #term: Term = 0;
@@ -70,8 +70,8 @@ export class CommandAppender {
   }
 
   /**
-   * Schedules a turn: commands may be waiting for `#barrier`, and an applied change may affect the alarm or whether this
-   * program can serve.
+   * Schedules a loop turn after entries were applied. Commands may be waiting for `#barrier`, and the new state may affect
+   * the alarm or this program's ability to serve.
    */
   noticeApplied(): void {
     if (this.#runner !== undefined) this.#context.schedule();
@@ -81,11 +81,13 @@ export class CommandAppender {
   append(command: Payload, awaitedBy: NodeId | undefined, now: number): Appended {
     const { raft, applier, options } = this.#context;
     const runner = this.#runner;
-    // Use the level in the log, not the applied level, because an unapplied change may already follow it.
+    // Use the newest feature level in the log, not the applied one, because the log may already hold unapplied changes that
+    // need the newer level.
     const level = raft.configuration?.level ?? 0;
     if (level > knownLevelOf(options.stateMachine)) return NOT_READY;
     if (runner === undefined || command.schema === DELETION_SCHEMA) return this.#log(command, awaitedBy, now);
-    // Below this level, the command itself is logged. It may come from a member that still runs the earlier program.
+    // Below `LEVEL_WITH_CHANGES`, log the command itself instead of its state change. The command may come from a member
+    // that still runs the earlier program.
     if (level < LEVEL_WITH_CHANGES)
       return runner.mayLog(command) ? this.#log(command, awaitedBy, now) : NOT_READY;
     if (!this.isCurrent || applier.level < LEVEL_WITH_CHANGES || runner.problem !== null) return NOT_READY;

@@ -9,7 +9,7 @@ import { noLeaderError } from "./refusals.ts";
 /** A condition under which a node refuses some requests. */
 export type Blocker =
   | "stopping"
-  /** The cluster that this node has found has no slot for it. */
+  /** This node has found a cluster, but that cluster has no voter slot for it. */
   | "not-a-member"
   /** This node's storage is an older copy, or differs from the committed log. */
   | "quarantined"
@@ -19,7 +19,7 @@ export type Blocker =
   | "diverged"
   /** This node's program cannot apply the committed entries. */
   | "program-too-old"
-  /** This node's program cannot read its object's state. */
+  /** This node's program cannot read the state of its `defineObject` object. */
   | "unfit-program"
   /** This node has not received the cluster's data yet. */
   | "no-data";
@@ -28,10 +28,10 @@ export type Blocker =
 type Symptom =
   | "follower-lost-entries"
   | "no-snapshot-space"
-  /** Auto-join waits, or this node and a listed peer refuse each other. */
+  /** Auto-join is waiting, or this node and a node in its peer list reject each other. */
   | "discovery"
   | "no-leader"
-  /** The leader, or at a leader its majority, was silent for an election timeout. */
+  /** For an election timeout, this follower has not heard from its leader, or this leader has not heard from a majority. */
   | "contact-lost"
   /** This node hears the leader, but its own RPCs do not reach the leader. */
   | "leader-unreachable"
@@ -41,7 +41,7 @@ type Symptom =
   | "commits-stalled"
   | "catching-up";
 
-/** A condition that holds. Decisions use `name`; `text` is one line for people. */
+/** A condition that is currently true for the node. Code checks `name`; `text` is a one-line message for users. */
 export interface NodeCondition<Name extends Blocker | Symptom> {
   readonly name: Name;
   readonly text: string;
@@ -55,24 +55,40 @@ export interface NodeCondition<Name extends Blocker | Symptom> {
  */
 export const CHECKS = {
   /**
-   * A new write, linearizable read or renewal. It needs a majority's confirmation, so doubts about the local data are
-   * omitted. The next turn checks `pending`.
+   * Checked for a new write, linearizable read or renewal. Suspected problems with the local data are not checked, because a
+   * majority must confirm these requests anyway. The next loop turn also checks `pending`.
    */
   request: ["stopping", "quarantined", "unfit-program"],
-  /** A new blocking query. It returns no data: the reads before and after it have their own rows. */
+  /**
+   * Checked for a new blocking query. The wait itself returns no data, and the reads before and after it have their own
+   * checks.
+   */
   wait: ["stopping"],
   /**
-   * All accepted requests, in every turn. `stopping` is omitted, because a shutdown drains them. Under doubts about the
-   * data they time out. So they do while auto-join waits, unless the node becomes a member in time.
+   * Checked for all accepted requests in every loop turn. `stopping` is omitted, because a shutdown drains these requests.
+   * If the local data is suspect, they time out. They also time out while auto-join waits, unless the node becomes a member
+   * in time.
    */
   pending: ["not-a-member", "unfit-program", "program-too-old"],
-  /** A retry of an applied write. Its result is stored, so it needs neither the program nor another turn. */
+  /**
+   * Checked for the retry of an applied write. The result is stored, so the retry needs neither the program nor a running
+   * loop.
+   */
   repeat: ["quarantined", "contradicted", "diverged"],
-  /** A stale read needs no turn, so `stopping` is omitted. An unfit program fails in its own read handler. */
+  /**
+   * Checked for a stale read. `stopping` is omitted, because the read does not need the loop. `unfit-program` is omitted,
+   * because the program's read handler fails by itself.
+   */
   staleRead: ["not-a-member", "quarantined", "contradicted", "diverged", "program-too-old", "no-data"],
-  /** A stale backup must work at a node that serves nothing else, which may hold the only copy of some writes. */
+  /**
+   * Checked for a stale backup. It must work even on a node that rejects all other requests, because that node may hold the
+   * only copy of some writes.
+   */
   staleBackup: ["no-data"],
-  /** `problem` in the status. `discovery` includes `not-a-member`. The leader and the lag have fields of their own. */
+  /**
+   * The conditions that the status reports as `problem`. `discovery` includes `not-a-member`. The leader and the lag have
+   * their own status fields.
+   */
   status: [
     "quarantined",
     "diverged",
@@ -83,7 +99,10 @@ export const CHECKS = {
     "program-too-old",
     "discovery",
   ],
-  /** A node's health. `follower-lost-entries` and `discovery` are omitted, because a peer's fault can cause them. */
+  /**
+   * The conditions that make a node unhealthy. `follower-lost-entries` and `discovery` are omitted, because a problem at
+   * another node can cause them.
+   */
   health: [
     "quarantined",
     "contradicted",
@@ -92,11 +111,17 @@ export const CHECKS = {
     "unfit-program",
     "no-snapshot-space",
   ],
-  /** Checked after `health`, unless the node is quiet. A non-member has `no-leader`; `catching-up` includes `no-data`. */
+  /**
+   * Further health checks, skipped in the quiet state. A non-member is reported as `no-leader`, and `catching-up` covers
+   * `no-data`.
+   */
   awakeHealth: ["no-leader", "contact-lost", "leader-unreachable", "commits-stalled", "catching-up"],
   /** The cause that is added to a condition of `awakeHealth`. */
   healthCause: ["discovery", "leader-unreachable", "rpcs-refused"],
-  /** Why no leader is known. Program and disk space are omitted, because they keep no node from following a leader. */
+  /**
+   * The possible reasons why no leader is known. Problems with the program or the disk space are omitted, because a node can
+   * follow a leader despite them.
+   */
   noLeader: [
     "quarantined",
     "diverged",
@@ -138,7 +163,8 @@ export class NodeConditions {
   firstOf<Name extends Blocker | Symptom>(row: readonly Name[]): NodeCondition<Name> | null {
     const context = this.#context;
     for (const name of row) {
-      // Every write or turn checks these five conditions, so they are ruled out without a call of `#describe`.
+      // Test these five conditions inline, without calling `#describe`, because they are checked for every write or loop
+      // turn.
       const isRuledOut =
         (name === "stopping" && context.isOpen) ||
         (name === "quarantined" && context.peerRecords.problem === null) ||

@@ -1,6 +1,6 @@
 /** An item with a deadline. */
 export interface Due {
-  /** In the host's clock. */
+  /** When the item is due, by the host's monotonic clock. */
   readonly deadline: number;
   /** The item's position in the heap, set by the queue; -1 while the item is not queued. */
   position: number;
@@ -54,7 +54,7 @@ export class DeadlineQueue<Item extends Due> {
     return items;
   }
 
-  /** `item` belongs at position `from`, or further up. */
+  /** Places `item` at heap position `from`, or higher up if its deadline is earlier than its parent's. */
   #siftUp(item: Item, from: number): void {
     let position = from;
     while (position > 0) {

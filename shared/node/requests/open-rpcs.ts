@@ -21,7 +21,10 @@ export interface OpenRpc {
   readonly toRun: string | undefined;
 }
 
-/** One empty list for all commands that arrive directly at the leader, as most commands do. */
+/**
+ * A shared empty list, which saves an allocation for commands that are never forwarded. Most commands arrive directly at the
+ * leader.
+ */
 export const noRpcs: readonly OpenRpc[] = [];
 
 /** Removes an RPC that never left this node. */

@@ -43,7 +43,7 @@ export class ReadIndexQueue {
 
   readonly #whyNoAnswer: () => string | null;
 
-  /** `boot` keeps a response to an earlier incarnation from confirming a read of this one. */
+  /** Read ids start at a multiple of `boot`, so that a late response from before a restart cannot confirm a new read. */
   constructor(boot: number, whyNoAnswer: () => string | null) {
     this.#nextId = boot * 2 ** 30;
     this.#whyNoAnswer = whyNoAnswer;
@@ -66,7 +66,10 @@ export class ReadIndexQueue {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** When there is next something to do; Infinity while no read waits, because a quiet node has no timer. */
+  /**
+   * The next time at which a read times out or is due for a retry. Infinity while no read is pending, so that an idle node
+   * needs no timer.
+   */
   get deadline(): number {
     if (this.#count === 0) return Number.POSITIVE_INFINITY;
     return Math.min(this.#nextDeadline, this.#askAgainAt);
@@ -78,7 +81,7 @@ export class ReadIndexQueue {
     this.#nextDeadline = Math.min(this.#nextDeadline, read.deadline);
   }
 
-  /** Makes one attempt for all reads that wait; returns its id. */
+  /** Groups all waiting reads under one new ReadIndex request, and returns that request's id. */
   start(now: number): number {
     const readId = this.#nextId++;
     this.#askedAt = now;

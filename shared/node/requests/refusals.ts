@@ -26,7 +26,7 @@ export function withCause(message: string, cause: string | null): string {
   return cause === null ? message : `${message} (${cause})`;
 }
 
-/** For a command that must not be forwarded, at a node that has lost leadership. */
+/** Returns the error for a command that must not be forwarded, after this node has lost leadership. */
 export function deposedError(
   outcome: "none" | "unknown",
   leader: NodeId | null,
@@ -57,7 +57,10 @@ export function tooLargeError(bytes: number, limitBytes: number): RaftLiteError 
   return new RaftLiteError("command-too-large", message, { status: 413 });
 }
 
-/** `outcome`: the known outcome of the refused write. */
+/**
+ * Returns the 503 error of a node that is stopping or has failed. `outcome` says whether the rejected write may have taken
+ * effect.
+ */
 export function unavailableError(
   code: "stopping" | "failed",
   id: NodeId,
@@ -67,7 +70,7 @@ export function unavailableError(
   return new RaftLiteError(code, message, { status: 503, details: { outcome } });
 }
 
-/** For a command that not all members are known to support. */
+/** Returns the error for a command that some members may not support yet. */
 export function olderMembersError(): RaftLiteError {
   const message =
     "the command is new, and not all members are known to run a program that knows it: it was not carried out. Send it again " +
@@ -75,7 +78,7 @@ export function olderMembersError(): RaftLiteError {
   return new RaftLiteError("older-members", message, { status: 409, details: { outcome: "none" } });
 }
 
-/** For a stale read, at a node that may lack acknowledged commands from before its start. */
+/** Returns the error for a stale read on a restarted node whose state may still lack acknowledged commands. */
 export function commitUnknownError(): RaftLiteError {
   const message =
     "this node was started again and has not found out yet which of its newest entries were committed; " +
@@ -88,8 +91,9 @@ export function isLogChanged(error: unknown): boolean {
 }
 
 /**
- * The error for an expired call. Its outcome covers only this attempt: an earlier attempt may have taken effect, and its id
- * may be forgotten. `time` is the log's time, from which the client can compute a new call's `until`.
+ * Returns the error for an expired call id. The outcome `none` covers only this attempt: an earlier attempt may have taken
+ * effect and been forgotten. `time` is the log's current timestamp, from which the client can compute a new expiry time
+ * (`until`).
  */
 export function callExpiredError(until: number, time: number): RaftLiteError {
   const message = `the call came ${Math.ceil((time - until) / 1000)} s after its time limit, by the log's time; this attempt was not executed`;

@@ -22,7 +22,7 @@ export class SequenceMap<Value> {
   #values: (Value | undefined)[] = freeValues(minCapacity);
   #mask = minCapacity - 1;
   #size = 0;
-  /** No sequence in the table is lower. */
+  /** A lower bound for the sequence numbers in the table. */
   #floor = 0;
 
   get size(): number {

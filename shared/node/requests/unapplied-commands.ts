@@ -52,7 +52,8 @@ export class UnappliedCommands {
         indexes.take(lowest);
       }
     }
-    // Earlier boots stay empty permanently. A few empty origins are kept, because present boots soon send more.
+    // Remove empty origins, because a node's earlier boots never send commands again. A few empty ones are tolerated,
+    // because running nodes soon send more.
     if (this.#origins.length > maxEmpty) {
       this.#origins = this.#origins.filter(({ indexes }) => indexes.size > 0);
     }

@@ -33,7 +33,7 @@ export class UndecidedCommands implements Iterable<LogEntry> {
     const applied = this.#applied();
     if (applied >= this.#last) return true;
     if (this.#tail.ordinalAfter(applied) < this.#tail.ordinalAfter(this.#last)) return false;
-    // Ordinals do not count the commands of sessions, which change keys too.
+    // Look at the entries themselves, because ordinals do not count session commands, which can change keys too.
     while (this.#last > applied && this.#tail.read(this.#last, this.#last, 1)[0]!.kind !== "command")
       this.#last--;
     return applied === this.#last;

@@ -31,7 +31,7 @@ export class Backups {
     return this.#open.size > 0;
   }
 
-  /** Whether the next write must contain all that is applied. */
+  /** Whether the next storage write must flush all applied state, because a backup is waiting for it. */
   get needFlush(): boolean {
     const { applier, log } = this.#context;
     // An open copy blocks flushes. The backup then gets the entries since the last flush instead.
@@ -47,7 +47,7 @@ export class Backups {
     });
   }
 
-  /** Begins the copies that can begin. Called in each turn. */
+  /** Starts the waiting backups once their data is written. Called in each loop turn. */
   poll(): void {
     if (this.#waiting.length === 0 || this.needFlush) return;
     if (!this.#waiting.every((one) => this.#isWritten(one))) return;
@@ -112,7 +112,7 @@ export class Backups {
     for (const backup of [...this.#open]) backup.end();
   }
 
-  /** Ends all copies, because the node ends. */
+  /** Aborts all open and waiting backups when the node stops. */
   close(): void {
     this.endOpen();
     const error = unavailableError("stopping", this.#context.id, "none");

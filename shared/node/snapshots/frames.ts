@@ -145,7 +145,7 @@ function readFrame(content: Uint8Array): Frame {
 
 function readHead(fields: MessageFields): SnapshotHead {
   const format = fields.count("format");
-  // Another format may have other fields. The caller refuses it by its number.
+  // Do not parse the fields of an unknown snapshot format. The caller rejects the snapshot by its format number.
   if (format !== SNAPSHOT_FORMAT)
     return { format, start: { index: 0, time: 0, commands: 0 }, applied: 0, after: 0 };
   const start = fields.object("start");

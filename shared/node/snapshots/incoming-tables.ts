@@ -44,13 +44,14 @@ export class IncomingTables {
   /** The columns received so far, for each of the state machine's own tables. */
   readonly #staged = new Map<string, Set<string>>();
   /**
-   * Tables that an earlier incarnation left. They are renamed in a transaction, because that drops the user's triggers
-   * and views.
+   * Temporary snapshot tables left over from before the restart. They are renamed later, inside a transaction, because
+   * renaming drops the user's triggers and views.
    */
   readonly #leftovers: string[];
 
   /**
-   * Finds tables that an earlier incarnation left. Writes, and needs no transaction. `stateTables`: see `StateMachine`.
+   * Finds temporary snapshot tables left over from before the restart. It writes to the database, but needs no transaction.
+   * For `stateTables`, see `StateMachine`.
    */
   constructor(sql: SqlStorage, stateTables: StateTables = []) {
     this.#sql = sql;
@@ -139,7 +140,7 @@ export class IncomingTables {
     this.#begun.add(table);
     if (table === STAGE) createStage(this.#sql, name);
     else {
-      // After a snapshot was installed, the name is quoted.
+      // The pattern also accepts a quoted table name, which the definition has after a snapshot was installed.
       const definition = this.#sql.exec<{ sql: string }>(DEFINITION, table).one().sql;
       this.#sql.exec(definition.replace(/^CREATE TABLE\s+("\w+"|\w+)/, `CREATE TABLE ${name}`));
     }
@@ -156,7 +157,8 @@ export class IncomingTables {
     for (const table of tables) if (!own.includes(table)) this.#replace(table);
     if (own.length > 0 || schema !== undefined) {
       renameTable(sql, this.#begin(STAGE), STAGED);
-      // A command may have dropped a table that is still here.
+      // Also replace state tables that the snapshot lacks, because a command may have dropped a table that this node still
+      // has.
       const named = schema === undefined ? [] : namedTables(sql, this.#stateTables);
       planInstall(sql, [...own, ...named], schema);
       for (let step = 0; step < FIRST_STEPS && installSome(sql); step++);

@@ -9,9 +9,12 @@ import { readSnapshot } from "./snapshot.ts";
 
 type SenderContext = Uses<"applier" | "clock" | "id" | "log" | "options" | "raft" | "reporter" | "tail">;
 
-/** A reader that has sent no request for this long is dropped. */
+/** A snapshot transfer is dropped if the follower has requested no part for this long. */
 const TIMEOUT_MS = 30_000;
-/** The same timeout under disk pressure: for a reachable reader, and for an unreachable one. */
+/**
+ * The shorter idle timeouts of a snapshot transfer when disk space is short: for a reachable follower, and for an
+ * unreachable one.
+ */
 const PRESSED_TIMEOUT_MS = 5000;
 const UNREACHABLE_TIMEOUT_MS = 500;
 /** How long a follower may take to start from its snapshot, and to ask for the entries after it. */
@@ -103,14 +106,17 @@ export class SnapshotSender {
     return served;
   }
 
-  /** Forgets readers that have gone. */
+  /** Drops the snapshot transfers whose followers have stopped sending requests. */
   expire(now: number): void {
     for (const [follower, { askedAt, index }] of this.#served) {
       if (askedAt + (index === null ? TIMEOUT_MS : START_TIMEOUT_MS) <= now) this.#end(follower);
     }
   }
 
-  /** Drops idle readers early, because they block compaction. A reader that returns keeps the entries that it has. */
+  /**
+   * Drops idle snapshot transfers early, because they block compaction. A follower that resumes later keeps the entries that
+   * it has received.
+   */
   endIdle(now: number, canReach: (follower: NodeId) => boolean): void {
     for (const [follower, { askedAt, index }] of this.#served) {
       const timeoutMs = canReach(follower) ? PRESSED_TIMEOUT_MS : UNREACHABLE_TIMEOUT_MS;

@@ -34,7 +34,7 @@ export function copyArgument(name: string, argument: unknown): ValueCopy {
   }
 }
 
-/** Throws `bad-argument`. */
+/** Encodes a command's name and argument for the log. Throws `bad-argument` if the argument cannot be encoded. */
 export function encodeCommand(name: string, argument: unknown): TextCommand<never> {
   const { value, isTyped } = copyArgument(name, argument);
   const written = isTyped ? [...stateToText(value, true)].join("") : JSON.stringify(argument);
@@ -45,7 +45,7 @@ export function encodeCommand(name: string, argument: unknown): TextCommand<neve
     : { name: text, schema: TEXT_SCHEMA, bytes };
 }
 
-/** Throws `bad-argument`. */
+/** Parses the text of a command's argument. Throws `bad-argument` if it is malformed or nested too deeply. */
 export function decodeArgument(name: string, schema: number, text: string): unknown {
   if (text.trim() === "") return undefined;
   const json = parseJson(text);
@@ -66,7 +66,7 @@ function isDeeper(value: unknown, levels: number): boolean {
   return levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1));
 }
 
-/** A command of TYPED_SCHEMA for people, as in `book {"at":Date(2026-01-01T00:00:00.000Z),"seats":Set(1,2)}`. */
+/** Formats a TYPED_SCHEMA command for display, as in `book {"at":Date(2026-01-01T00:00:00.000Z),"seats":Set(1,2)}`. */
 export function describeTyped(text: string): string {
   const [name, argument] = partsOf(text);
   const json = parseJson(argument);

@@ -7,8 +7,8 @@ import { RESTORED_MARK } from "../../storage/entry.ts";
  */
 
 /**
- * 32 hex digits that differ between any two commands, also of different clusters. A restore gives an entry another index,
- * origin and cluster, so it writes the seed into the new origin.
+ * Returns a command's random seed: 32 hex digits that are unique to the command, even across clusters. A restore changes an
+ * entry's index, origin and cluster, so it preserves the seed in the new origin.
  */
 export function seedOf({ clusterId = "", index, data: { origin, time } }: LogEntry): string {
   if (origin?.node[0] === RESTORED_MARK) return origin.node.slice(1);
@@ -16,7 +16,7 @@ export function seedOf({ clusterId = "", index, data: { origin, time } }: LogEnt
   return new SeededRandom(`${clusterId} ${source} ${time}`).hex();
 }
 
-/** A sponge of 128 bits over the quarter round of ChaCha (RFC 8439, section 2.1). */
+/** A deterministic random generator: a 128-bit sponge construction over ChaCha's quarter round (RFC 8439, section 2.1). */
 export class SeededRandom {
   #a = 0;
   #b = 0;

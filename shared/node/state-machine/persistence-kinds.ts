@@ -17,7 +17,10 @@ export interface PersistenceHooks {
   readonly cannotCopy?: (reason: string) => void;
 }
 
-/** Decides how a state machine's state is persisted. Throws `bad-state-machine` if its members ask for two kinds. */
+/**
+ * Chooses how a state machine's state is persisted. Throws `bad-state-machine` if its properties select two conflicting
+ * methods.
+ */
 export function persistenceOf(
   machine: StateMachine,
   storage: DurableStorage,

@@ -29,7 +29,10 @@ export interface Persistence {
 
   // ---- a state in memory, whose stored form lags behind the applied index; `StoredState` describes the steps ----
 
-  /** The last entry in the state that was stored at the start, and the dedup sessions as of that entry. */
+  /**
+   * The state that was found in storage at startup: the index and term of its last entry, and the deduplication state at
+   * that entry.
+   */
   readonly found?: { readonly index: LogIndex; readonly term: Term; readonly sessions: SessionsDump };
   /** The index and the time of the last entry in the state that is stored now. */
   readonly index?: LogIndex;
@@ -44,7 +47,7 @@ export interface Persistence {
   beginNewCluster?(index: LogIndex): void;
 }
 
-/** The result of `neededEntries` for a state that reads no entry again. */
+/** Implements `neededEntries` for a state machine that never rereads log entries, so that compaction may remove them all. */
 export function* findNone(): Generator<void, NeededEntries> {
   return () => false;
 }

@@ -75,7 +75,10 @@ export function isInstalling(sql: SqlStorage): boolean {
   return hasTable(sql, PLAN);
 }
 
-/** Takes the next step, in the caller's transaction. Returns false if none can be taken. Throws `tables-not-installed`. */
+/**
+ * Runs the next step of installing a snapshot's tables, in the caller's transaction. Returns false if no step can run.
+ * Throws `tables-not-installed`.
+ */
 export function installSome(sql: SqlStorage): boolean {
   const plan = readPlan(sql);
   if (plan === null || undefinedTables(sql).length > 0) return false;

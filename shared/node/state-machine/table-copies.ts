@@ -14,7 +14,10 @@ import {
 } from "../../storage/table-schema.ts";
 import type { StateCopy, StateTables } from "./state-machine.ts";
 
-/** A copy may keep this many bytes of commands from being flushed, plus as many bytes as it has read. */
+/**
+ * Flushes are blocked while tables are copied. The copy is aborted if the unflushed commands exceed this size plus the bytes
+ * copied so far.
+ */
 const HELD_BYTES = 32 << 20;
 /** The memory overhead of an unflushed command, added to its size. */
 const COMMAND_WEIGHT_BYTES = 128;
@@ -119,7 +122,7 @@ export class TableCopies {
   }
 }
 
-/** Adds the definitions of its tables to a copy that a state machine has made itself. */
+/** Wraps the result of a state machine's own `copy` method, and adds the definitions of the copied tables. */
 export function describeCopy(sql: SqlStorage, copy: StateCopy): DescribedCopy {
   return {
     get tables() {

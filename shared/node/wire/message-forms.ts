@@ -106,7 +106,7 @@ function flags(...all: readonly MessageFlag[]): MessagePart {
   };
 }
 
-/** The last field of a packed message, which earlier releases neither write nor read. */
+/** Defines an optional field at the end of a binary (packed) message. Earlier releases neither write nor read such a field. */
 function last(name: string, kind: "name" | "count"): MessagePart {
   return {
     read: (fields, draft) => {

@@ -37,7 +37,7 @@ function writeValue(writer: PackedWriter, value: SqlBinding): void {
 export function readRows(reader: PackedReader, isTagged: boolean): TableRows {
   const table = reader.text();
   const columns = reader.list(() => reader.text());
-  // Rows without columns take no bytes, so a false number of them would fill the memory.
+  // Reject a table without columns. Its rows would take no input bytes, so a forged row count could exhaust the memory.
   if (columns.length === 0) throw badMessage("it has a table without columns");
   // The built-in tables of the node and the store contain no numbers other than non-negative integers.
   const hasCounts = !isTagged && isBuiltIn(table);

@@ -8,7 +8,10 @@ import { badMessage } from "./fields.ts";
 const utf8 = new TextEncoder();
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Unshared memory. It is written before it is read, so it is not zeroed where the runtime allows that. */
+/**
+ * Node's `Buffer`, if available, allocates unpooled memory without zeroing it. That is safe because every byte is written
+ * before it is read.
+ */
 const { Buffer } = globalThis as { Buffer?: { allocUnsafeSlow(length: number): Uint8Array<ArrayBuffer> } };
 const allocate = (length: number): Uint8Array<ArrayBuffer> =>
   Buffer === undefined ? new Uint8Array(length) : new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);

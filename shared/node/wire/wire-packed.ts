@@ -34,7 +34,7 @@ const utf8 = new TextEncoder();
 
 // ---- encoding ----
 
-/** The encoded heads. The same head is sent with many exchanges. */
+/** Caches the encoded RPC headers, because the same header is sent with many RPCs. */
 const packedHeads = new WeakMap<ExchangeHead, Uint8Array>();
 
 /** Encodes an exchange. The encoding of `head` is cached by identity, so `head` must not be mutated. */
@@ -92,7 +92,7 @@ export class KnownHeads {
     return undefined;
   }
 
-  /** A long head is not cached: an unknown sender may have chosen its length. */
+  /** Caches a decoded header. Long headers are skipped, because an unknown sender controls their length. */
   add(bytes: Uint8Array, head: Introduction): void {
     if (bytes.length > maxKnownHeadBytes) return;
     if (this.#heads.unshift({ bytes: bytes.slice(), head }) > maxKnownHeads) this.#heads.pop();

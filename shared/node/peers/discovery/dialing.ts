@@ -58,7 +58,8 @@ export class Dialing {
       dial.isInFlight = false;
       if (!answered) dial.pauseMs = Math.min(2 * dial.pauseMs, maxPauseMs);
       else dial.pauseMs = discovery.isSizePendingAt(address) ? sizePendingPauseMs : maxPauseMs;
-      // If one node has no slot in the other's cluster, the address is retried only after an RPC from that node.
+      // If one of the two nodes has no voter slot in the other's cluster, retry the address only after the peer has sent an
+      // RPC.
       const nextAt = discovery.hasNoSlotAt(address)
         ? Number.POSITIVE_INFINITY
         : this.#context.clock.now() + dial.pauseMs;

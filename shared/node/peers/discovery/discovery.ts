@@ -64,7 +64,8 @@ export class Discovery {
     for (const listed of this.#list.all) {
       if (trustsLog && listed.problem === null && this.isMember(listed.expectedId ?? "")) continue;
       if (listed.isSelf) {
-        // A load balancer may be behind the address, and lead to another node the next time.
+        // Keep probing an address that led to this node itself, because a load balancer there may choose another node the
+        // next time.
         if (this.findsOnlyItself()) addresses.push(listed.address);
         continue;
       }
@@ -94,23 +95,23 @@ export class Discovery {
     return addresses;
   }
 
-  /** Whether this node or the listed node still waits to be added to the other's cluster. */
+  /** Whether this node or the peer at this peer list address still waits to be added to the other's cluster. */
   #isUnclaimed(listed: ListedAddress): boolean {
     if (listed.found === null) return false;
-    // If only the listed node is in a cluster, this node keeps contacting it until this node is added or rejected.
+    // If the peer is in a cluster and this node is not, keep contacting the peer until this node is added or rejected.
     if (this.#known.configuration === null) return this.#own.clusterId === null && listed.clusterId !== null;
     return findNode(this.#known.configuration, listed.found.id) === undefined;
   }
 
   /**
-   * Whether the listed node expects the same cluster size as this node, or is already in a cluster. A node that has not
-   * checked its own peer list yet is contacted again before it gets a slot, because its list may be wrong.
+   * Whether the peer expects the same cluster size as this node, or is already in a cluster. A peer that has not checked its
+   * own peer list yet is contacted again before it gets a voter slot, because its list may be wrong.
    */
   #countsSameSize({ clusterId, size }: ListedAddress): boolean {
     return clusterId !== null || size === this.#known.clusterSize();
   }
 
-  /** Whether the node at this listed address is identified, but has not yet reported the same cluster size. */
+  /** Whether the peer at this address is identified, but has not yet reported the cluster size that this node expects. */
   isSizePendingAt(address: string): boolean {
     // Under auto-join, a node that waits for its peers reports no size, possibly for a long time, so fast retries do not
     // help.
@@ -125,8 +126,9 @@ export class Discovery {
   }
 
   /**
-   * The number of listed addresses identified so far. Two addresses may lead to one node that has just started. So after
-   * each new peer, the unanswered addresses are asked again. Otherwise that node would count as two.
+   * The number of peer list addresses whose node has been identified. After each increase, the addresses that did not
+   * respond are tried again. Two addresses may lead to one node that has just started, which would otherwise count as two
+   * nodes.
    */
   get discoveries(): number {
     return this.#discoveries;
@@ -138,7 +140,7 @@ export class Discovery {
   }
 
   /**
-   * The rejection that keeps this node out: it is in no cluster, and the cluster that it found has no open slot. Otherwise
+   * The rejection that this node got if it is in no cluster and its peers' cluster has no unclaimed voter slot. Otherwise
    * null.
    */
   get outside(): PeerRefusal | null {
@@ -146,7 +148,7 @@ export class Discovery {
     return this.#list.all.find(hasNoSlot)?.problem ?? null;
   }
 
-  /** Whether this node or the one at `address` has no slot in the other's cluster. Then the address is not asked again. */
+  /** Whether this node or the peer at `address` has no voter slot in the other's cluster. If so, the address is not retried. */
   hasNoSlotAt(address: string): boolean {
     return this.outside !== null || hasNoSlot(this.#list.at(address));
   }
@@ -189,7 +191,7 @@ export class Discovery {
   /** Recomputes which members' incarnations are still unknown. Must be called after each change of the configuration. */
   findUnrecorded(): void {
     const { configuration } = this.#known;
-    // A configuration from before this node joined may have addresses that are long out of use.
+    // Ignore a configuration from before this node joined, because its addresses may be long out of use.
     const members = configuration && hasNode(configuration, this.#options) ? nodesOf(configuration) : [];
     this.#unrecorded = members.filter(
       ({ id, storeId }) => id !== this.#options.id && !this.#recorded.has(storeId),
@@ -215,7 +217,7 @@ export class Discovery {
     if (this.#options.neverFounds) return null;
     const others = this.#list.others;
     if (this.findsOnlyItself()) return null;
-    // If a listed node is already in a cluster, this node must join that cluster instead of founding another.
+    // If a node in the peer list is already in a cluster, this node must join that cluster instead of bootstrapping another.
     if (others.some(({ clusterId }) => clusterId !== null)) return null;
     const self: Member = { id, storeId, address: this.#known.asDialled(this.#self.peerAddress) };
     const slots = others.map((listed): Slot => {
@@ -233,7 +235,7 @@ export class Discovery {
     return { clusterId: candidateClusterId, slots: [self, ...slots], ...(level > FIRST_LEVEL && { level }) };
   }
 
-  /** The first listed node that is identified and is not a member yet, while there is an open slot for it. */
+  /** Returns the first identified non-member in the peer list that can take an unclaimed voter slot, or null. */
   claimant(): Member | null {
     const { configuration } = this.#known;
     if (configuration === null || !hasOpenSlot(configuration)) return null;
@@ -241,7 +243,8 @@ export class Discovery {
       const { address, found, problem } = listed;
       if (!this.#countsSameSize(listed) || !found || problem !== null || findMember(configuration, found.id))
         continue;
-      // A node at a member's address has replaced that member. It is not the founder that the slot is open for.
+      // Skip a node at an existing member's address. It replaces that member, and is not the initial member for which the
+      // voter slot is reserved.
       if (configuration.slots.some((slot) => slot.id !== null && slot.address === address)) continue;
       return { ...found, address };
     }
@@ -259,7 +262,8 @@ export class Discovery {
     if (this.plan?.action === "wait") return this.plan.reason;
     const [first] = this.#list.all;
     if (first && this.findsOnlyItself()) return onlyItselfRefusal(this.#options.id, first.address).message;
-    // If this node is a member, a listed node for which the cluster has no slot is harmless and is not reported.
+    // If this node is a member, it does not report peer list entries for which the cluster has no voter slot, because they
+    // are harmless.
     const problems = this.#list.all.flatMap((one) =>
       one.problem === null || this.#isOutdated(one) ? [] : one.problem,
     );
@@ -278,8 +282,8 @@ export class Discovery {
     if (this.#own.generation && problem?.code === "duplicate-id") return true;
     const id = found?.id ?? expectedId;
     if (id === null || !this.#known.wasRemoved(id)) return false;
-    // The rejection was about the removed member, if the member that now has its id is neither stored nor found at this
-    // address.
+    // If the id now belongs to a new member at a different address, the rejection concerned the removed member and no longer
+    // matters.
     const later = this.#known.configuration && findNode(this.#known.configuration, id);
     const isElsewhere =
       later && later.storeId !== found?.storeId && this.#known.asDialled(later.address) !== address;
@@ -298,8 +302,8 @@ export class Discovery {
 }
 
 /**
- * Whether this node and the one at a listed address have no slot in each other's cluster. An address from a leader hint
- * proves nothing: another cluster may have got the address of a dead member.
+ * Whether contacting this address showed that one of the two nodes has no voter slot in the other's cluster. Addresses from
+ * leader hints are ignored, because another cluster may have taken over a dead member's address.
  */
 function hasNoSlot(listed: ListedAddress | undefined): boolean {
   return listed?.problem?.code === NOT_A_MEMBER && !listed.isHint;

@@ -61,7 +61,7 @@ export async function correctionsFor(
   const stored = nodes.find((node) => node.id === id)?.address ?? "";
   const likely = directory.likelyAddress;
   const isTooLocal = (address: string) => isLoopback(address) && !isLoopback(reachedAt);
-  // An earlier release stored `--advertise` also where that is the clients' port.
+  // The stored address may be the client port, because an earlier release stored `--advertise` even in that case.
   const isForClients = stored === options.advertise && stored !== likely;
   if (nodes.length > 1 && !isTooLocal(stored) && !isForClients) return [];
   const answers = !isTooLocal(likely) && (await probe(likely, log.storeId)) === null;
@@ -106,7 +106,10 @@ export class OutdatedAddresses {
     this.#probe = probe;
   }
 
-  /** Whether a stored address may be about to be replaced. A quiet leader would not finish that check. */
+  /**
+   * Whether the check of a stored address is still undecided. The leader must then stay awake, because it would not finish
+   * the check in the quiet state.
+   */
   get isAnyInDoubt(): boolean {
     return this.#inDoubt.attempts <= MAX_ATTEMPTS_IN_DOUBT && this.#checks.some(isInDoubt);
   }

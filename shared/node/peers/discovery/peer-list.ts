@@ -7,7 +7,7 @@ import { refuse } from "../identity/peer-refusals.ts";
 
 /** The list of peers that a node was started with, and what it has found out about each of them. */
 
-/** What is known of a listed address. */
+/** What this node has discovered about one address in its peer list. */
 export interface ListedAddress {
   readonly address: string;
   readonly expectedId: NodeId | null;
@@ -25,7 +25,10 @@ export interface ListedAddress {
   problem: PeerRefusal | null;
   /** Another entry of the list leads to the same node. */
   isDuplicate: boolean;
-  /** The address came from a member's leader hint. It may be a second address of a listed node, which is not an error. */
+  /**
+   * True if a member reported this address as the leader's. It may be a second address of a node in the peer list, which is
+   * not an error.
+   */
   readonly isHint?: true;
   /** A node joins through this address, and several members have answered there: it is a load balancer. */
   isShared?: true;
@@ -49,7 +52,7 @@ export class PeerList {
     if (this.at(address) === undefined) this.all.push({ ...newlyListed(address, null, false), isHint: true });
   }
 
-  /** The listed addresses, except those that lead to this node itself. */
+  /** The entries of the peer list, except those that lead to this node itself. */
   get others(): ListedAddress[] {
     return this.all.filter(({ isSelf }) => !isSelf);
   }
@@ -81,7 +84,7 @@ export class PeerList {
     return this.all.length > 0 && this.all.every(({ isSelf }) => isSelf);
   }
 
-  /** Why the list contradicts the node found at an address; null when it does not. */
+  /** Returns a rejection if the node that responded at `address` does not match the peer list, otherwise null. */
   refusalOf(address: string, other: Introduction): PeerRefusal | null {
     const listed = this.at(address);
     if (!listed || listed.isHint || listed.isShared) return null;
@@ -123,7 +126,7 @@ export class PeerList {
 
   /** Updates the list from an auto-join survey. While a node waits, its peers may lose their disks or form a cluster. */
   followPlan({ action, answers }: AutoJoinPlan): void {
-    // Hints are at the end of the list.
+    // Unless the node is joining, remove the leader hints, which are at the end of the list.
     while (action !== "join" && this.all.at(-1)?.isHint) this.all.pop();
     for (const [address, { storeId, clusterId }] of answers) {
       const listed = this.at(address)!;

@@ -13,8 +13,8 @@ type FingerprintContext = Uses<"log" | "raft" | "tail">;
 const CACHED = 8;
 
 /**
- * The fingerprints of this node's entries. The time alone does not tell two entries apart, because the log's time may be
- * ahead of the clock. Neither does the origin, because boot numbers are rolled back with the storage.
+ * Computes the fingerprints of this node's entries. A timestamp alone cannot distinguish two entries, because log timestamps
+ * may be ahead of the clock. The command's origin cannot either, because boot numbers are rolled back with the storage.
  */
 export class EntryFingerprints {
   readonly #context: FingerprintContext;
@@ -35,7 +35,7 @@ export class EntryFingerprints {
     const { raft, log, tail } = this.#context;
     const term = raft.termAt(index);
     if (index === 0 || term === undefined) return undefined;
-    // Compacted entries are gone or trimmed.
+    // A compacted entry is deleted or trimmed, so its fingerprint has only the index and the term.
     if (index < log.start.index) return { index, term };
     if (index === log.start.index) {
       const { time, last } = log.start;
@@ -43,7 +43,7 @@ export class EntryFingerprints {
     }
     for (const known of this.#cached) if (known.index === index && known.term === term) return known;
     const entry = raft.untakenEntryAt(index) ?? tail.read(index, index, 0)[0]!;
-    // Entries that Raft creates itself get their timestamp only at the end of the turn.
+    // The fingerprint has no timestamp yet, because entries that Raft creates itself get theirs at the end of the loop turn.
     if (entry.data === undefined) return { index, term };
     const fingerprint = fingerprintOf(entry);
     if (this.#cached.unshift(fingerprint) > CACHED) this.#cached.pop();

@@ -4,7 +4,7 @@ import type { Configuration } from "../../../raft/types.ts";
 import type { SelfOptions } from "./self-introduction.ts";
 
 export interface MembershipOptions extends Pick<SelfOptions, "id" | "storeId" | "joins"> {
-  /** The cluster that an earlier incarnation was bound to; null if none. */
+  /** The cluster id that this node stored before its restart; null if there is none. */
   readonly clusterId: string | null;
   /** The node joins an existing cluster, and must not found one. */
   readonly neverFounds?: boolean | undefined;

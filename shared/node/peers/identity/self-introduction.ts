@@ -3,7 +3,7 @@ import type { NodeId } from "../../../raft/types.ts";
 import { RELEASE } from "../../../release.ts";
 import type { Histories, Introduction, JoinOptions } from "../../wire/messages.ts";
 
-/** For how many unidentified senders this node remembers the address that they dialled. No peer list is longer than this. */
+/** The maximum number of unidentified senders whose dialled address this node remembers. No peer list is longer than this. */
 const maxUnknownSenders = 32;
 
 export interface SelfOptions {
@@ -23,9 +23,12 @@ export interface SelfOptions {
   readonly histories?: () => Histories;
   /** The version of this node's state machine. Default: 1. */
   readonly stateMachineVersion?: number;
-  /** The highest level that this node's state machine knows. */
+  /** The highest feature level that this node's state machine supports. */
   readonly knownLevel?: number;
-  /** How this node joins an existing cluster. undefined: it is a founder. `PeerDirectory.setPlan` changes it. */
+  /**
+   * How this node joins an existing cluster; undefined for a node that bootstraps a new one. `PeerDirectory.setPlan` changes
+   * this option.
+   */
   joins?: JoinOptions | undefined;
   /** Whether this node has no disk space for new values. */
   readonly isFull?: () => boolean;

@@ -9,7 +9,7 @@ type CommitWatchContext = Uses<
   "id" | "options" | "clock" | "raft" | "view" | "catchUp" | "maxElectionTimeoutMs" | "lagOf"
 >;
 
-/** Entries that wait for this many election timeouts, while none is committed, are stuck. */
+/** Writes count as stuck if entries are pending and the commit index has not advanced for this many election timeouts. */
 const STUCK_AFTER_TIMEOUTS = 2;
 
 /** The diagnostics in the leader's last RPC, and the address to which the leader sent it. */
@@ -28,7 +28,7 @@ export class CommitWatch {
   readonly #context: CommitWatchContext;
   readonly #known: KnownPeers;
   readonly #health: PeerHealth;
-  /** The time since which this node has been leader and not quiet, or null if it is not. */
+  /** Since when this node has been an active leader. Null if it is not the leader, or is in the quiet state. */
   #leadsSince: number | null = null;
   /** The time since which uncommitted entries have waited with the commit index at `index`. Null if all entries are committed. */
   #waiting: { readonly since: number; readonly index: LogIndex } | null = null;
@@ -93,7 +93,7 @@ export class CommitWatch {
   #ownProblem(): string | null {
     const { id: self, clock, view, catchUp, maxElectionTimeoutMs: timeoutMs } = this.#context;
     const now = clock.now();
-    // The followers need time to answer a new leader.
+    // Report no problem just after an election, because the followers need time to respond to the new leader.
     if (now - (this.#leadsSince ?? now) < timeoutMs || view.configuration === null) return null;
     const voters = withoutOpenSlots(view.configuration);
     const isStuck = now - (this.#waiting?.since ?? now) >= STUCK_AFTER_TIMEOUTS * timeoutMs;

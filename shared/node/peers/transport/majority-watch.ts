@@ -11,7 +11,10 @@ type MajorityWatchContext = Uses<"options" | "raft" | "reporter">;
 const REPORT_EVERY_MS = 10_000;
 /** The delay before the first report. It leaves time to start the nodes of a cluster one after the other. */
 const FIRST_REPORT_AFTER_MS = 5_000;
-/** The text for a reachable peer. If enough reachable peers had voted for this node, it would be the leader. */
+/**
+ * The log text for a peer that is reachable while there is no leader. The missing vote is inferred: with enough votes, this
+ * node would be the leader.
+ */
 const NO_VOTE = "answers, but does not vote for this node";
 const NOT_ADDED = "answers, but no leader has added and reached this node";
 
@@ -45,7 +48,8 @@ export class MajorityWatch {
       this.#reportAt = null;
       return;
     }
-    // It takes the longest timeout to notice that a leader is gone, and perhaps as long to elect another.
+    // Wait at least two election timeouts before the first report: one to notice that the leader is gone, and one to elect
+    // another.
     const { electionTimeoutMaxMs } = this.#context.options.timings;
     this.#reportAt ??= now + Math.max(FIRST_REPORT_AFTER_MS, 2 * electionTimeoutMaxMs);
     if (now < this.#reportAt) return;
@@ -53,7 +57,7 @@ export class MajorityWatch {
     // After a pause of the process, the missed reports are skipped.
     if (this.#reportAt <= now) this.#reportAt = now + REPORT_EVERY_MS;
     const { neverFounds } = this.#context.options;
-    // A node that joins asks for no votes.
+    // A joining node requests no votes, so its report says instead that no leader has added it.
     const fallback = neverFounds && this.#directory.clusterId === null ? NOT_ADDED : NO_VOTE;
     const awaited =
       this.#unreached() ?? this.#others().map((peer) => ({ ...peer, problem: peer.problem ?? fallback }));
@@ -90,7 +94,8 @@ export class MajorityWatch {
       problem === null ? [] : [{ id, address, problem }],
     );
     if (!this.#context.raft.isFounded) return size - unreached.length > size / 2 ? null : unreached;
-    // Once the cluster's first entry is committed, only identified voters count towards a majority, not open slots.
+    // Once the cluster's first entry is committed, only identified voters count towards a majority. Unclaimed voter slots do
+    // not.
     const voters = this.#directory.known.memberIds();
     const reached = voters.filter((voter) => !unreached.some(({ id }) => id === voter));
     return reached.length > voters.length / 2 ? null : unreached;

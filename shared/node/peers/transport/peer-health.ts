@@ -118,7 +118,7 @@ export class PeerHealth {
     return this.#outageAt(address)?.isPassed ?? true;
   }
 
-  /** As `problemAt`, but only for a persistent failure that a stopped peer does not explain. */
+  /** Like `problemAt`, but returns only persistent failures that cannot be explained by the peer being down. */
   refusalAt(address: string): string | null {
     const outage = this.#outageAt(address, REFUSAL_SHOWN_MS);
     return outage?.isReported && (outage.isAnswer || outage.isOfPayload) ? outage.problem : null;

@@ -19,8 +19,8 @@ export type RpcEnd =
   | { readonly type: "unreadable"; readonly reply: TransportReply; readonly error: unknown };
 
 /**
- * Sends RPCs to peers and parses the replies. Records each success or failure, and has later RPCs split if their size may be
- * the cause of a failure.
+ * Sends RPCs to peers, parses the replies, and records each success or failure. If an RPC may have failed because of its
+ * size, later RPCs are split into parts.
  */
 export class PeerRpcs {
   readonly #context: RpcContext;

@@ -5,8 +5,8 @@ import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
 import { failureOfError, failureOfReply } from "./peer-health.ts";
 
 /**
- * Asks which node is at `head.to`, and records nothing of the answer. Resolves like an `AddressProbe`
- * (member-addresses.ts).
+ * Checks that the node with `storeId` responds at `head.to`, without recording the response. Resolves with null if it does,
+ * and otherwise with the problem (`AddressProbe` in member-addresses.ts).
  */
 export function probe(
   { options }: Uses<"options">,

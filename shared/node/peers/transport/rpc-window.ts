@@ -2,11 +2,11 @@ import type { Lane } from "../../ports.ts";
 import { MAX_PIPELINED_RPCS } from "../../ports.ts";
 
 /**
- * RPCs are pipelined from this round-trip time on. A nearer peer gets one RPC at a time: the wait is short, and the larger
- * batches save processor time.
+ * RPCs are pipelined only to peers with at least this round-trip time. A nearer peer gets one RPC at a time: the wait is
+ * short, and the larger batches save processor time.
  */
 const FAR_ROUND_TRIP_MS = 4;
-/** A lane spreads its RPCs over the round trip, so a message waits an eighth of it at most. */
+/** Pipelined RPCs are spaced evenly, this many per round trip. So a message waits at most an eighth of a round trip. */
 const RPCS_PER_ROUND_TRIP = 8;
 /** No RPC is pipelined while more payload than this is in flight. On a slow link it would wait for seconds. */
 export const MAX_BYTES_AHEAD = 256 << 10;
@@ -33,7 +33,7 @@ interface LaneState {
   hasFailed: boolean;
 }
 
-/** The RPCs in flight to one peer. Decides when a lane may begin another. */
+/** Tracks the RPCs in flight to one peer, and decides when each send queue (lane) may start another RPC. */
 export class RpcWindow {
   readonly #lanes: Record<Lane, LaneState> = { entries: idleLane(), control: idleLane() };
   #quickestMs = Number.POSITIVE_INFINITY;
@@ -48,7 +48,7 @@ export class RpcWindow {
     return this.#lanes[lane].rpcs > 0;
   }
 
-  /** Returns the earliest time at which the lane may start an RPC, or Infinity if an RPC must end first. */
+  /** Returns the earliest time at which this send queue (lane) may start an RPC, or Infinity if an RPC must end first. */
   opensAt(lane: Lane): number {
     const { rpcs, bytes } = this.#lanes[lane];
     if (rpcs === 0) return Number.NEGATIVE_INFINITY;
@@ -79,7 +79,7 @@ export class RpcWindow {
     state.hasFailed = false;
   }
 
-  /** Whether the lane's RPCs in flight were all sent before its last failure. */
+  /** Whether an RPC of this send queue (lane) has failed since the queue's newest RPC was sent. */
   hasFailed(lane: Lane): boolean {
     return this.#lanes[lane].hasFailed;
   }

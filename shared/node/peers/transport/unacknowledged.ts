@@ -7,8 +7,8 @@ import { payloadBytes } from "./peer-link.ts";
 const MIN_BYTES = 16 << 10;
 
 /**
- * A queued message without the entries that its follower has acknowledged meanwhile; null if none is left. A leader
- * repeats its probe's entries when a heartbeat overtakes that probe, as it does on a slow link.
+ * Removes from a queued message the entries that the follower has acknowledged meanwhile. Returns null if no entry is left.
+ * Such duplicates arise on a slow link: when a heartbeat overtakes a probe, the leader resends the probe's entries.
  */
 export function unacknowledged(
   { raft, view }: Uses<"raft" | "view">,
