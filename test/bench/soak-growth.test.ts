@@ -15,7 +15,7 @@ const LEVEL: Footprint = {
   blockingReads: 2,
 };
 
-/** What has grown in 45 minutes in which only these figures change. */
+/** Returns the measurements that are reported as leaks in a 45-minute run. `at` returns the values that change. */
 function grown(at: (minute: number) => Partial<Footprint>): string[] {
   return grownIn(Array.from({ length: 180 }, (_, round) => ({ ...LEVEL, ...at(round / 4) })));
 }
@@ -30,7 +30,7 @@ test("steady growth of memory, descriptors or sessions is reported as a leak", (
 });
 
 test.for([1, 4, 7, 11, 14])(
-  "a saw-tooth with a period of %d minutes is not reported as a leak, and does not hide a real leak",
+  "usage that rises and falls every %d minutes is not reported as a leak, and does not hide a real leak",
   (period) => {
     const withLeak = (perMinute: number) => (minute: number) => ({
       database: (8 + (16 * (minute % period)) / period + perMinute * minute) * MB,

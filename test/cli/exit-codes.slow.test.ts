@@ -32,7 +32,7 @@ describe("exit code 0", () => {
     ["backup --help", "--data-dir"],
     ["restore --help", "--id"],
     ["help node", "--peers"],
-  ])("raft-lite %s prints help on stdout and exits with 0", async (line, word) => {
+  ])("`raft-lite %s` prints help on stdout and exits with 0", async (line, word) => {
     const { code, stdout, stderr } = await run(...line.split(" "));
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout).toContain("Usage: raft-lite");
@@ -40,7 +40,7 @@ describe("exit code 0", () => {
   });
 
   test.each(["--version", "version", "node --version"])(
-    "raft-lite %s prints the version and exits with 0",
+    "`raft-lite %s` prints the version and exits with 0",
     async (line) => {
       expect(await run(...line.split(" "))).toMatchObject({
         code: 0,
@@ -126,7 +126,7 @@ describe("exit code 1, one line on stderr", () => {
     expect(stderr).toContain(`cannot reach ${host}: nobody listens there`);
   });
 
-  test("status without a quorum prints its table and exits with 1", async () => {
+  test("`status` without a quorum prints its table and exits with 1", async () => {
     const [first, second] = reserved.ports.map((port) => `127.0.0.1:${port}`) as [string, string];
     const { code, stdout, stderr } = await run("status", first, `http://${second}/`);
     expect({ code, stderr }).toEqual({ code: 1, stderr: "" });

@@ -24,7 +24,7 @@ interface Said {
   raft?: object;
 }
 
-/** A node's answer, by way of the JSON that it would send. */
+/** Builds a node's status report by parsing the JSON that the node would send. */
 function said(node: string, said: Said = {}): NodeReport {
   const peers = Object.entries(addresses)
     .filter(([id]) => id !== node)
@@ -142,7 +142,7 @@ describe("a quorum", () => {
     expect(assessCluster([leaderA(), leaderA(), away("B")]).quorum).toBe(false);
   });
 
-  test("a majority of quiet nodes is a quorum without a leader, because they elect one when needed", () => {
+  test("a majority of quiet (quiesced) nodes counts as a quorum without a leader, because they elect one on demand", () => {
     const asleep = (id: string) => said(id, { leader: null, quiet: true });
     expect(assessCluster([asleep("A"), asleep("B"), away("C")])).toEqual({
       leader: null,
@@ -154,7 +154,7 @@ describe("a quorum", () => {
   });
 });
 
-test("a reply that is not a node's status is not read as one", () => {
+test("the status parser rejects a response that is not a node's status", () => {
   for (const body of [
     undefined,
     null,
@@ -186,7 +186,7 @@ describe("printing a command's result", () => {
     [true, "true"],
     [1, "1"],
     [{ base64: "/w==" }, '{"base64":"/w=="}'],
-  ])("%j", (result, line) => {
+  ])("the command result %j is printed with its index, term and leader", (result, line) => {
     expect(resultText({ ok: true, index: 0, term: 3, leader: "A", result })).toBe(
       `${line}\n(index 0, term 3, leader A)`,
     );

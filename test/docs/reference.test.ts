@@ -37,7 +37,7 @@ function flagsOf(commands: string[], words: string[], text: string): { name: str
 describe("docs/reference/cli.md", () => {
   const page = read("docs/reference/cli.md");
   const rows = rowsOf(page);
-  /** By their names after `raft-lite`, such as `ec2 up`. */
+  /** All CLI commands, keyed by the words after `raft-lite`, such as `ec2 up`. */
   const commands = new Map<string, Command>();
 
   beforeAll(async () => {
@@ -47,7 +47,7 @@ describe("docs/reference/cli.md", () => {
         collect(command, [...path, command.name()]);
       }
     };
-    // The program builds its commands as always, but runs none of them.
+    // Mock `parseAsync`, so that the CLI builds its commands but runs none.
     const parse = vi.spyOn(Command.prototype, "parseAsync").mockImplementation(async function (
       this: Command,
     ) {
@@ -66,7 +66,7 @@ describe("docs/reference/cli.md", () => {
     }
   });
 
-  /** A table of flags holds for the commands that its heading names in backticks. */
+  /** Each table of flags applies to the commands that its heading names in backticks. */
   const flagRows = rows.flatMap(({ heading, names, text }) => {
     if (!["## Other flags", "### EC2"].includes(heading)) return flagsOf(quoted(heading), names, text);
     // In these two tables a row names commands, and then their flags with semicolons between them.
@@ -117,7 +117,10 @@ describe("docs/reference/cli.md", () => {
     }
   });
 
-  /** Names that begin with RAFT_ and are no constants, and all that is read from the environment by its name. */
+  /**
+   * Returns the environment variables used in `folder`: RAFT_ names that are not constants, and any name read from the
+   * environment.
+   */
   function variablesIn(folder: string): string[] {
     const all = [...sources.values()].join("\n");
     const constants = matches(all, /\bconst (RAFT_[A-Z_]+)/g);
@@ -159,7 +162,7 @@ describe("docs/reference/errors.md", () => {
   });
 
   test("every listed error code is produced somewhere in the sources", () => {
-    // Comments, comparisons and types name a code without making it.
+    // Ignore comments, comparisons and types, because they mention an error code without producing it.
     const mentions = /^\s*(?:\/?\*|\/\/).*|(?:[!=]==|case|(?<!\|)\|) "[a-z-]+"|"[a-z-]+" \|(?!\|)/gm;
     const text = [...sources.values()].join("\n").replace(read(TABLE), "").replace(mentions, "");
     const made = new Set(matches(text, /"([a-z-]+)"/g));

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { blocksOf } from "../package/tarball/blocks-of.ts";
 
-/** The `wrangler.toml` of the guides and examples are what the operating page advises, and wrangler accepts them. */
+/** Checks that each `wrangler.toml` in the guides and examples has the recommended settings, and that wrangler accepts it. */
 
 const ROOT = join(import.meta.dirname, "../..");
 const OPERATING = "docs/operating/cloudflare.md";
@@ -25,7 +25,7 @@ const advice = [...read(OPERATING).matchAll(/^\| `(\w+ = [^`]+)`(?: under `(\[[\
   ([, line, table = ""]) => ({ line: line!, table }),
 );
 
-/** The operating page shows only `[vars]`, which replace those of the guide's cluster. */
+/** The operating page shows only `[vars]` tables, so each is combined with the rest of the guide's wrangler.toml. */
 const [cluster] = blocksOf("docs/guides/workers.md", "toml")[0]!.split("[vars]");
 const variants = [...read(OPERATING).matchAll(/```toml\n(.*?)```/gs)].map(([, vars]) => ({
   file: OPERATING,
@@ -63,7 +63,7 @@ test.concurrent.for([...guides, ...variants])("wrangler loads $file without a wa
     };
     const words = [join(ROOT, "node_modules/wrangler/bin/wrangler.js"), "deploy", "empty.js", "--dry-run"];
     const { stdout, stderr } = await promisify(execFile)(process.execPath, words, { cwd, env });
-    // A proxy in the environment gets a warning of its own.
+    // Look only for warnings about wrangler.toml, because a proxy variable in the environment causes an unrelated warning.
     expect(stderr).not.toContain("wrangler.toml");
     expect(stdout).toContain(`(${classOf(toml)})`);
   } finally {

@@ -5,7 +5,10 @@ import { expect } from "vitest";
 import { RELEASE } from "../../shared/release.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../support/process/sandbox-test.ts";
 
-/** A bundle has no package.json of ours beside it, no node_modules, and as CommonJS no `import.meta`. */
+/**
+ * Tests that a bundled application runs without Raft Lite's package.json, without node_modules, and (as CommonJS) without
+ * `import.meta`.
+ */
 
 const PROGRAM = `
   import { defineObject } from "raft-lite";
@@ -31,7 +34,7 @@ test.for([
   { format: "cjs", file: "app.cjs", minify: false },
   { format: "esm", file: "app.mjs", minify: true },
 ] as const)(
-  "startNode works after esbuild --bundle --format=$format",
+  "`startNode` works after esbuild --bundle --format=$format",
   async ({ format, file, minify }, { sandbox }) => {
     const { directory } = sandbox;
     writeFileSync(join(directory, "package.json"), '{"private":true}');

@@ -1,7 +1,7 @@
 import { build } from "esbuild";
 import { expect, test } from "vitest";
 
-/** The files of `connect` and of the encoding of states that add code to a bundle of one export. */
+/** Bundles one export, and returns which source files of `connect` and of the state encoding end up in the bundle. */
 async function objectFiles(name: string, entry: string): Promise<string[]> {
   const { metafile } = await build({
     stdin: { contents: `export { ${name} } from "../../exports/${entry}";`, resolveDir: import.meta.dirname },
@@ -19,7 +19,7 @@ async function objectFiles(name: string, entry: string): Promise<string[]> {
 }
 
 test.each(["client.ts", "client-node.ts"])(
-  "a bundle of createClient from %s has no code for objects",
+  "a bundle of `createClient` from %s contains no code for `connect` or object state",
   async (entry) => {
     expect(await objectFiles("createClient", entry)).toEqual([]);
     expect(await objectFiles("connect", entry)).toContain("shared/util/state-text.ts");

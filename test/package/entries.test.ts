@@ -5,13 +5,14 @@ import { importsOf } from "../../scripts/imports.ts";
 import { entryFiles, publicApi } from "./support/public-api.ts";
 
 /**
- * A change here is a change of what programs rely on. When it is meant: `npx vitest run --project unit test/package -u`.
+ * Applications depend on this API. After an intended change, update the snapshot with `npx vitest run --project unit
+ * test/package -u`.
  */
 test("the package's public API matches public-api.txt", async () => {
   await expect(publicApi(entryFiles())).toMatchFileSnapshot("public-api.txt");
 });
 
-test("both entries of the client export the same names", () => {
+test("both client entry points export the same names", () => {
   const namesOf = (entry: string) => publicApi({ entry: entryFiles()[entry]! }).match(/^ {2}[^:(\n]+/gm);
   expect(namesOf("raft-lite/client/node")).toEqual(namesOf("raft-lite/client"));
 });
@@ -22,7 +23,7 @@ interface Loaded {
   readonly others: readonly string[];
 }
 
-/** What comes along when an entry is imported: everything it names, but for types. */
+/** Returns all modules that an entry point imports, except type-only imports. */
 function load(entry: string): Loaded {
   const files = new Set<string>();
   const others = new Set<string>();
@@ -75,7 +76,7 @@ describe("an entry point imports only the modules that it needs", () => {
   test.each([
     ["raft-lite/core", "shared/raft/"],
     ["raft-lite/client", "shared/client/"],
-  ])("%s imports only its own folder and the leaves of shared/", (name, folder) => {
+  ])("%s imports only its own folder and the lowest-level modules of shared/", (name, folder) => {
     const [entry, ...rest] = load(files[name]!).files;
     expect(entry).toBe(files[name]);
     const leaf = /^shared\/((util|text|protocol)\/)?[^/]+$/;

@@ -9,10 +9,10 @@ import type { LogEntry } from "../../shared/storage/entry.ts";
 type Machine = MemoryStateMachine<State>;
 type Apply = (machine: Machine, entry: LogEntry) => unknown;
 
-/** An object would undo what these tests do to its state. */
+/** These tests use `defineStateMachine`, because `defineObject` would undo their direct changes to the state. */
 const classical = defineStateMachine(definition);
 
-/** The tally with another `apply`. Each node's is made for itself, so that nodes may differ. */
+/** Returns a factory for the tally example with a replaced `apply`. Each node gets its own `apply`, so that nodes can diverge. */
 function withApply(makeApply: () => Apply, volatile = true): () => Machine {
   return () => {
     const machine = classical.create();
@@ -89,7 +89,7 @@ describe("the simulator on a faulty tally", () => {
 
   test("the simulator detects an in-memory state machine that does not declare itself volatile", async () => {
     const pretending = withApply(() => (machine, entry) => machine.apply(entry), false);
-    // Whichever sees it first: the nodes' states that differ, or a client's answer.
+    // Either check may detect the bug first: diverging node states, or a wrong response to a client.
     const problem = await found(pretending, [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
     expect(problem).toMatch(/(state-machine-safety|linearizability): /);
   });

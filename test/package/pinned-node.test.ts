@@ -22,7 +22,7 @@ interface Locked {
   readonly bin?: { readonly node?: string };
 }
 
-test("npm ci installs a pinned Node on the common platforms, and does not fail on others", () => {
+test("`npm ci` installs a pinned Node on the common platforms, and does not fail on others", () => {
   const { packages } = JSON.parse(readFileSync("package-lock.json", "utf8"));
   const nodes = Object.values<Locked>(packages).filter(({ bin }) => bin?.node !== undefined);
   expect(nodes.map(({ os, cpu }) => `${os} ${cpu}`).sort()).toEqual([
@@ -36,7 +36,7 @@ test("npm ci installs a pinned Node on the common platforms, and does not fail o
     expect([optional, dev, hasInstallScript]).toEqual([true, true, undefined]);
 });
 
-test("without a pinned Node, npm ci reports that the user's Node is too old", () => {
+test("without a pinned Node, `npm ci` reports that the user's Node is too old", () => {
   const words = ["--no-experimental-strip-types", "scripts/prepare.js"];
   expect(spawnSync(process.execPath, words, { encoding: "utf8" })).toMatchObject({
     status: 1,
@@ -62,7 +62,7 @@ test.runIf(process.platform === "linux")("the user's own Node is used if the pin
   symlinkSync("../../foreign", join(home, "node_modules/.bin/node"));
   const { scripts } = JSON.parse(readFileSync("package.json", "utf8"));
   const env = { PATH: `${home}/node_modules/.bin:${dirname(process.execPath)}:/usr/bin:/bin` };
-  // Some shells go on to the next Node in the PATH by themselves, and others do not.
+  // Name the broken Node explicitly, because some shells would fall back to the next Node in the PATH.
   const line = scripts.prepare.replace(/^node/, "node_modules/.bin/node");
   expect(spawnSync("sh", ["-c", line], { cwd: home, env }).status).toBe(0);
   expect(readdirSync(join(home, "node_modules/.bin"))).toEqual([]);

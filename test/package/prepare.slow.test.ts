@@ -4,7 +4,10 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-/** npm builds a package that it installs by a git URL with `npm run prepare`, called from the program's directory. */
+/**
+ * When npm installs a package from a git URL, it builds the package with `npm run prepare`. These tests run that script from
+ * the application's directory.
+ */
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-clone-"));
 const clone = join(directory, "clone");
@@ -22,7 +25,7 @@ beforeAll(() => {
 afterAll(() => rmSync(directory, { recursive: true }));
 
 const prepare = (from: string) => {
-  // As npm does, which passes on what it finds.
+  // Unset INIT_CWD, because npm would pass on an inherited value.
   const env = { ...process.env, INIT_CWD: undefined };
   const { status, stderr } = spawnSync("npm", ["run", "prepare", "--prefix", clone], {
     cwd: from,
@@ -33,7 +36,7 @@ const prepare = (from: string) => {
   return existsSync(join(clone, "dist/exports/main.js"));
 };
 
-test("npm ci does not build a checkout, but a clone installed for another program is built", {
+test("the `prepare` script builds the package when it is installed as a dependency, but not in a checkout", {
   timeout: 120_000,
 }, () => {
   expect(prepare(clone)).toBe(false);
@@ -58,7 +61,7 @@ test.for([
   expect(stderr).toMatch(/^raft-lite[^\n]*npm ci --include=dev[^\n]*\n$/);
 });
 
-test("a global install from inside the clone advises npm pack, even on a Node without TypeScript support", () => {
+test("a global install from inside the clone advises `npm pack`, even on a Node without TypeScript support", () => {
   const bare = mkdtempSync(join(directory, "bare-"));
   for (const file of ["package.json", "scripts"]) cpSync(file, join(bare, file), { recursive: true });
   const words = ["--no-experimental-strip-types", "scripts/prepare.js"];
@@ -69,7 +72,7 @@ test("a global install from inside the clone advises npm pack, even on a Node wi
 });
 
 test.for([".", "cli"])(
-  "npx in the folder %s says to run npm ci, and works after it",
+  "`npx raft-lite` in the folder %s asks for `npm ci`, and works once dependencies are installed",
   { timeout: 120_000 },
   (folder) => {
     const bare = mkdtempSync(join(directory, "bare-"));

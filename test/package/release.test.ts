@@ -4,7 +4,7 @@ import { RELEASE } from "../../shared/release.ts";
 
 const read = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
 
-test.each(["package.json", "package-lock.json"])("%s has the release's number", (file) => {
+test.each(["package.json", "package-lock.json"])("%s has the current release's version number", (file) => {
   expect(JSON.parse(read(file)).version).toBe(RELEASE);
 });
 

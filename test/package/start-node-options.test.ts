@@ -44,7 +44,7 @@ describe("invalid options are refused in one line", () => {
     ["a secret by the name of the flag", { secretFile: "secret.txt" }, "wrong-usage"],
     ["an empty token", { token: "" }, "bad-credential"],
     ["a recording nowhere in particular", { trace: "" }, "wrong-usage"],
-  ])("%s", (_what, options, code) => {
+  ])("`startNode` rejects invalid options with a one-line error: %s", (_what, options, code) => {
     const read = () => readStartNodeOptions({ ...good, ...options } as StartNodeOptions);
     expect(read).toThrow(expect.objectContaining({ code, message: expect.not.stringContaining("\n") }));
     expect(read).toThrow(expect.objectContaining({ message: expect.not.stringContaining("--") }));
@@ -55,12 +55,12 @@ describe("other options", () => {
   const read = (options: Partial<StartNodeOptions>) =>
     readStartNodeOptions({ id: "A", dataDir: "d", ...options });
 
-  test("errors name startNode's options, not command-line flags", () => {
+  test("errors name `startNode`'s options, not command-line flags", () => {
     expect(() => read({ replace: "B" })).toThrow(/^replace needs join URL/);
     expect(() => read({ learner: true })).toThrow(/^learner needs join URL/);
   });
 
-  test("startNode's defaults match the CLI's, except for the network settings", () => {
+  test("`startNode`'s defaults match the CLI's, except for the network settings", () => {
     expect(read({})).toEqual({
       id: "A",
       port: 8000,
@@ -93,7 +93,7 @@ describe("other options", () => {
     expect(read({ peers: [] }).peers).toEqual([]);
   });
 
-  test("labTimings are accepted unchanged", () => {
+  test("`startNode` accepts `labTimings` unchanged", () => {
     expect(read({ timings: labTimings }).timings).toEqual(labTimings);
   });
 

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** The ceiling is set once for a release. A change does not raise it. */
+/** The bundle's size limit is fixed once per release. Do not raise it to make a change fit. */
 const MAX_BYTES = 850_000;
 
 test("the Worker passes an offline wrangler deploy --dry-run and stays within its size limit", {
@@ -34,6 +34,7 @@ test("the compatibility date keeps Durable Objects with a pending timer in memor
   const [, date] = /^compatibility_date = "([\d-]+)"$/m.exec(
     readFileSync(join(ROOT, "wrangler.toml"), "utf8"),
   )!;
-  // A leader receives replies only, which do not count as events (docs/internals/durable-objects.md).
+  // A leader needs its timer to stay in memory: it receives only RPC responses, which do not count as events
+  // (docs/internals/durable-objects.md).
   expect(date! >= "2026-10-01").toBe(true);
 });

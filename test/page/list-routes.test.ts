@@ -18,7 +18,7 @@ function asker(store: StoreReader, options: HandlerOptions = {}, node = fakeNode
     const url = `http://node/v1/observe/${path}?${new URLSearchParams({ ...query, token: SECRET })}`;
     return await (await handler(new Request(url))).json();
   };
-  /** The names on each page. */
+  /** Fetches all pages of a list, and returns the names on each page. */
   const pages = async (path: string, query: Record<string, string> = {}) => {
     const all: string[][] = [];
     for (let after: string | undefined = ""; after !== undefined; ) {
@@ -42,7 +42,7 @@ const numbered = (count: number, name: (number: string) => string) =>
   Array.from({ length: count }, (_, at) => name(String(at).padStart(5, "0")));
 
 test.each(["with", "without"])(
-  "the paginated list of a store %s openList returns each key and folder once",
+  "a paginated list returns each key and folder once, for a store %s the `openList` method",
   async (kind) => {
     const names = numbered(120, (number) => (Number(number) % 7 === 0 ? `a/${number}/` : `a/${number}`));
     const inner = names.flatMap((name) => (name.endsWith("/") ? [`${name}x`, `${name}y/z`] : name));

@@ -47,7 +47,7 @@ test("playing, stepping and going back pass through the same states", () => {
   }
 });
 
-test("the simulator's sentences show the control characters of a command as escapes", () => {
+test("the simulator's messages escape control characters in a command", () => {
   const player = new Player("seed=1", 0);
   player.choose({ type: "send", node: "", command: "SET x=\u202e1" });
   expect(player.simulation.clients.reply).toBe("SET x=\\u202e1 waits for a leader.");
@@ -57,7 +57,7 @@ test("the simulator's sentences show the control characters of a command as esca
   expect(JSON.stringify(timeline)).not.toContain("\u202e");
 });
 
-test("a user action at an earlier time discards the later actions", () => {
+test("after rewinding the simulator, a new user action discards the later actions", () => {
   const player = led();
   player.choose({ type: "stop", node: "A" });
   player.goTo(2000);
@@ -101,7 +101,7 @@ test("in the simulator, a command waits for a leader, and a follower rejects com
   expect(player.simulation.clients.reply).toBe(`${id} is not the leader, and did not take SET y=1.`);
 });
 
-test("a link that is cut short or changed anywhere is refused, with a message", () => {
+test("a truncated or altered simulator link is reported as damaged", () => {
   const { link } = played("nodes=3", 1, 6);
   for (let at = 1; at < link.length; at++) {
     expect(readLink(link.slice(0, at), 0), link.slice(0, at)).toMatch(/damaged/);
@@ -127,7 +127,7 @@ test("a link from another release opens with a warning, and a link beyond the ti
   expect(readLink(writeLink({ ...moment, atMs: MAX_RUN_MS + 1 }), 0)).toMatch(/damaged/);
 });
 
-test("a user action that would make the link too long is refused", () => {
+test("the simulator refuses a user action that would make its shareable link too long", () => {
   const player = led();
   for (let count = 0; count < 100 && player.notice === null; count++) {
     player.choose({ type: "send", node: "", command: "é".repeat(40) });
@@ -150,7 +150,7 @@ test.each(RELEASED_LINKS)("the link %.50s from release 0.3 opens the same state"
   expect(statesOf(new Player(link, 0))).toBe(states);
 });
 
-test("without a link the first lesson plays by itself to a leader within three seconds, and stops there", () => {
+test("by default, the simulator plays the first lesson until a leader is elected, within three seconds", () => {
   const player = new Player("", 5);
   for (let ms = 0; ms < 3000 && player.isPlaying; ms += 20) player.play(20);
   expect([player.scenario?.name, player.scene?.title, player.isPlaying]).toEqual([
@@ -160,7 +160,7 @@ test("without a link the first lesson plays by itself to a leader within three s
   ]);
 });
 
-test("continuing visits every scene of every lesson, and ends in free play", () => {
+test("pressing Continue visits every scene of every lesson, and ends in free play", () => {
   const player = new Player("", 5);
   const seen = new Set<string>();
   for (let presses = 0; presses < 200 && player.scenario !== null; presses++) {
@@ -195,12 +195,15 @@ test("in a partition only a group with a majority commits, and its log wins", ()
   for (const { entries } of nodes) expect(entries.flatMap(({ data }) => data ?? [])).toEqual(["SET x=2"]);
 });
 
-test.each(["A", "B", "C"])("%s wins the first election if it is timed out at once", (node) => {
-  const player = new Player("seed=1", 0);
-  player.choose({ type: "timeout", node });
-  player.goTo(600);
-  expect(player.simulation.leader?.id).toBe(node);
-});
+test.each(["A", "B", "C"])(
+  "node %s wins the first election if the user triggers its election timeout immediately",
+  (node) => {
+    const player = new Player("seed=1", 0);
+    player.choose({ type: "timeout", node });
+    player.goTo(600);
+    expect(player.simulation.leader?.id).toBe(node);
+  },
+);
 
 test("a client whose node has crashed gets no OK, although another node commits its write", () => {
   const player = led();

@@ -4,7 +4,7 @@ import { SCENARIOS } from "../../page/sim/scenarios.ts";
 import { termClass } from "../../page/views/term-class.ts";
 import { scenesOf as playersOf, statesOf } from "./sim-support.ts";
 
-/** What each scene of a lesson says must be what the cores have done. */
+/** Tests that the text of each lesson scene matches what the simulated Raft instances did. */
 
 function scenesOf(name: string) {
   return Array.from(playersOf(name), (player) => {
@@ -25,7 +25,7 @@ function scenesOf(name: string) {
   });
 }
 
-/** Holds each scene's words against the nodes' states, their votes and the clients. */
+/** Checks each scene's text against the nodes' states, their votes and the clients' states. */
 function expectScenes(name: string, claims: readonly (readonly [said: RegExp, seen: string])[]) {
   const scenes = scenesOf(name);
   expect(
@@ -131,7 +131,7 @@ test("the two-against-three lesson's text matches the simulated states", () => {
 });
 
 test.each(SCENARIOS)(
-  "$name says in two sentences what to look for, and names its section",
+  "the lesson $name says in two sentences what to look for, and cites a section for further reading",
   ({ lookFor, section }) => {
     expect(lookFor.split(/(?<=\.) /)).toHaveLength(2);
     expect(section).toMatch(/sections? \d/);
@@ -151,7 +151,7 @@ test("a split vote ends a term without a leader", () => {
   expect(end!.told).not.toContain("leads term 2");
 });
 
-test("Figure 7 begins with the paper's logs, and ends with the leader's", () => {
+test("the Figure 7 lesson starts with the logs from the Raft paper, and ends with the leader's log on every node", () => {
   const [start, , elected, searching, end] = scenesOf("figure-7");
   expect(start!.states.match(/(?<=:)\d+/g)).toEqual([
     "1114455666",
@@ -203,7 +203,7 @@ test.each([
   expect(scenes.at(-1)).toMatchObject({ reply: expect.stringMatching(reply), lostWrite });
 });
 
-test("in Figure 8 an entry of the leader's term commits x=1, and E cannot win", () => {
+test("in the Figure 8 lesson, committing a current-term entry also commits x=1, and node E cannot be elected", () => {
   const [committed, refused, , end] = scenesOf("figure-8-commit").slice(5);
   expect(committed).toMatchObject({
     states: "L4:224/3 F4:224/3 F4:224/3 F4:2/1 -3:23/1",
@@ -232,7 +232,7 @@ test("with pre-vote a node that was cut off causes no election", () => {
     expect(end!.told).toContain(`${id} says no to C for term 2: it still hears a leader`);
 });
 
-test("a member is replaced by one change at a time", () => {
+test("the member replacement lesson changes the membership one node at a time", () => {
   const { told } = expectScenes("replace-member", [
     [/D is a new machine with an empty disk/, "L1:11/2 F1:11/2 -1:11/2 -0:/0 AAA- A ok"],
     [/has got the log/, "L1:111/3 F1:111/3 -1:11/2 F1:111/3 AAA- A ok"],

@@ -18,7 +18,7 @@ afterEach(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Runs it until it ends; `onOutput` sees all that was said so far. */
+/** Runs the dev script until it exits. `onOutput` receives all output so far. */
 async function run(words: readonly string[], onOutput: (text: string, child: ChildProcess) => void) {
   const running = spawn(process.execPath, [DEV, "--persist-to", directory, ...words], { stdio: "pipe" });
   child = running;
@@ -35,7 +35,7 @@ async function run(words: readonly string[], onOutput: (text: string, child: Chi
   return { code, signal, stdout, stderr };
 }
 
-test.each(["--port N", "--port=N"])("npm run dev reports a port in use in one line: %s", async (words) => {
+test.each(["--port N", "--port=N"])("`npm run dev` reports a port in use in one line: %s", async (words) => {
   const server = createServer();
   await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
   const { port } = server.address() as AddressInfo;
@@ -53,7 +53,7 @@ test.each<[string, RegExp, NodeJS.Signals]>([
   ["before it is ready", /Starting local server/, "SIGTERM"],
   ["as soon as it is ready", /Ready on/, "SIGTERM"],
   ["with its nodes running", /Nodes: /, "SIGINT"],
-])("stopping npm run dev %s exits with 0", async (_, when, how) => {
+])("stopping `npm run dev` %s exits with 0", async (_, when, how) => {
   let isAsked = false;
   const { code, signal } = await run(["--port", "0"], (text, running) => {
     if (isAsked || !when.test(text)) return;
@@ -67,7 +67,7 @@ test("wrangler's errors are shown, but not the trace that esbuild may print duri
   expect((await run(["--port", "0", "--no-such-flag"], () => undefined)).stderr).toContain(
     "Unknown argument",
   );
-  // The real trace comes at some stops only.
+  // Print a fake stack trace, because esbuild prints the real trace only on some shutdowns.
   const trace = `if (/wrangler.js$/.test(process.argv[1])) for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => console.error("goroutine"))`;
   vi.stubEnv("NODE_OPTIONS", `--import=data:text/javascript,${encodeURIComponent(trace)}`);
   const { stderr } = await run(

@@ -44,7 +44,7 @@ describe("allowed imports", () => {
     ["bin/raft-lite.js", `await import("../cli/main.ts");\n`],
     ["test/sim/judge.test.ts", value("../../sim/judge.ts")],
     ["vitest.config.ts", value("vitest/config")],
-  ])("%s: %s", (file, source) => {
+  ])("the import check allows this import in %s: %s", (file, source) => {
     expect(refusedImports(file, source)).toEqual([]);
   });
 });
@@ -54,7 +54,7 @@ describe("forbidden imports", () => {
     // Running a node must not need the AWS SDK.
     ["ec2-node/host.ts", value("@aws-sdk/client-ec2"), "ec2-node may not import @aws-sdk/client-ec2"],
     ["cli/main.ts", value("@aws-sdk/client-ec2"), "cli may not import @aws-sdk/client-ec2"],
-    // The library knows no command line.
+    // The library must not depend on command-line code.
     [
       "ec2-node/run-node.ts",
       type("../cli/support/program.ts"),
@@ -62,7 +62,7 @@ describe("forbidden imports", () => {
     ],
     ["ec2-node/run-node.ts", value("commander"), "ec2-node may not import commander"],
     ["exports/node-host.ts", value("../cli/main.ts"), "exports may not import cli/main.ts"],
-    // The core imports no other part.
+    // The Raft algorithm in shared/raft must not import the other layers.
     ["shared/raft/raft.ts", value("../storage/log.ts"), "shared/raft may not import shared/storage/log.ts"],
     ["shared/raft/raft.ts", type("../node/ports.ts"), "shared/raft may not import shared/node/ports.ts"],
     ["shared/raft/raft.ts", value("itty-router"), "shared/raft may not import itty-router"],
@@ -100,12 +100,12 @@ describe("forbidden imports", () => {
     ["worker/loose.ts", "", "lies in no layer"],
     ["cli/loose.ts", "", "lies in no layer"],
     ["shared/node/loose.ts", value("./ports.ts"), "lies in no layer"],
-    // Admission is a pure decision, and a layer of the node.
+    // Peer admission is a separate layer of pure functions, so it must not import the node's context or ports.
     ["shared/node/peers/admission/checks.ts", type("../../context/node-context.ts"), "may not import"],
     ["shared/node/peers/admission/checks.ts", type("../../ports.ts"), "may not import"],
     ["shared/node/peers/admission/checks.ts", value("../identity/rollback-detector.ts"), "only types from"],
     ["shared/node/peers/identity/out-text.ts", value("../admission/checks.ts"), "lies in a higher layer"],
-    // shared/ runs everywhere.
+    // shared/ must run on every platform, so it may not import platform-specific modules.
     ...[
       "raft/raft.ts",
       "storage/log.ts",
@@ -140,7 +140,7 @@ describe("forbidden imports", () => {
     ["worker/main.ts", value("node:fs"), "may not import node:fs"],
     ["sim/main.ts", value("../ec2-node/disk/storage.ts"), "may not import ec2-node/disk/storage.ts"],
     ["sim/main.ts", value("../test/helpers.ts"), "may not import test/helpers.ts"],
-  ])("%s: %s", (file, source, reason) => {
+  ])("the import check rejects this import in %s: %s", (file, source, reason) => {
     expect(refusedImports(file!, source!)).toEqual([expect.stringContaining(reason!)]);
   });
 });
@@ -208,7 +208,7 @@ describe("every import syntax is checked", () => {
     `export type { A } from "../node/node.ts";`,
     `await import("../node/node.ts");`,
     `type A = import("../node/node.ts").A;`,
-  ])("%s", (source) => {
+  ])("the import check detects a forbidden import written as %s", (source) => {
     expect(refusedImports("shared/raft/raft.ts", source)).toHaveLength(1);
   });
 
@@ -234,7 +234,7 @@ describe("imports and files outside all layers are rejected", () => {
     ["shared/raft/raft.ts", value("/etc/passwd.ts"), "absolute import"],
     ["shared/raft/raft.ts", value("../../../elsewhere.ts"), "out of the repository"],
     ["attic/old.ts", value("./a.ts"), "lies in no layer"],
-  ])("%s: %s", (file, source, reason) => {
+  ])("the import check rejects a path outside all layers in %s: %s", (file, source, reason) => {
     expect(refusedImports(file, source)).toEqual([expect.stringContaining(reason)]);
   });
 });

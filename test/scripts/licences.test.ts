@@ -20,7 +20,7 @@ function moduleOf(
 
 const SDK = { license: "Apache-2.0", repository: { url: "sdk.git" } };
 
-test("each package is named once, above its licence and its notices", ({ sandbox }) => {
+test("the licence list names each package once, followed by its licence and notices", ({ sandbox }) => {
   const modules = [
     moduleOf(sandbox, "b", {}, { "LICENSE.md": "Terms of b\n", NOTICE: "Made by B" }),
     moduleOf(sandbox, "a", {}, { licence: "Terms of a" }),

@@ -22,7 +22,7 @@ test("#private members are rewritten to plain properties without name collisions
   expect(runInNewContext(plain)).toBe("µ😀 #a,1,2,3,4,5");
 });
 
-test("a file with a brand check keeps its private members", () => {
+test("a file that uses `#field in value` keeps its #private members", () => {
   const code = "class A { #a; static has(value) { return #a in value; } }";
   expect(withPlainMembers("a.ts", code)).toBe(code);
 });

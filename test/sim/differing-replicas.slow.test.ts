@@ -34,7 +34,7 @@ async function violationWith(slip: "inState" | "inResult" | null): Promise<strin
   return (await simulate(create, clients, { seed: 1 })).violation?.message;
 }
 
-test("typed values, the clock and random ids keep replicas equal", async () => {
+test("replicas stay identical when commands use typed values, the clock and random ids", async () => {
   expect(await violationWith(null)).toBe(undefined);
 });
 

@@ -13,7 +13,7 @@ function sim(...args: string[]): Promise<{ code: number; stdout: string; stderr:
   });
 }
 
-test("sim --seed prints the full trace, identically on each run", async () => {
+test("`sim --seed` prints the full trace, identically on each run", async () => {
   const [first, second] = await Promise.all([sim("--seed", "5"), sim("--seed", "5")]);
   expect(first.code).toBe(0);
   expect(first.stdout).toBe(second.stdout);
@@ -21,7 +21,7 @@ test("sim --seed prints the full trace, identically on each run", async () => {
   expect(first.stdout).toMatch(/\nseeds passed: 1\nseeds failed: 0\n$/);
 });
 
-test("several seeds print a line each, in seed order, whichever worker finishes first", {
+test("`sim --seeds` prints one line per seed in seed order, regardless of which job finishes first", {
   timeout: 120_000,
 }, async () => {
   const { code, stdout } = await sim("--seeds", "4", "--seed", "30", "--jobs", "2");

@@ -35,12 +35,12 @@ async function run(options: Partial<SimulationOptions<Machine>>) {
   return violation?.invariant ?? null;
 }
 
-test("`simulate` runs an object on the simulated clocks, and passes the node to the `alarm` callback", async () => {
+test("`simulate` runs a `defineObject` program on simulated clocks, and passes the node to the `alarm` callback", async () => {
   expect(await run({ alarm: (node) => node.execute(holds.commands.expire()) })).toBeNull();
   expect(await run({ alarm: () => {} })).toBe("timers-end");
 });
 
-test.each([0, 1, 3])("seed %i of --objects passes and is deterministic", async (seed) => {
+test.each([0, 1, 3])("`sim --objects` passes with seed %i and is deterministic", async (seed) => {
   const traces: string[][] = [[], []];
   for (const lines of traces)
     expect((await runObject(seed, { trace: (line) => lines.push(line) })).failure).toBeNull();

@@ -15,10 +15,13 @@ const square = (state: State) => (state.total = state.total ** 2 % 1_000_003);
 const first = defineStateMachine({ initial, commands: { add } });
 const second = defineStateMachine({ initial, commands: { add, square: { since: 2, handle: square } } });
 
-/** In the end every node must execute what it is asked for: one that runs the first program still may refuse it. */
+/**
+ * Skip the liveness check. It requires every node to execute requests at the end, but a node on the old program version may
+ * reject the new command.
+ */
 const watched = invariantNames.filter((name) => name !== "liveness");
 
-/** They ask for the new command from the beginning. */
+/** Clients that send the new version's command from the start of the run. */
 class Askers implements Clients<Machine, Operation<Machine>> {
   readonly count = 3;
   /** How often the new command was executed. */
@@ -47,7 +50,8 @@ test("nodes that are upgraded one at a time under faults apply the log identical
   let squares = 0;
   for (let seed = 1; seed <= 12; seed++) {
     const clients = new Askers();
-    // Each machine starts many times in a run.
+    // The first `oldStarts` node starts use the old program version. Nodes restart many times in a run, so they upgrade
+    // gradually.
     const oldStarts = 5 + (seed % 10);
     let starts = 0;
     const create = () => (starts++ < oldStarts ? first : second).create();

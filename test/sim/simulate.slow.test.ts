@@ -44,11 +44,14 @@ test("a simulation of Durable Objects covers evictions, replaced instances and a
   expect(await runSeed(4, { objects: true })).toEqual(result);
 });
 
-test.each([0, 1, 3])("quiet Durable Objects reclaim the space of deleted data: seed %i", async (seed) => {
-  expect((await runSpace(seed, { objects: true })).failure).toBeNull();
-});
+test.each([0, 1, 3])(
+  "quiet (quiesced) Durable Objects reclaim the space of deleted data: seed %i",
+  async (seed) => {
+    expect((await runSpace(seed, { objects: true })).failure).toBeNull();
+  },
+);
 
-/** A user's state machine: it adds numbers up. Subclasses are wrong in one way each. */
+/** A custom state machine that sums numbers. Each subclass adds one bug. */
 class Counter implements StateMachine {
   total = 0;
   #storage!: DurableStorage;
@@ -108,7 +111,7 @@ test("a custom state machine passes the simulation", async () => {
   expect(await violationOf(() => new Counter(), [1, 2, 3, 4])).toBeUndefined();
 });
 
-test("a non-deterministic state machine violates state-machine-safety", async () => {
+test("a non-deterministic state machine violates `state-machine-safety`", async () => {
   let made = 0;
   class Moody extends Counter {
     readonly #mood = made++;
@@ -120,15 +123,15 @@ test("a non-deterministic state machine violates state-machine-safety", async ()
   expect(await violationOf(() => new Moody(), [3])).toBe("state-machine-safety");
 });
 
-test("a state machine that does not flush its state violates state-machine-safety", async () => {
+test("a state machine that does not flush its state violates `state-machine-safety`", async () => {
   class Forgetful extends Counter {
     override flush(): void {}
   }
-  // At the full rate many clusters commit nothing before their last crash.
+  // Lower the fault rate, because at the full rate many clusters commit nothing before their last crash.
   expect(await violationOf(() => new Forgetful(), [1, 2, 3, 4, 5], 0.3)).toBe("state-machine-safety");
 });
 
-test("a state machine that throws violates node-does-not-fail", async () => {
+test("a state machine that throws violates `node-does-not-fail`", async () => {
   class Fragile extends Counter {
     override apply(entry: LogEntry): number {
       if (entry.index > 50) throw new RangeError("too much");
@@ -150,7 +153,7 @@ test("a history that the clients' checker rejects is reported as a linearizabili
 });
 
 test.each([-1, 1.5, 2 ** 31, Number.NaN, "7" as unknown as number])(
-  "simulate rejects the seed %s",
+  "`simulate` rejects the seed %s",
   async (seed) => {
     await expect(simulate(() => new Counter(), new Adders(), { seed })).rejects.toMatchObject({
       code: "bad-seed",
@@ -158,6 +161,6 @@ test.each([-1, 1.5, 2 ** 31, Number.NaN, "7" as unknown as number])(
   },
 );
 
-test("a disk that stays full until the faults end is not a liveness violation", async () => {
+test("a disk that stays full until fault injection ends is not a liveness violation", async () => {
   expect((await runSeed(3500, { objects: false })).failure).toBeNull();
 });

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { idle, loaded, silent } from "../../sim/steady/conditions.ts";
 import { runSteady } from "../../sim/steady/steady-run.ts";
 
-test.each([3, 5])("%i nodes under a load: there is no election after the first", async (nodes) => {
+test.each([3, 5])("a cluster of %i nodes under load holds no election after the first", async (nodes) => {
   const report = await runSteady(1, nodes, loaded(100), 10_000);
   expect(report).toMatchObject({ laterElections: 0, laterPreVotes: 0, term: 1, failed: 0 });
   expect(report.answered).toBeGreaterThan(900);
@@ -11,7 +11,7 @@ test.each([3, 5])("%i nodes under a load: there is no election after the first",
 });
 
 test.each([1, 3, 5])(
-  "%i nodes that are idle for an hour send no message after they went quiet",
+  "a cluster of %i nodes sends no message for an idle hour once it is quiet (quiesced)",
   async (nodes) => {
     const report = await runSteady(1, nodes, silent, 3_600_000);
     expect(report).toMatchObject({ laterElections: 0, laterPreVotes: 0, term: 1 });

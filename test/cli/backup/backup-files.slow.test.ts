@@ -46,7 +46,7 @@ beforeEach(() => {
 afterAll(() => rmSync(root, { recursive: true }));
 
 describe("a bad restore is refused, and leaves the directory unchanged", () => {
-  test("restore rejects a backup that is corrupted or truncated at any byte", {
+  test("`restore` rejects a backup that is corrupted or truncated at any byte", {
     timeout: 120_000,
   }, async () => {
     const bytes = readFileSync(backup);
@@ -70,7 +70,7 @@ describe("a bad restore is refused, and leaves the directory unchanged", () => {
     expect(readdirSync(target)).toEqual([]);
   });
 
-  test("restore rejects a file that is not a backup, has a newer format, or is missing", async () => {
+  test("`restore` rejects a file that is not a backup, has a newer format, or is missing", async () => {
     const file = join(root, "other");
     writeFileSync(file, "SQLite format 3\0".repeat(100));
     await expect(restore(file)).rejects.toMatchObject({ code: "no-backup" });
@@ -87,7 +87,7 @@ describe("a bad restore is refused, and leaves the directory unchanged", () => {
     expect(existsSync(target)).toBe(false);
   });
 
-  test("restore rejects a target directory that is not empty or holds a node's data", async () => {
+  test("`restore` rejects a target directory that is not empty or holds a node's data", async () => {
     mkdirSync(target);
     writeFileSync(join(target, "mine"), "");
     await expect(restore(backup)).rejects.toMatchObject({ code: "directory-not-empty" });
@@ -96,7 +96,7 @@ describe("a bad restore is refused, and leaves the directory unchanged", () => {
   });
 });
 
-test("the remains of an interrupted restore are replaced", async () => {
+test("a restore replaces the files that an interrupted restore left behind", async () => {
   mkdirSync(join(target, "restore.unfinished", "raft.sqlite"), { recursive: true });
   mkdirSync(join(target, "lost+found"));
   expect(await restore(backup)).toMatchObject({ keys: 2 });
@@ -179,7 +179,7 @@ test("a data directory of release 0.1 can be backed up and restored", async () =
   );
 });
 
-test("an offline backup of a custom state machine holds its state and the later commands", async () => {
+test("an offline backup of a custom state machine holds its saved state and the commands since that save", async () => {
   const tally = defineStateMachine({
     initial: () => ({ sum: 0 }),
     commands: { add: (state, by: number) => (state.sum += by) },

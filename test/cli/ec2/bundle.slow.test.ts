@@ -34,7 +34,7 @@ describe("the EC2 bundle's archive", () => {
     expect(sha256).toBe(createHash("sha256").update(bytes).digest("hex"));
     expect(said).toBe(version);
     expect(bytes.length).toBeLessThan(475_000);
-    // RFC 1952, 2.3.1: neither when it was made, nor on which system.
+    // The gzip header records neither the build time nor the operating system (RFC 1952, 2.3.1).
     expect([...bytes.subarray(4, 8), bytes[9]]).toEqual([0, 0, 0, 0, 255]);
   });
 
@@ -134,7 +134,7 @@ describe("the EC2 bundle's executable", () => {
     expect(table).toMatchObject({ status: 0, stdout: expect.stringMatching(/^A +Leader/m), stderr: "" });
     running.signal("SIGTERM");
     expect(await running.ended()).toEqual({ code: 0, signal: null });
-    // No other process stood between the signal and the node.
+    // The signal reached the node directly, without a wrapper process in between.
     expect(running.stderr).toBe("");
     const verdict = spawnSync(program, ["verify", sandbox.folder("A")], { env, encoding: "utf8" });
     expect([verdict.status, verdict.stderr]).toEqual([0, ""]);

@@ -4,7 +4,7 @@ import type { Deployment } from "./support/deployment.ts";
 import { inventory } from "./support/inventory.ts";
 import { onCloud } from "./support/on-cloud.ts";
 
-/** What a user has done at AWS's console. */
+/** Tests the `ec2` commands after a user has changed resources by hand in the AWS console. */
 
 async function running(): Promise<Deployment> {
   const d = onCloud();
@@ -14,7 +14,7 @@ async function running(): Promise<Deployment> {
 
 const nodeOf = (d: Deployment, id: string) => d.nodes.nodes().find(({ launched }) => launched.id === id)!;
 
-/** The volume of one node is deleted, and the instance of another ended: no majority is left. */
+/** Returns a cluster without a majority: one node's volume is deleted, and another node's instance is terminated. */
 async function deprived(): Promise<Deployment> {
   const d = await running();
   const [a, b] = [nodeOf(d, "A"), nodeOf(d, "B")];
@@ -24,8 +24,8 @@ async function deprived(): Promise<Deployment> {
   return d;
 }
 
-describe("a node whose data is gone does not keep the others from coming back", () => {
-  test("up restores the other nodes, then reports the node whose volume is lost", async () => {
+describe("a node with lost data does not prevent the repair of the other nodes", () => {
+  test("`ec2 up` first repairs the nodes that still have data, then reports the node whose volume is lost", async () => {
     const d = await deprived();
     expect((await d.status()).code).toBe(1);
     const { stdout, error } = await d.up();
@@ -33,11 +33,11 @@ describe("a node whose data is gone does not keep the others from coming back", 
     expect((error as RaftLiteError).code).toBe("data-volume-lost");
     expect(nodeOf(d, "B").problem).toBeNull();
     expect((await d.status()).code).toBe(0);
-    // Nothing else is to be done, so that is all there is to say.
+    // A second run has nothing left to repair, so it only reports the lost volume.
     expect(((await d.up()).error as RaftLiteError).code).toBe("data-volume-lost");
   });
 
-  test("replace restores a terminated node while another node's volume is lost", async () => {
+  test("`ec2 replace` restores a terminated node while another node's volume is lost", async () => {
     const d = await deprived();
     expect((await d.replace("B", { force: true })).code).toBe(0);
     expect(nodeOf(d, "B").problem).toBeNull();
@@ -45,7 +45,7 @@ describe("a node whose data is gone does not keep the others from coming back", 
   });
 });
 
-test("a volume without a node's id belongs to no node, is reported, and is deleted with the data", async () => {
+test("a cluster volume without a node id tag is reported as unassigned, and `--delete-data` deletes it", async () => {
   const d = await running();
   const volume = {
     AvailabilityZone: "us-east-1a",
@@ -64,8 +64,8 @@ test("a volume without a node's id belongs to no node, is reported, and is delet
   expect(inventory(d.cloud)).toEqual([]);
 });
 
-describe("a resource that is recreated under its old name, which running instances do not get", () => {
-  test("up recreates a deleted secret, and advises restarting all nodes at once", async () => {
+describe("recreating a deleted resource while running instances still use the old copy", () => {
+  test("`ec2 up` recreates a deleted secret, and advises restarting all nodes at once", async () => {
     const d = await running();
     d.cloud.ssm.parameters.delete("/raft-lite/raft-lite/secret");
     const { code, stdout } = await d.up();
@@ -75,7 +75,7 @@ describe("a resource that is recreated under its old name, which running instanc
     );
   });
 
-  test("up recreates a deleted instance profile, and warns that the instances still have the old profile", async () => {
+  test("`ec2 up` recreates a deleted instance profile, and warns that the instances still have the old profile", async () => {
     const d = await running();
     d.cloud.iam.profiles.clear();
     const { code, stdout } = await d.up();
@@ -85,7 +85,7 @@ describe("a resource that is recreated under its old name, which running instanc
     );
   });
 
-  test("the first up prints no note about a missing secret or instance profile", async () => {
+  test("the first `ec2 up` prints no note about a missing secret or instance profile", async () => {
     const { stdout } = await onCloud().up();
     expect(stdout).not.toContain("note:");
   });

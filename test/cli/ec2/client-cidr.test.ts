@@ -12,7 +12,7 @@ describe("--client-cidr", () => {
     ["0.0.0.0/0", ["0.0.0.0/0"]],
     [" 198.51.100.0/24 ,203.0.113.9", ["198.51.100.0/24", "203.0.113.9/32"]],
     ["198.51.100.7,198.51.100.7/32", ["198.51.100.7/32"]],
-  ])("%s", (text, cidrs) => {
+  ])("`--client-cidr` accepts %s", (text, cidrs) => {
     expect(readCidrs(text)).toEqual(cidrs);
   });
 
@@ -33,18 +33,18 @@ describe("--client-cidr", () => {
     ["198.51.100.0/-1", /is not a block/],
     ["198.51.100.0/0x8", /is not a block/],
     ["198.51.100", /is not a block/],
-    // Some programs read a leading zero as octal.
+    // A leading zero is rejected, because some programs read it as octal.
     ["010.0.0.1", /is not a block/],
     ["auto", /"auto" is not a block/],
     ["everyone\u001b[2J", /is not a block/],
-  ])("refuses %j", (text, message) => {
+  ])("`--client-cidr` rejects %j", (text, message) => {
     const error = failure(() => readCidrs(text));
     expect(isUsageError(error)).toBe(true);
     expect(String(error)).toMatch(/--client-cidr: /);
     expect(String(error)).toMatch(message);
   });
 
-  test("recognises a block that covers the whole internet", () => {
+  test("`isOpenToAll` recognises a CIDR block that covers the whole internet", () => {
     expect(isOpenToAll(readCidrs("198.51.100.7,0.0.0.0/0"))).toBe(true);
     expect(isOpenToAll(readCidrs("10.0.0.0/8,128.0.0.0/1"))).toBe(false);
   });

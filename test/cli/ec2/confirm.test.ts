@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { confirm } from "../../../cli/ec2/confirm.ts";
 import { isUsageError } from "../../../shared/config/usage-error.ts";
 
-/** A user at a terminal who types `keys`, and then hangs up if `ends`. */
+/** Simulates a user who types `keys` at the prompt. If `ends` is true, the input is then closed. */
 async function answer(keys: string, ends = false): Promise<{ yes: boolean; shown: string }> {
   const input = Object.assign(new PassThrough(), { isTTY: true, setRawMode: () => {} });
   const output = new PassThrough();

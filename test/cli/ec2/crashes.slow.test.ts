@@ -28,14 +28,14 @@ function state({ cloud, nodes }: Deployment) {
     ingress: ingress(cloud).map((rule) => rule.replace(/sg-\w+/, "the group")),
     disks: [...nodes.disks.values()].toSorted(),
     problems,
-    // Nothing was made twice on the way.
+    // Count all resources ever created, to detect a resource that was created twice.
     made: ["i", "vol", "eni", "eipalloc", "sg"].map((kind) => [kind, cloud.world.made.get(kind)]),
   };
 }
 
 /**
- * The command is run to its end; then, from the same beginning, killed at each of its calls and run again. Where
- * `isOver`, it had done all that it was asked for, and does it once more.
+ * Runs the command to completion once. Then, from the same initial state, kills it at each AWS request and reruns it. If
+ * `isOver` returns true, the killed run had already finished its work, so the rerun does that work a second time.
  */
 async function sweep(
   prepare: (d: Deployment) => Promise<void>,
@@ -70,7 +70,7 @@ async function sweep(
 }
 
 describe("an ec2 command that is killed at any AWS request and rerun reaches the same state", () => {
-  test("replace --new-node can be killed at any AWS request and rerun", async () => {
+  test("`ec2 replace --new-node` can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -80,7 +80,7 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
   });
 
   test.each(["wiped", "gone"])(
-    "replace --keep-id for a volume that is %s can be killed at any AWS request and rerun",
+    "`ec2 replace --keep-id` for a volume that is %s can be killed at any AWS request and rerun",
     async (how) => {
       await sweep(
         async (d) => {
@@ -93,7 +93,7 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
     },
   );
 
-  test("up that adds nodes can be killed at any AWS request and rerun", async () => {
+  test("adding nodes with `ec2 up` can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -102,21 +102,21 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
     );
   });
 
-  test("up can be killed at any AWS request and rerun", async () => {
+  test("`ec2 up` can be killed at any AWS request and rerun", async () => {
     await sweep(
       async () => {},
       (d) => d.up(),
     );
   });
 
-  test("destroy can be killed at any AWS request and rerun", async () => {
+  test("`ec2 destroy` can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => void (await d.up()),
       (d) => d.destroy(),
     );
   });
 
-  test("destroy --delete-data can be killed at any AWS request and rerun", async () => {
+  test("`ec2 destroy --delete-data` can be killed at any AWS request and rerun", async () => {
     const { wanted } = await sweep(
       async (d) => void (await d.up()),
       (d) => d.destroy({ deleteData: true }),
@@ -124,7 +124,7 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
     expect(wanted).toMatchObject({ shape: [], ingress: [] });
   });
 
-  test("replace can be killed at any AWS request and rerun", async () => {
+  test("`ec2 replace` can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => void (await d.up()),
       (d) => d.replace("B"),
@@ -132,7 +132,7 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
     );
   });
 
-  test("update can be killed at any AWS request and rerun", async () => {
+  test("`ec2 update` can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -142,7 +142,7 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
     );
   });
 
-  test("update --rollback can be killed at any AWS request and rerun", async () => {
+  test("`ec2 update --rollback` can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -153,7 +153,7 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
     );
   });
 
-  test("authorize can be killed at any AWS request and rerun", async () => {
+  test("`ec2 authorize` can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -165,7 +165,7 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
 });
 
 describe("running a different ec2 command after one was killed", () => {
-  test("destroy --delete-data after a killed up leaves no resources", async () => {
+  test("`ec2 destroy --delete-data` leaves no resources after `ec2 up` was killed", async () => {
     const whole = deployment();
     await whole.up();
     for (let call = 1; call <= whole.cloud.callsOfRun; call++) {
@@ -181,7 +181,7 @@ describe("running a different ec2 command after one was killed", () => {
     }
   });
 
-  test("up after a killed replace --keep-id never lets a node replace itself", async () => {
+  test("after `ec2 replace --keep-id` was killed, `ec2 up` never launches a node that replaces its own id", async () => {
     const wiped = async (): Promise<Deployment> => {
       const d = deployment();
       await d.up();
@@ -209,7 +209,7 @@ describe("running a different ec2 command after one was killed", () => {
     }
   });
 
-  test("up after a killed destroy restores the cluster with its data", async () => {
+  test("after `ec2 destroy` was killed, `ec2 up` restores the cluster with its data", async () => {
     const whole = deployment();
     await whole.up();
     whole.comeBack();
@@ -236,12 +236,12 @@ describe("running a different ec2 command after one was killed", () => {
 describe("two overlapping runs of an ec2 command", () => {
   const LATER_MS = [0, 40, 100, 300, 700, 1_500, 3_000, 6_000, 15_000, 30_000];
 
-  test.each(LATER_MS)("two runs of up started %i ms apart create one cluster", async (ms) => {
+  test.each(LATER_MS)("two runs of `ec2 up` that start %i ms apart create only one cluster", async (ms) => {
     const one = deployment();
     await one.up();
     const { made: _, ...wanted } = state(one);
     const both = deployment();
-    // Both may allocate an address for the same node; the next run releases the second.
+    // Raise the quota, because both runs may allocate an address for the same node. The next run releases the extra address.
     both.cloud.ec2.catalogue.maxElasticIps = 10;
     const runs = await Promise.all([both.up(), both.cloud.clock.sleep(ms).then(() => both.up())]);
     expect(runs.map(({ error }) => error)).toEqual([null, null]);
@@ -251,7 +251,7 @@ describe("two overlapping runs of an ec2 command", () => {
     expect(state(both)).toMatchObject(wanted);
   });
 
-  test.each(LATER_MS)("two runs of destroy started %i ms apart leave no resources", async (ms) => {
+  test.each(LATER_MS)("two runs of `ec2 destroy` that start %i ms apart leave no resources", async (ms) => {
     const d = deployment();
     await d.up();
     const destroy = () => d.destroy({ deleteData: true });
@@ -261,7 +261,7 @@ describe("two overlapping runs of an ec2 command", () => {
   });
 });
 
-describe("killed before AWS shows what it has created, and run again at once", () => {
+describe("rerunning a killed command before AWS lists the resources that the command created", () => {
   const slow = { pace: { seenMs: [10_000, 10_000], profileSeenMs: 20_000 } } as const;
   const creates = /^(Create|Run|Add|Authorize|Put|Associate)/;
 
@@ -271,7 +271,7 @@ describe("killed before AWS shows what it has created, and run again at once", (
     return d.cloud.calls.filter(({ operation }) => creates.test(operation)).map(({ number }) => number);
   }
 
-  test("a rerun of up creates no duplicates of resources that AWS does not list yet", async () => {
+  test("a rerun of `ec2 up` creates no duplicates of resources that AWS does not list yet", async () => {
     const whole = deployment();
     await whole.up();
     const wanted = state(whole);
@@ -284,7 +284,7 @@ describe("killed before AWS shows what it has created, and run again at once", (
       d.comeBack(1_000);
       expect((await d.up()).error, where).toBeNull();
       d.comeBack();
-      // An address too many is released: no token names the one that was not seen.
+      // Allocating an address has no idempotency token, so the rerun may have allocated a duplicate. This run releases it.
       expect((await d.up()).error, where).toBeNull();
       expect((await d.up()).stdout, where).toContain("nothing to do");
       const others = wanted.made.filter(([kind]) => kind !== "eipalloc");

@@ -6,12 +6,12 @@ import { CREDENTIAL_SOURCES, FORBIDDEN_ROLE, signIn } from "../../package/tarbal
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** The real SDK, with a home directory of its own and a mock of AWS on loopback. */
+/** These tests use the real AWS SDK, with a temporary home directory and a mock of AWS on loopback. */
 
 const ROLE = "role_arn = arn:aws:iam::123456789012:role/operator";
 const WORK = "[profile work]\naws_access_key_id = work\naws_secret_access_key = x";
 
-/** Resolves with the access key that has signed, or with the error's message. */
+/** Resolves with the access key that signed the request, or with the error's message. */
 async function outcome(sandbox: Sandbox, source: CredentialSource): Promise<string> {
   const { env, callers } = await signIn(sandbox, source);
   for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) vi.stubEnv(name, undefined);

@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 import { inventory } from "./support/inventory.ts";
 import { onCloud } from "./support/on-cloud.ts";
 
-describe("destroy", () => {
-  test("destroy keeps and lists the data volumes, and a second destroy does nothing", async () => {
+describe("`ec2 destroy`", () => {
+  test("`ec2 destroy` keeps and lists the data volumes, and a second run does nothing", async () => {
     const d = onCloud();
     await d.up();
     const { code, stdout } = await d.destroy();
@@ -18,7 +18,7 @@ describe("destroy", () => {
     expect(inventory(d.cloud)).toEqual([]);
   });
 
-  test("up after destroy reattaches each kept volume to its original node", async () => {
+  test("after `ec2 destroy`, `ec2 up` reattaches each kept volume to its original node", async () => {
     const d = onCloud();
     await d.up();
     const owners = new Map(d.nodes.disks);
@@ -29,7 +29,7 @@ describe("destroy", () => {
     expect(d.nodes.disks).toEqual(owners);
   });
 
-  test("up rejects a --data-gb that differs from the size of the kept volumes", async () => {
+  test("`ec2 up` rejects a --data-gb that differs from the size of the kept volumes", async () => {
     const d = onCloud();
     await d.up();
     await d.destroy();
@@ -38,7 +38,7 @@ describe("destroy", () => {
     expect((await d.up({ requested: { dataGb: 10 } })).code).toBe(0);
   });
 
-  test("up fails if only some of the nodes have a kept volume", async () => {
+  test("`ec2 up` fails if only some of the nodes have a kept volume", async () => {
     const d = onCloud();
     await d.up();
     await d.destroy();
@@ -48,7 +48,7 @@ describe("destroy", () => {
     expect(error?.message).toMatch(/has left the data volumes .*--delete-data/);
   });
 
-  test("destroy asks for confirmation and changes nothing if declined", async () => {
+  test("`ec2 destroy` asks for confirmation and changes nothing if declined", async () => {
     const d = onCloud();
     await d.up();
     const before = inventory(d.cloud);
@@ -58,14 +58,14 @@ describe("destroy", () => {
     expect(inventory(d.cloud)).toEqual(before);
   });
 
-  test("destroy waits for network interfaces and the security group to be released", async () => {
+  test("`ec2 destroy` waits for network interfaces and the security group to be released", async () => {
     const d = onCloud({ pace: { terminateMs: 80_000, interfaceFreeMs: 60_000, groupFreeMs: 60_000 } });
     await d.up();
     expect((await d.destroy({ deleteData: true })).error).toBeNull();
     expect(inventory(d.cloud)).toEqual([]);
   });
 
-  test("destroy reports a security group that is still in use, and a later run deletes it", async () => {
+  test("`ec2 destroy` reports a security group that is still in use, and a later run deletes it", async () => {
     const d = onCloud();
     await d.up();
     const { network, interfaces } = d.cloud.ec2;
@@ -85,7 +85,7 @@ describe("destroy", () => {
     expect(await d.destroy()).toMatchObject({ code: 0 });
   });
 
-  test("destroy deletes all bundles in the bucket", async () => {
+  test("`ec2 destroy` deletes all bundles in the bucket", async () => {
     const d = onCloud();
     await d.up();
     const [bucket] = d.cloud.s3.buckets.values();
@@ -95,7 +95,7 @@ describe("destroy", () => {
     expect(inventory(d.cloud)).toEqual([]);
   });
 
-  test("destroy does nothing if there is no cluster", async () => {
+  test("`ec2 destroy` does nothing if there is no cluster", async () => {
     const d = onCloud();
     expect(await d.destroy()).toMatchObject({
       code: 0,

@@ -35,8 +35,8 @@ async function expectRefusal(d: Deployment, code: string, words: string, options
   expect(changes(d)).toBe(before);
 }
 
-describe("replace --keep-id", () => {
-  test("replace --keep-id restores a node whose volume is gone, at its old addresses", async () => {
+describe("`ec2 replace --keep-id`", () => {
+  test("`ec2 replace --keep-id` restores a node whose volume is gone, at its old addresses", async () => {
     const d = await running();
     const { interfaceId } = instanceOf(d, "B");
     const { advertise } = launchOf(d, "B");
@@ -49,7 +49,7 @@ describe("replace --keep-id", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("replace --keep-id keeps each wiped volume unassigned, and the next cluster uses the newest volume", async () => {
+  test("`ec2 replace --keep-id` keeps each wiped volume unassigned, and the next cluster uses the newest volume", async () => {
     const d = await running();
     for (let time = 0; time < 5; time++) {
       const { volumeId } = launchOf(d, "B");
@@ -65,7 +65,7 @@ describe("replace --keep-id", () => {
     expect(launchOf(d, "B")).toMatchObject({ volumeId, keepsId: false });
   });
 
-  test("replace --keep-id works in a private cluster, and for a node that was added later", async () => {
+  test("`ec2 replace --keep-id` works in a private cluster, and for a node that was added later", async () => {
     const d = onCloud();
     await d.up({ requested: { private: true } });
     await d.replace("B", { newNode: true });
@@ -73,7 +73,7 @@ describe("replace --keep-id", () => {
     expect((await d.replace("d", KEEP)).stdout).toContain("D is a voter again.");
   });
 
-  test("replace --keep-id does not mistake the old member for the new one, and a rerun keeps waiting", async () => {
+  test("`ec2 replace --keep-id` does not mistake the old member for the new one, and a rerun keeps waiting", async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
     expect((await d.replace("B", KEEP)).error?.message).toMatch(/^after 300 s: B: no member yet/);
@@ -85,7 +85,7 @@ describe("replace --keep-id", () => {
     expect(instanceOf(d, "B").id).toBe(id);
   });
 
-  test("rerunning replace --keep-id after --wait 0 resumes, or starts over if the data is lost again", async () => {
+  test("rerunning `ec2 replace --keep-id` after `--wait 0` resumes, or starts over if the data is lost again", async () => {
     const d = await wiped();
     expect((await d.replace("B", { ...KEEP, wait: 0 })).stdout).toContain("Not waited for");
     const instances = d.cloud.ec2.instances.all.size;
@@ -97,7 +97,7 @@ describe("replace --keep-id", () => {
     await expectBack(d);
   });
 
-  test("replace --keep-id starts over if the new instance has not responded for ten minutes", async () => {
+  test("`ec2 replace --keep-id` starts over if the new instance has not responded for ten minutes", async () => {
     const d = await wiped();
     d.nodes.broken.add("B");
     await d.replace("B", { ...KEEP, wait: 700 });
@@ -106,7 +106,7 @@ describe("replace --keep-id", () => {
     expect(instanceOf(d, "B").id).not.toBe(id);
   });
 
-  test("status suggests replace --keep-id for a node in a crash loop, and that command restores the node", async () => {
+  test("`ec2 status` suggests `replace --keep-id` for a node in a crash loop, and that command restores the node", async () => {
     const d = await running();
     expect((await d.status()).stdout).not.toContain("--keep-id");
     d.nodes.disks.set(launchOf(d, "B").volumeId, "damaged");
@@ -114,7 +114,7 @@ describe("replace --keep-id", () => {
     await expectBack(d);
   });
 
-  test("repeating a completed replace --keep-id changes nothing", async () => {
+  test("repeating a completed `ec2 replace --keep-id` changes nothing", async () => {
     const d = await wiped();
     await expectBack(d);
     const before = changes(d);
@@ -122,7 +122,7 @@ describe("replace --keep-id", () => {
     expect(changes(d)).toBe(before);
   });
 
-  test("replace --keep-id asks for confirmation", async () => {
+  test("`ec2 replace --keep-id` asks for confirmation", async () => {
     const d = await wiped();
     d.answer = false;
     expect((await d.replace("B", { ...KEEP, yes: false })).code).toBe(1);
@@ -147,7 +147,7 @@ describe("a node without data keeps its id only after an explicit --keep-id", ()
     expect((await d.replace("B")).stdout).toContain("D is a member of the cluster, in the place of B.");
   });
 
-  test("--keep-id does not carry over when up replaces an instance that terminated before joining", async () => {
+  test("`--keep-id` does not carry over when `ec2 up` replaces an instance that terminated before joining", async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
     await d.replace("B", { ...KEEP, wait: 60 });
@@ -159,7 +159,7 @@ describe("a node without data keeps its id only after an explicit --keep-id", ()
   });
 });
 
-describe("replace --keep-id is refused before anything is changed", () => {
+describe("`ec2 replace --keep-id` is refused before anything is changed", () => {
   test("--keep-id needs --force for a healthy node, even if only the leader can reach the node", async () => {
     const d = await running();
     await expectRefusal(d, "node-is-well", "add --force");
@@ -182,7 +182,7 @@ describe("replace --keep-id is refused before anything is changed", () => {
     await expectRefusal(d, "majority-in-danger", "ec2 authorize");
   });
 
-  test("--keep-id is refused below cluster level 5", async () => {
+  test("`--keep-id` is refused if the cluster's feature level is below 5", async () => {
     const d = await wiped();
     d.nodes.level = 3;
     await expectRefusal(d, "level-too-low", "the cluster is at level 3");

@@ -9,7 +9,7 @@ import { mockClients } from "./support/mock-clients.ts";
 let mocked: ReturnType<typeof mockClients> | undefined;
 afterEach(() => mocked?.restore());
 
-/** A cluster from its beginning to its end, and all that was asked of AWS for it. */
+/** Runs a cluster from creation to destruction. The returned deployment has recorded every AWS request. */
 async function wholeLife(): Promise<Deployment> {
   const d = new Deployment();
   mocked = mockClients(d.cloud);
@@ -42,7 +42,7 @@ function refused(d: Deployment, policy: Policy): string[] {
 }
 
 describe("the operator's policy", () => {
-  test("the operator's policy allows every request of up, status, update, replace, authorize and destroy", async () => {
+  test("the operator's policy allows every request of `up`, `status`, `update`, `replace`, `authorize` and `destroy`", async () => {
     const d = await wholeLife();
     expect(new Set(d.cloud.calls.map(({ operation }) => operation)).size).toBeGreaterThan(40);
     expect(refused(d, policyFor(d, "raft-lite"))).toEqual([]);

@@ -11,7 +11,7 @@ describe("a node whose data is lost", () => {
       .map(({ launched, problem }) => `${launched.id} ${problem}`)
       .toSorted();
 
-  test("replace creates a new node for a node with lost data, and waits until it joins", async () => {
+  test("`ec2 replace` creates a new node for a node with lost data, and waits until it joins", async () => {
     const d = await running();
     const b = instanceOf(d, "B");
     dropVolume(d, "B");
@@ -32,7 +32,7 @@ describe("a node whose data is lost", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("repeating a replace changes nothing, and the old node id is never reused", async () => {
+  test("repeating `ec2 replace` changes nothing, and the old node id is never reused", async () => {
     const d = await running();
     dropVolume(d, "C");
     await d.replace("C");
@@ -43,7 +43,7 @@ describe("a node whose data is lost", () => {
     expect((await d.replace("D")).stdout).toContain("E is a member of the cluster, in the place of D.");
   });
 
-  test("replace --new-node keeps the damaged volume, and no later cluster uses it", async () => {
+  test("`ec2 replace --new-node` keeps the damaged volume, and no later cluster uses it", async () => {
     const d = await running();
     const { volumeId } = launchOf(d, "B");
     expect((await d.replace("B", { newNode: true })).code).toBe(0);
@@ -63,7 +63,7 @@ describe("a node whose data is lost", () => {
     expect(ids(d)).toEqual(["A null", "C null", "E null"]);
   });
 
-  test("after replacements, up restores the current members when all instances were terminated", async () => {
+  test("if all instances are terminated after nodes were replaced, `ec2 up` restores the current members", async () => {
     const d = await running();
     for (const id of ["A", "B"]) expect((await d.replace(id, { newNode: true })).code).toBe(0);
     for (const { instance } of d.nodes.nodes()) {
@@ -73,14 +73,14 @@ describe("a node whose data is lost", () => {
     expect(ids(d)).toEqual(["C null", "D null", "E null"]);
   });
 
-  test("in a private cluster, replace queries the members through Systems Manager", async () => {
+  test("in a private cluster, `ec2 replace` queries the members through Systems Manager", async () => {
     const d = onCloud();
     expect((await d.up({ requested: { private: true } })).code).toBe(0);
     dropVolume(d, "B");
     expect((await d.replace("B")).stdout).toContain("D is a member of the cluster");
   });
 
-  test("replace is refused if no other node reports the members, because there is no cluster to join", async () => {
+  test("`ec2 replace` is refused if no other node reports the members, because there is no cluster to join", async () => {
     const d = await running();
     dropVolume(d, "B");
     d.nodes.operator = "203.0.113.99";
@@ -93,8 +93,8 @@ describe("a node whose data is lost", () => {
   });
 });
 
-describe("up --nodes 5 on a cluster of three", () => {
-  test("up --nodes 5 adds two nodes to a cluster of three, one at a time", async () => {
+describe("`ec2 up --nodes 5` on a cluster of three", () => {
+  test("`ec2 up --nodes 5` adds two nodes to a cluster of three, one at a time", async () => {
     const d = await running();
     const before = d.nodes.nodes().map(({ instance }) => instance.id);
     const { code, stdout } = await d.up({ requested: { nodes: 5 } });

@@ -32,7 +32,7 @@ describe.skipIf(whyNoMoto() !== null)("HTTP error responses from AWS", () => {
     expect(await contents(moto.env.AWS_ENDPOINT_URL!)).toEqual([]);
   });
 
-  test("up retries throttled requests and succeeds", { timeout: LIMIT_MS }, async () => {
+  test("`ec2 up` retries throttled requests and succeeds", { timeout: LIMIT_MS }, async () => {
     // Throttle every third request, so that the SDK's own retries are not always enough.
     moto.tap.answer = (body, request) =>
       isEc2(body) && request % 3 === 0

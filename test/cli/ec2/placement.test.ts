@@ -19,7 +19,7 @@ const zonesOf = (more: Partial<PlacementRequest>): string =>
     .map(({ id, zone }) => `${id}:${zone}`)
     .join(" ");
 
-describe("nodes are placed", () => {
+describe("placing nodes in availability zones", () => {
   const cases: [string, Partial<PlacementRequest>, string][] = [
     ["three in three zones", {}, "A:1a B:1b C:1c"],
     ["five in four zones", { nodes: 5 }, "A:1a B:1b C:1c D:1d E:1a"],
@@ -45,7 +45,7 @@ describe("nodes are placed", () => {
       "A:1d B:1b C:1a",
     ],
   ];
-  test.each(cases)("%s", (_, more, expected) => {
+  test.each(cases)("node placement picks the expected zones: %s", (_, more, expected) => {
     expect(zonesOf(more)).toBe(expected);
   });
 
@@ -64,7 +64,7 @@ describe("nodes are placed", () => {
   });
 });
 
-describe("nodes are not placed", () => {
+describe("impossible node placements", () => {
   const cases: [string, Partial<PlacementRequest>, RegExp][] = [
     [
       "in fewer than three zones",
@@ -94,7 +94,7 @@ describe("nodes are not placed", () => {
       /would put a majority of the nodes into 1a/,
     ],
   ];
-  test.each(cases)("%s", (_, more, expected) => {
+  test.each(cases)("nodes cannot be placed %s", (_, more, expected) => {
     expect(() => placeNodes(request(more))).toThrow(expected);
   });
 });

@@ -43,7 +43,7 @@ const NOTHING: FoundResources = {
   foreign: [],
 };
 
-/** A cluster that lacks nothing. */
+/** The resources of a complete cluster. */
 const WHOLE: FoundResources = {
   record: RECORD,
   hasSecret: true,
@@ -96,7 +96,7 @@ function up(
   return planUp({ record, clientCidrs, rolePolicy: POLICY, ...PLACE }, found).steps.map(short);
 }
 
-/** `create-volume B` */
+/** Returns a short label for a deployment step, such as `create-volume B`. */
 function short(step: DeployStep): string {
   if ("node" in step && step.node !== null) return `${step.kind} ${step.node}`;
   if (step.kind === "open-port" || step.kind === "close-port") {
@@ -112,8 +112,8 @@ const without = <T extends { readonly node: string | null }>(list: readonly T[],
 const instance = (node: "A" | "B" | "C", change: Partial<FoundInstance>): FoundInstance[] =>
   WHOLE.instances.map((one) => (one.node === node ? { ...one, ...change } : one));
 
-describe("up", () => {
-  test("up plans to create all resources in dependency order", () => {
+describe("`ec2 up`", () => {
+  test("`ec2 up` plans to create all resources in dependency order", () => {
     const record = { ...RECORD, nodes: RECORD.nodes.map((one) => ({ ...one, privateAddress: null })) };
     const steps = up(NOTHING, { record, clientCidrs: ["198.51.100.7/32"] });
     expect(steps).toEqual([
@@ -140,7 +140,7 @@ describe("up", () => {
     ]);
   });
 
-  test("up plans no steps for a complete cluster", () => {
+  test("`ec2 up` plans no steps for a complete cluster", () => {
     expect(up(WHOLE)).toEqual([]);
     expect(up(WHOLE, { clientCidrs: ["198.51.100.7/32"] })).toEqual([]);
   });
@@ -208,32 +208,32 @@ describe("up", () => {
       ["end-replacement A"],
     ],
   ];
-  test.each(lacking)("up repairs a cluster that lacks %s", (_, found, steps) => {
+  test.each(lacking)("`ec2 up` repairs a cluster that lacks %s", (_, found, steps) => {
     expect(up({ ...WHOLE, ...found })).toEqual(steps);
   });
 
-  test("up opens the port to the given addresses, and keeps the addresses allowed earlier", () => {
+  test("`ec2 up` opens the port to the given addresses, and keeps the addresses allowed earlier", () => {
     expect(up(WHOLE, { clientCidrs: ["10.0.0.0/8"] })).toEqual(["open-port 10.0.0.0/8"]);
   });
 
-  test("up allocates no public addresses for a private cluster", () => {
+  test("`ec2 up` allocates no public addresses for a private cluster", () => {
     const record = { ...RECORD, isPrivate: true };
     const found = { ...WHOLE, record, addresses: [] };
     expect(up(found, { record })).toEqual([]);
   });
 
-  test("up fails before its first step if a resource outside the cluster has a name that it needs", () => {
+  test("`ec2 up` fails before any change if a resource outside the cluster already has a required name", () => {
     expect(() => up({ ...NOTHING, foreign: ["the IAM role raft-lite-x"] })).toThrow(
       /the IAM role raft-lite-x exists and does not belong to this cluster: choose another --name/,
     );
   });
 
-  test("up fails if a node that has run before has lost its data volume", () => {
+  test("`ec2 up` fails if a node that has run before has lost its data volume", () => {
     const found = { ...WHOLE, volumes: without(WHOLE.volumes, "B") };
     expect(() => up(found)).toThrow(/the data volume of B is gone/);
   });
 
-  test("up refuses to choose between two unattached volumes of one node", () => {
+  test("`ec2 up` refuses to choose between two unattached volumes of one node", () => {
     const twin = { ...WHOLE.volumes[1]!, id: "vol-twin", instanceId: null };
     const used = { ...WHOLE, volumes: [twin, ...WHOLE.volumes] };
     expect(up(used)).toEqual([]);
@@ -241,7 +241,7 @@ describe("up", () => {
     expect(() => up(free)).toThrow(/2 data volumes carry the id B \(vol-twin, vol-B\)/);
   });
 
-  test("up identifies a node's instance by its network interface, and ignores a copy with the same tags", () => {
+  test("`ec2 up` identifies a node's instance by its network interface, and ignores a copy with the same tags", () => {
     const copy = { ...WHOLE.instances[1]!, id: "i-copy" };
     const found = { ...WHOLE, instances: [copy, ...WHOLE.instances] };
     expect(up(found)).toEqual([]);
@@ -254,7 +254,7 @@ describe("up", () => {
     ]);
   });
 
-  test("up reports unexpected rules and instance types, and leaves them unchanged", () => {
+  test("`ec2 up` reports unexpected rules and instance types, and leaves them unchanged", () => {
     const found: FoundResources = {
       ...WHOLE,
       group: {
@@ -275,45 +275,45 @@ describe("up", () => {
   });
 });
 
-describe("replace", () => {
+describe("`ec2 replace`", () => {
   const marked = (replaced: string): FoundResources => ({
     ...WHOLE,
     interfaces: WHOLE.interfaces.map((one) => (one.node === "A" ? { ...one, replaced } : one)),
   });
 
-  test("replace marks the instance before terminating it", () => {
+  test("`ec2 replace` marks the instance before terminating it", () => {
     expect(planReplace("A", WHOLE).map(short)).toEqual(["begin-replacement A", "terminate-instances"]);
   });
 
-  test("replace resumes a run that was interrupted before the old instance was terminated", () => {
+  test("`ec2 replace` resumes a run that was interrupted before the old instance was terminated", () => {
     expect(planReplace("A", marked("i-A")).map(short)).toEqual(["terminate-instances"]);
   });
 
-  test("a resumed replace does not terminate the new instance", () => {
+  test("a resumed `ec2 replace` does not terminate the new instance", () => {
     expect(planReplace("A", marked("i-old"))).toEqual([]);
     expect(planReplace("A", { ...marked("i-A"), instances: without(WHOLE.instances, "A") })).toEqual([]);
   });
 });
 
-describe("authorize", () => {
-  test("authorize allows the new address before it removes the old one", () => {
+describe("`ec2 authorize`", () => {
+  test("`ec2 authorize` allows the new address before it removes the old one", () => {
     expect(planAuthorize(["192.0.2.1/32"], false, WHOLE).map(short)).toEqual([
       "open-port 192.0.2.1/32",
       "close-port 198.51.100.7/32",
     ]);
   });
 
-  test("authorize keeps the other addresses on request", () => {
+  test("`ec2 authorize --add` keeps the addresses that are already allowed", () => {
     expect(planAuthorize(["192.0.2.1/32"], true, WHOLE).map(short)).toEqual(["open-port 192.0.2.1/32"]);
   });
 
-  test("authorize plans no steps for an address that is already allowed", () => {
+  test("`ec2 authorize` plans no steps for an address that is already allowed", () => {
     expect(planAuthorize(["198.51.100.7/32"], false, WHOLE)).toEqual([]);
   });
 });
 
-describe("destroy", () => {
-  test("destroy deletes resources in reverse dependency order, and the cluster record last", () => {
+describe("`ec2 destroy`", () => {
+  test("`ec2 destroy` deletes resources in reverse dependency order, and the cluster record last", () => {
     expect(planDestroy(WHOLE, true).map(short)).toEqual([
       "terminate-instances",
       ...IDS.map((id) => `release-address eipalloc-${id}`),
@@ -328,7 +328,7 @@ describe("destroy", () => {
     ]);
   });
 
-  test("destroy keeps data volumes by default", () => {
+  test("`ec2 destroy` keeps data volumes by default", () => {
     expect(
       planDestroy(WHOLE, false)
         .map(short)
@@ -337,12 +337,12 @@ describe("destroy", () => {
     expect(planDestroy({ ...NOTHING, volumes: WHOLE.volumes }, false)).toEqual([]);
   });
 
-  test("destroy plans no steps if no resource exists", () => {
+  test("`ec2 destroy` plans no steps if no resource exists", () => {
     expect(planDestroy(NOTHING, true)).toEqual([]);
   });
 });
 
-test("every step has a description", () => {
+test("every step of a deployment plan has its own description", () => {
   const names = resourceNames("lab", "123456789012", "us-east-1");
   const steps = [
     ...planUp({ record: RECORD, clientCidrs: ["0.0.0.0/0"], rolePolicy: POLICY, ...PLACE }, NOTHING).steps,

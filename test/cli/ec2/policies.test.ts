@@ -37,7 +37,7 @@ describe("the operator's policy", () => {
     ["ec2:RunInstances", ec2("instance"), asOurs],
     ["ec2:RunInstances", ec2("volume"), asOurs],
     ["ec2:RunInstances", ec2("network-interface"), {}],
-    // A launch that is tried out before there is a group of the cluster's is evaluated with the network's own.
+    // Before the cluster's security group exists, AWS evaluates a dry-run launch against the VPC's default group.
     ["ec2:RunInstances", ec2("security-group"), {}],
     ["ec2:RunInstances", ec2("subnet"), {}],
     ["ec2:RunInstances", `arn:aws:ec2:${REGION}::image/ami-1`, { "ec2:Owner": "amazon" }],
@@ -71,7 +71,7 @@ describe("the operator's policy", () => {
     ["ssm:SendCommand", `arn:aws:ssm:${REGION}::document/AWS-RunShellScript`, {}],
     ["ssm:SendCommand", ec2("instance"), { "ssm:resourceTag/raft-cluster": "demo" }],
     ["servicequotas:GetServiceQuota", `arn:aws:servicequotas:${REGION}:${ACCOUNT}:ec2/L-1216C47A`, {}],
-  ])("allows %s on %s given %j", (action, resource, context) => {
+  ])("the operator's policy allows %s on %s given %j", (action, resource, context) => {
     expect(isAllowed(operator, action, resource, context)).toBe(true);
   });
 
@@ -86,7 +86,7 @@ describe("the operator's policy", () => {
     ["ec2:CreateNetworkInterface", ec2("security-group"), theirs],
     ["ec2:RunInstances", `arn:aws:ec2:${REGION}::image/ami-1`, { "ec2:Owner": "999999999999" }],
     ["ec2:CreateNetworkInterface", ec2("network-interface"), {}],
-    // What exists already is not tagged into the cluster, nor out of it.
+    // The operator must not be able to move an existing resource into or out of the cluster by changing its tags.
     ["ec2:CreateTags", ec2("instance"), asOurs],
     ["ec2:CreateTags", ec2("instance"), { ...theirs, "aws:TagKeys": ["raft-generation"] }],
     ["ec2:CreateTags", ec2("instance"), { ...ours, "aws:TagKeys": ["raft-generation", "raft-cluster"] }],
@@ -104,7 +104,7 @@ describe("the operator's policy", () => {
     ["ssm:GetParameter", `arn:aws:ssm:${REGION}:${ACCOUNT}:parameter/database/password`, {}],
     ["ssm:SendCommand", `arn:aws:ssm:${REGION}::document/AWS-RunPowerShellScript`, {}],
     ["ssm:SendCommand", ec2("instance"), { "ssm:resourceTag/raft-cluster": "production" }],
-  ])("does not allow %s on %s given %j", (action, resource, context) => {
+  ])("the operator's policy does not allow %s on %s given %j", (action, resource, context) => {
     expect(isAllowed(operator, action, resource, context)).toBe(false);
   });
 
@@ -198,10 +198,10 @@ describe("the instances' policy", () => {
   });
 });
 
-/** What the SSM agent of an instance does by itself. */
+/** Matches the IAM actions that an instance's SSM agent performs by itself. */
 const INSTANCES_OWN = /^(?:ec2messages|ssmmessages):|^ssm:UpdateInstanceInformation$/;
 
-/** Requests to S3 are permitted under other names than their own. */
+/** Maps S3 operations to the IAM actions that they need, because the names differ. */
 const S3_PERMISSIONS: Readonly<Record<string, readonly string[]>> = {
   DeleteObjects: ["DeleteObject", "DeleteObjectVersion"],
   HeadBucket: ["ListBucket"],
@@ -211,7 +211,7 @@ const S3_PERMISSIONS: Readonly<Record<string, readonly string[]>> = {
   PutPublicAccessBlock: ["PutBucketPublicAccessBlock"],
 };
 
-/** The IAM actions of all requests to services. GetCallerIdentity needs no permission. */
+/** Returns the IAM actions of all AWS requests in the CLI's source. GetCallerIdentity needs no permission. */
 function requestedActions(): string[] {
   const requests = sources().flatMap((text) => [
     ...text.matchAll(/\b(ec2|iam|s3|ssm|quotas)\s*\.(?!destroy\()(?:paginate)?(\w+)\(/g),
@@ -224,7 +224,7 @@ function requestedActions(): string[] {
   return [...new Set(actions)];
 }
 
-/** The sources of the command. */
+/** Returns the text of the `ec2` command's source files. */
 function sources(): string[] {
   const root = join(import.meta.dirname, "../../../cli");
   return readdirSync(root, { recursive: true, encoding: "utf8" })

@@ -21,7 +21,7 @@ describe("what a cluster costs", () => {
     [{ ...usual, nodes: 5 }, 101.37],
     [{ ...usual, instanceType: "t4g.small" }, 52.062],
     [{ ...usual, dataGb: 100 }, 82.422],
-  ])("%j", (billed, usdPerMonth) => {
+  ])("the monthly cost estimate is correct for %j", (billed, usdPerMonth) => {
     expect(estimateCost(billed).usdPerMonth).toBeCloseTo(usdPerMonth, 6);
   });
 
@@ -38,7 +38,7 @@ describe("what a cluster costs", () => {
   });
 
   test.each(["toString", "t3.constructor", "__proto__.small", "t3", "", "t3.small.large", "t3."])(
-    "has no price for %j",
+    "the cost estimate has no price for the instance type %j",
     (type) => {
       const { items } = estimateCost({ nodes: 1, instanceType: type, dataGb: 1, isPrivate: true });
       expect(items[0]?.usdPerMonth).toBe(null);

@@ -11,7 +11,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** A progress display and what it wrote. Its clock is the fake timers'. */
+/** Returns a progress display that runs on fake timers, together with its captured output. */
 function display({ isTTY = false, rows = 24, columns = 0 } = {}) {
   const written: string[] = [];
   const stream = { isTTY, rows, columns, writableLength: 0, write: (text: string) => written.push(text) };
@@ -132,7 +132,7 @@ describe("progress on a terminal", () => {
     progress.close();
   });
 
-  test("loses no line when more tasks run than the terminal has rows", async () => {
+  test("the progress display loses no line when more tasks run than the terminal has rows", async () => {
     const { progress, written } = display({ isTTY: true, rows: 4 });
     const tasks = ["a", "b", "c", "d", "e", "f"].map((name, at) =>
       progress.task(name, () => sleep(300 * at)),
@@ -160,7 +160,7 @@ describe("progress on a terminal", () => {
   test.each([
     ["", true],
     ["1", false],
-  ])("with NO_COLOR=%j is coloured: %s", async (value, isColored) => {
+  ])("with NO_COLOR=%j, the progress output is coloured: %s", async (value, isColored) => {
     vi.stubEnv("NO_COLOR", value);
     const { progress, text } = display({ isTTY: true });
     await progress.task("create A", () => Promise.reject(new Error("no"))).catch(() => {});
@@ -176,14 +176,14 @@ test.each([
   [59_950, "1 m 00 s"],
   [125_000, "2 m 05 s"],
   [3_725_000, "62 m 05 s"],
-])("%i ms are %s", (ms, text) => {
+])("a duration of %i ms is printed as %s", (ms, text) => {
   expect(elapsedText(ms)).toBe(text);
 });
 
-/** A move up, another control sequence, an end of line, or text. */
+/** Matches one token of terminal output: cursor up, another control sequence, a line ending, or text. */
 const TOKENS = /\p{Cc}\[(\d+)A|\p{Cc}\[\??\d*[a-zA-Z]|\n|\r|\P{Cc}+/gu;
 
-/** What a terminal shows after all that: lines, moves up, erasing below. */
+/** Returns the lines that a terminal would show after `written`. Emulates newlines, cursor up and erase below. */
 function screen(written: readonly string[]): string[] {
   const rows: string[] = [""];
   let at = 0;

@@ -10,9 +10,9 @@ interface Refusal {
   readonly arrange: (d: Deployment) => void;
   readonly run?: (d: Deployment) => Promise<Run>;
   readonly code: string;
-  /** What the line says: what is wrong, and what to do. */
+  /** Patterns that the error message must match: the problem and the advice. */
   readonly says: readonly RegExp[];
-  /** What exists afterwards; nothing unless said. */
+  /** The AWS resources that remain after the failure. The default is none. */
   readonly leaves?: readonly RegExp[];
 }
 
@@ -146,29 +146,32 @@ const REFUSALS: readonly Refusal[] = [
   },
 ];
 
-describe("one line says what is wrong and what to do", () => {
-  test.each(REFUSALS)("$name", async ({ arrange, run = (d) => d.up(), code, says, leaves }) => {
-    const d = onCloud();
-    arrange(d);
-    const ended = await run(d);
-    expect(ended.error).toBeInstanceOf(RaftLiteError);
-    const { message, code: actual } = ended.error as RaftLiteError;
-    expect({ code: actual, message }).toEqual({ code, message: expect.not.stringContaining("\n") });
-    for (const part of says) expect(message).toMatch(part);
-    const left = inventory(d.cloud).map(({ kind, id }) => `${kind} ${id}`);
-    for (const part of leaves ?? []) expect(left.filter((one) => part.test(one))).not.toEqual([]);
-    if (leaves === undefined) expect(left).toEqual([]);
-    else if (left.length > 1) {
-      // Half made: it was said what is there, and how to go on or back.
-      expect(ended.stdout).toMatch(/\d+ of \d+ steps are done, and what they made is kept/);
-      expect(ended.stdout).toMatch(
-        /ec2 up --region us-east-1.*goes on.*ec2 destroy --region us-east-1.*takes it away/,
-      );
-    }
-  });
+describe("a failed `ec2` command prints one line with the problem and advice", () => {
+  test.each(REFUSALS)(
+    "the one-line error gives the cause and advice: $name",
+    async ({ arrange, run = (d) => d.up(), code, says, leaves }) => {
+      const d = onCloud();
+      arrange(d);
+      const ended = await run(d);
+      expect(ended.error).toBeInstanceOf(RaftLiteError);
+      const { message, code: actual } = ended.error as RaftLiteError;
+      expect({ code: actual, message }).toEqual({ code, message: expect.not.stringContaining("\n") });
+      for (const part of says) expect(message).toMatch(part);
+      const left = inventory(d.cloud).map(({ kind, id }) => `${kind} ${id}`);
+      for (const part of leaves ?? []) expect(left.filter((one) => part.test(one))).not.toEqual([]);
+      if (leaves === undefined) expect(left).toEqual([]);
+      else if (left.length > 1) {
+        // The cluster is partly created, so the output must say what exists, and how to continue or undo it.
+        expect(ended.stdout).toMatch(/\d+ of \d+ steps are done, and what they made is kept/);
+        expect(ended.stdout).toMatch(
+          /ec2 up --region us-east-1.*goes on.*ec2 destroy --region us-east-1.*takes it away/,
+        );
+      }
+    },
+  );
 });
 
-/** What `up` sends that changes something, or that it cannot do without. */
+/** The AWS requests of `ec2 up` that change a resource or are otherwise essential. */
 const NEEDED = [
   "sts:GetCallerIdentity",
   "ssm:GetParameter",
@@ -211,9 +214,9 @@ test("a launch that is denied for lack of iam:PassRole reports that permission",
   expect(error?.message).toMatch(/^not permitted: ec2:RunInstances, for want of iam:PassRole \(/);
 });
 
-describe("without one permission", () => {
+describe("`ec2 up` with one IAM permission missing", () => {
   test.each(NEEDED)(
-    "up names the missing permission %s, and a rerun succeeds once it is granted",
+    "`ec2 up` names the missing permission %s, and a rerun succeeds once it is granted",
     async (action) => {
       const d = onCloud();
       d.cloud.misbehaviour.denied.add(action);
@@ -231,7 +234,7 @@ describe("without one permission", () => {
   );
 });
 
-/** Where the permission's name is not the operation's. */
+/** The IAM permission for each operation whose permission has a different name. */
 const IAM_NAMES: Readonly<Record<string, string>> = {
   "s3:HeadBucket": "s3:ListBucket",
   "s3:PutPublicAccessBlock": "s3:PutBucketPublicAccessBlock",

@@ -9,9 +9,9 @@ import { ingress, inventory, leaks, shape, untagged } from "./support/inventory.
 import { mockClients } from "./support/mock-clients.ts";
 
 const RUNS = 200;
-/** In this seed an instance ends while its volume is being attached. */
+/** With this seed, an instance terminates while its volume is being attached. */
 const INSTANCE_ENDS_WHILE_ATTACHING = 984_783_580;
-/** In this one a connection is cut after three throttled attempts. */
+/** With this seed, a connection is cut after three throttled attempts. */
 const CUT_AFTER_THROTTLING = 387_577_322;
 /** The maximum number of attempts at one command. */
 const MAX_ATTEMPTS = 12;
@@ -19,7 +19,7 @@ const MAX_ATTEMPTS = 12;
 let mocked: ReturnType<typeof mockClients> | undefined;
 afterEach(() => mocked?.restore());
 
-/** What only time or the user can fix, by the codes of errors. */
+/** The codes of errors that only waiting or the user can fix. */
 const WEATHER = [
   "no-capacity",
   "launch-failed",
@@ -67,7 +67,7 @@ function roughDeployment(seed: number, random: Random): Deployment {
   return d;
 }
 
-/** Runs a command until it has come through, killing it at random on the way. */
+/** Reruns a command until it succeeds, and kills some of the runs at random. */
 async function insist(
   d: Deployment,
   random: Random,
@@ -92,9 +92,9 @@ async function insist(
   throw new Error(`not through after ${MAX_ATTEMPTS} runs:\n${said.slice(-2).join("\n----\n")}`);
 }
 
-describe("under any faults of AWS, the same cluster is made and destroyed", () => {
+describe("`ec2` commands under random injected AWS failures", () => {
   test.each([INSTANCE_ENDS_WHILE_ATTACHING, CUT_AFTER_THROTTLING, ...seeds(RUNS)])(
-    "seed %i",
+    "a cluster is created and destroyed despite random AWS failures (seed %i)",
     async (seed) => {
       const random = new Random(seed, "weather");
       const d = roughDeployment(seed, random);
@@ -110,7 +110,7 @@ describe("under any faults of AWS, the same cluster is made and destroyed", () =
         () => d.replace(node),
         () => true,
       );
-      // A death while the last call was answered leaves nothing undone; a launch that died does.
+      // A kill during the last AWS request leaves no work undone, but a failed launch does, so run `up` again.
       await insist(d, random, () => d.up(), hasNothingToDo);
       d.comeBack();
       expectWhole(d);
@@ -128,7 +128,7 @@ describe("under any faults of AWS, the same cluster is made and destroyed", () =
   );
 });
 
-/** What a node keeps when its instance changes or ends. */
+/** Returns the resources that each node keeps when its instance is replaced or terminated. */
 function placesOf(d: Deployment): string[] {
   return d.nodes
     .nodes()

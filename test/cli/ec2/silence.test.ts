@@ -7,7 +7,7 @@ import { openClients } from "../../../cli/ec2/clients.ts";
 import { CREDENTIAL_SOURCES, signIn } from "../../package/tarball/aws-sign-in.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** The real SDK, and a server on loopback that never completes a response. */
+/** Runs the real AWS SDK against a loopback server that never completes a response. */
 
 test.for([
   ["environment", "before", /does not answer/],

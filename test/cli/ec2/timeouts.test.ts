@@ -4,14 +4,14 @@ import { onCloud } from "./support/on-cloud.ts";
 
 describe("a request that AWS throttles or defers is retried", () => {
   const put = [
-    // The name of a bucket that was deleted moments ago.
+    // S3 returns this error if a bucket with the same name was deleted moments ago.
     ["s3", "CreateBucket", "OperationAborted", 409],
     ["s3", "PutBucketTagging", "OperationAborted", 409],
     ["ssm", "PutParameter", "TooManyUpdates", 400],
     ["iam", "PutRolePolicy", "ConcurrentModificationException", 409],
     ["ec2", "CreateTags", "ConcurrentTagAccess", 400],
   ] as const;
-  test.each(put)("up retries %s:%s after the error %s", async (service, operation, code, status) => {
+  test.each(put)("`ec2 up` retries %s:%s after the error %s", async (service, operation, code, status) => {
     const d = onCloud();
     const error = { code, message: "Try again.", status };
     d.cloud.misbehaviour.refuse(service, operation, error, { times: 4 });
@@ -28,7 +28,7 @@ describe("a request that AWS throttles or defers is retried", () => {
   });
 });
 
-describe("a node that does not come up: the last lines of its console", () => {
+describe("the console output of a node that fails to start", () => {
   const CONSOLE = "raft-lite: waiting for volume vol-1 to be attached as /dev/sdf";
 
   async function upWithout(isNitro: boolean) {
@@ -57,11 +57,11 @@ describe("a node that does not come up: the last lines of its console", () => {
       .map(({ input }) => input.Latest);
   }
 
-  test("up fetches the latest console output of a node that fails to start", async () => {
+  test("`ec2 up` fetches the latest console output of a node that fails to start", async () => {
     expect(await upWithout(true)).toEqual([true]);
   });
 
-  test("up falls back to older console output if the instance type has no live output", async () => {
+  test("`ec2 up` falls back to older console output if the instance type has no live output", async () => {
     expect(await upWithout(false)).toEqual([true, false]);
   });
 });

@@ -31,7 +31,7 @@ test("replacing and adding nodes keeps the same CA", async () => {
 });
 
 test.each(["certificate", "ca"])(
-  "up recreates a deleted %s parameter and updates the running nodes",
+  "`ec2 up` recreates a deleted %s parameter and updates the running nodes",
   async (name) => {
     const d = await running();
     d.cloud.ssm.parameters.delete(`${PARAMETERS}/${name}`);
@@ -52,7 +52,7 @@ test("a cluster that an earlier release created without TLS stays without TLS", 
   expect((await d.ca()).error?.message).toContain("made without TLS");
 });
 
-test("the certificate is valid for 825 days, the limit of macOS, and up renews it in its last year", async () => {
+test("the certificate is valid for 825 days, the limit of macOS, and `ec2 up` renews it in its last year", async () => {
   const d = await running();
   const { validFromDate, validToDate } = new X509Certificate(
     d.cloud.ssm.parameters.get(`${PARAMETERS}/certificate`)!.value,

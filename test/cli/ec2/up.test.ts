@@ -16,8 +16,8 @@ const changes = ({ cloud }: Deployment): string[] =>
 const sources = (d: Deployment): string[] =>
   ingress(d.cloud).map((rule) => rule.replace(/^\S+ /, "").replace(/sg-\w+/, "itself"));
 
-describe("up", () => {
-  test("up creates three nodes in three zones, and a second up does nothing", async () => {
+describe("`ec2 up`", () => {
+  test("`ec2 up` creates three nodes in three zones, and a second run does nothing", async () => {
     const d = onCloud();
     const first = await d.up();
     expect(first).toMatchObject({ code: 0, error: null });
@@ -32,13 +32,13 @@ describe("up", () => {
     expect(changes(d)).toHaveLength(before);
   });
 
-  test("up opens the client port only to the operator, and the peer port only to the nodes", async () => {
+  test("`ec2 up` opens the client port only to the operator, and the peer port only to the nodes", async () => {
     const d = onCloud();
     await d.up();
     expect(sources(d)).toEqual(["tcp 7000-7000 itself", "tcp 8000-8000 198.51.100.7/32"]);
   });
 
-  test("up opens the client port to all addresses on request, with a warning", async () => {
+  test("`ec2 up` opens the client port to all addresses on request, with a warning", async () => {
     const d = onCloud();
     const { stdout } = await d.up({ clientCidr: "0.0.0.0/0,10.1.0.0/16" });
     expect(sources(d)).toEqual([
@@ -49,7 +49,7 @@ describe("up", () => {
     expect(stdout).toContain("open to every address");
   });
 
-  test("up rejects an invalid CIDR block before any AWS request", async () => {
+  test("`ec2 up` rejects an invalid CIDR block before any AWS request", async () => {
     const d = onCloud();
     expect((await d.up({ clientCidr: "10.1.2.3/16" })).error?.message).toContain("10.1.0.0/16");
     expect(d.cloud.calls).toEqual([]);
@@ -93,7 +93,7 @@ describe("up", () => {
     expect(d.nodes.nodes().map(({ problem }) => problem)).toEqual([null, null, null, null, null]);
   });
 
-  test("up places the nodes in the given subnets", async () => {
+  test("`ec2 up` places the nodes in the given subnets", async () => {
     const d = onCloud({ hasDefaultVpc: false });
     const { network } = d.cloud.ec2;
     const vpc = network.addVpc("10.9.0.0/16", false);
@@ -104,7 +104,7 @@ describe("up", () => {
     expect([...d.cloud.ec2.interfaces.all.values()].map(({ subnetId }) => subnetId)).toEqual(subnets);
   });
 
-  test("up --private allocates no public addresses", async () => {
+  test("`ec2 up --private` allocates no public addresses", async () => {
     const d = onCloud();
     d.nodes.operator = "172.31.200.1";
     expect((await d.up({ requested: { private: true } })).code).toBe(0);
@@ -114,7 +114,7 @@ describe("up", () => {
     expect(inventory(d.cloud)).toEqual([]);
   });
 
-  test("from outside the VPC, up and status query a private cluster through Systems Manager", async () => {
+  test("from outside the VPC, `ec2 up` and `ec2 status` query a private cluster through Systems Manager", async () => {
     const d = onCloud();
     expect(await d.up({ requested: { private: true } })).toMatchObject({ code: 0, error: null });
     const { code, stdout } = await d.status();
@@ -126,7 +126,7 @@ describe("up", () => {
     );
   });
 
-  test("up works outside us-east-1 and with an ARM instance type", async () => {
+  test("`ec2 up` works outside us-east-1 and with an ARM instance type", async () => {
     const d = onCloud({ region: "eu-central-1" });
     expect((await d.up({ requested: { instanceType: "t4g.small" } })).code).toBe(0);
     expect([...d.cloud.s3.buckets.keys()]).toEqual(["raft-lite-raft-lite-123456789012-eu-central-1"]);
@@ -142,7 +142,7 @@ describe("up", () => {
     expect(inventory(d.cloud)).toEqual([]);
   });
 
-  test("up asks for confirmation and changes nothing if declined", async () => {
+  test("`ec2 up` asks for confirmation and changes nothing if declined", async () => {
     const d = onCloud();
     d.answer = false;
     const { code, stdout } = await d.up({ yes: false });
@@ -151,7 +151,7 @@ describe("up", () => {
     expect(changes(d)).toEqual([]);
   });
 
-  test("--json gives one document and nothing else on stdout", async () => {
+  test("`ec2 up --json` prints one JSON document and nothing else on stdout", async () => {
     const d = onCloud();
     const { stdout, stderr } = await d.up({ json: true });
     expect(JSON.parse(stdout)).toMatchObject({
@@ -162,7 +162,7 @@ describe("up", () => {
     expect(stderr).toContain("instance of A");
   });
 
-  test("up --json also prints a failure as one JSON document", async () => {
+  test("`ec2 up --json` also prints a failure as one JSON document", async () => {
     const d = onCloud();
     d.nodes.broken.add("B");
     const late = await d.up({ json: true, wait: 10 });
@@ -177,7 +177,7 @@ describe("up", () => {
     expect(JSON.parse(stdout)).toMatchObject({ cluster: "raft-lite", error: { code: "not-permitted" } });
   });
 
-  test("if a node fails to start, up shows its console output and keeps all resources", async () => {
+  test("if a node fails to start, `ec2 up` shows its console output and keeps all resources", async () => {
     const d = onCloud();
     d.nodes.broken.add("B");
     const started = d.cloud.world.now;
@@ -195,7 +195,7 @@ describe("up", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("--wait 0 does not wait", async () => {
+  test("`ec2 up --wait 0` returns without waiting for the nodes to start", async () => {
     const d = onCloud();
     d.nodes.broken.add("A");
     expect(await d.up({ wait: 0 })).toMatchObject({
@@ -208,7 +208,7 @@ describe("up", () => {
     ["another instance type", { instanceType: "m7i.large" }, /replace NODE --instance-type m7i\.large/],
     ["other volumes", { dataGb: 20 }, /--data-gb/],
     ["no public addresses", { private: true }, /--private/],
-  ])("up refuses a change to an existing cluster: %s", async (_, requested, says) => {
+  ])("`ec2 up` refuses a change to an existing cluster: %s", async (_, requested, says) => {
     const d = onCloud();
     await d.up();
     const before = changes(d).length;
@@ -218,7 +218,7 @@ describe("up", () => {
     expect(changes(d)).toHaveLength(before);
   });
 
-  test("up repairs resources that a user has terminated, stopped, closed or detached", async () => {
+  test("`ec2 up` repairs resources that a user has terminated, stopped, closed or detached", async () => {
     const d = onCloud();
     await d.up();
     const [a, b] = [...d.cloud.ec2.instances.all.values()];
@@ -239,7 +239,7 @@ describe("up", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("up keeps and reports security group rules that a user has added", async () => {
+  test("`ec2 up` keeps and reports security group rules that a user has added", async () => {
     const d = onCloud();
     await d.up();
     const [group] = [...d.cloud.ec2.network.groups.values()].filter(({ name }) => name !== "default");
@@ -260,8 +260,8 @@ describe("up", () => {
   });
 });
 
-describe("up against an emulator that lacks a feature", () => {
-  test("if an emulator ignores DryRun, up deletes the resources that its dry runs created", async () => {
+describe("`ec2 up` against an emulator that lacks a feature", () => {
+  test("if an emulator ignores DryRun, `ec2 up` deletes the resources that its dry runs created", async () => {
     const d = onCloud();
     d.cloud.misbehaviour.ignoresDryRun = true;
     expect(await d.up()).toMatchObject({ code: 0, error: null });
@@ -276,7 +276,7 @@ describe("up against an emulator that lacks a feature", () => {
     [400, "InvalidAction"],
     [501, "InternalFailure"],
     [403, "UnauthorizedOperation"],
-  ])("up continues if the quota query fails with %i %s", async (status, code) => {
+  ])("`ec2 up` continues if the quota query fails with %i %s", async (status, code) => {
     const d = onCloud();
     d.cloud.misbehaviour.refuse("ec2", "DescribeAccountAttributes", {
       code,

@@ -5,7 +5,7 @@ import { bundleOf } from "./support/deployment.ts";
 import { ingress } from "./support/inventory.ts";
 import { instanceOf, launchOf, onCloud, running } from "./support/on-cloud.ts";
 
-/** What a node keeps: its addresses and its data. */
+/** Returns each node's addresses and data volume, which must survive the replacement of its instance. */
 function places(d: Deployment): Record<string, object> {
   return Object.fromEntries(
     d.nodes.nodes().map(({ instance, launched, problem }) => [
@@ -25,15 +25,15 @@ const installed = (d: Deployment): Set<string | undefined> =>
 const clients = (d: Deployment): string[] =>
   ingress(d.cloud).flatMap((rule) => /8000-8000 (\S+)$/.exec(rule)?.[1] ?? []);
 
-/** The operations of one run. */
+/** Returns the names of the AWS operations that `run` sends. */
 async function calls(d: Deployment, run: () => Promise<unknown>): Promise<string[]> {
   const before = d.cloud.calls.length;
   await run();
   return d.cloud.calls.slice(before).map(({ operation }) => operation);
 }
 
-describe("replace", () => {
-  test("replace gives a node a new instance with the same addresses and data", async () => {
+describe("`ec2 replace`", () => {
+  test("`ec2 replace` gives a node a new instance with the same addresses and data", async () => {
     const d = await running();
     const before = places(d);
     const old = instanceOf(d, "B");
@@ -43,7 +43,7 @@ describe("replace", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("each replace launches a new instance with a new client token", async () => {
+  test("each `ec2 replace` launches a new instance with a new idempotency token", async () => {
     const d = await running();
     const seen = new Set([instanceOf(d, "B").id]);
     for (let round = 0; round < 3; round++) {
@@ -53,7 +53,7 @@ describe("replace", () => {
     expect(seen.size).toBe(4);
   });
 
-  test("replace needs --force if the other nodes have no majority", async () => {
+  test("`ec2 replace` needs --force if the other nodes have no majority", async () => {
     const d = await running();
     d.nodes.broken.add("A");
     const { error } = await d.replace("B");
@@ -64,9 +64,9 @@ describe("replace", () => {
     expect((await d.replace("B", { force: true })).code).toBe(0);
   });
 
-  test("replace needs --force while another node is being replaced", async () => {
+  test("`ec2 replace` needs --force while another node is being replaced", async () => {
     const d = await running();
-    // The run on A dies once its instance is marked.
+    // Kill `replace A` right after it has tagged A's instance for replacement.
     const mark = (await calls(d, () => d.replace("A"))).indexOf("CreateTags") + 1;
     const again = await running();
     again.comeBack();
@@ -78,7 +78,7 @@ describe("replace", () => {
     expect((await again.replace("B")).code).toBe(0);
   });
 
-  test("replace does not wait for nodes that the operator cannot reach", async () => {
+  test("`ec2 replace` does not wait for nodes that the operator cannot reach", async () => {
     const d = await running();
     d.nodes.operator = "203.0.113.99";
     const started = d.cloud.world.now;
@@ -90,19 +90,19 @@ describe("replace", () => {
     expect((await d.replace("B", { wait: 300 })).error?.message).toMatch(/^after 300 s: B: /);
   });
 
-  test("replace rejects an unknown node id and lists the known ids", async () => {
+  test("`ec2 replace` rejects an unknown node id and lists the known ids", async () => {
     const d = await running();
     expect((await d.replace("D")).error?.message).toMatch(/"D" is no node of the cluster: it has A, B, C/);
   });
 
-  test("replace --instance-type also changes the cluster's recorded instance type", async () => {
+  test("`ec2 replace --instance-type` also changes the cluster's recorded instance type", async () => {
     const d = await running();
     expect((await d.replace("A", { instanceType: "m7i.large" })).code).toBe(0);
     expect(instanceOf(d, "A").type).toBe("m7i.large");
     expect((await d.up()).stdout).toMatch(/note: B .*is a t3\.small and not a m7i\.large/);
   });
 
-  test("replace configures the new instance to join the existing cluster", async () => {
+  test("`ec2 replace` configures the new instance to join the existing cluster", async () => {
     const d = await running();
     expect(d.nodes.nodes().map(({ launched }) => launched.joins)).toEqual([false, false, false]);
     await d.replace("B");
@@ -114,8 +114,8 @@ describe("replace", () => {
   });
 });
 
-describe("update", () => {
-  test("update upgrades one node at a time, the leader last", async () => {
+describe("`ec2 update`", () => {
+  test("`ec2 update` upgrades one node at a time, the leader last", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     expect(await d.update()).toMatchObject({ code: 0, error: null });
@@ -125,7 +125,7 @@ describe("update", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("update stops at the first node that fails to restart, and --rollback repairs that node", async () => {
+  test("`ec2 update` stops at the first node that fails to restart, and --rollback repairs that node", async () => {
     const d = await running();
     const first = d.bundle.sha256;
     d.bundle = bundleOf("second");
@@ -138,27 +138,27 @@ describe("update", () => {
     expect(installed(d)).toEqual(new Set([first]));
   });
 
-  test("a rollback skips the version of an update that failed at its first node", async () => {
+  test("a rollback does not return to a version whose update failed on the first node", async () => {
     const d = await running();
     const first = d.bundle.sha256;
     d.bundle = bundleOf("second");
     d.nodes.brokenBundle = d.bundle.sha256;
     expect((await d.update({ wait: 60 })).error).not.toBeNull();
     d.bundle = bundleOf("third");
-    // The one that is down is the first to be repaired.
+    // The next update succeeds, because it starts with the node that is down.
     expect(await d.update()).toMatchObject({ code: 0, error: null });
     expect(await d.update({ rollback: true })).toMatchObject({ code: 0, error: null });
     expect(installed(d)).toEqual(new Set([first]));
   });
 
-  test("update --wait 0 still waits until all nodes are up before it updates the next node", async () => {
+  test("`ec2 update --wait 0` still waits until all nodes are up before it updates the next node", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     expect(await d.update({ wait: 0 })).toMatchObject({ code: 0, error: null });
     expect(d.nodes.installs).toEqual(["B", "C", "A"]);
   });
 
-  test("update starts with a node that is down, because the new version may fix it", async () => {
+  test("`ec2 update` starts with a node that is down, because the new version may fix it", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     d.nodes.broken.add("C");
@@ -168,7 +168,7 @@ describe("update", () => {
     expect(d.nodes.installs).toEqual(["C", "B", "A"]);
   });
 
-  test("update stops while another node is down", async () => {
+  test("`ec2 update` refuses to update a node while another node is down", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     d.nodes.broken.add("B").add("C");
@@ -179,7 +179,7 @@ describe("update", () => {
     expect(d.nodes.installs).toEqual([]);
   });
 
-  test("a replaced node gets the version that the others run", async () => {
+  test("a replaced node gets the version that the other nodes run", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     await d.update();
@@ -187,7 +187,7 @@ describe("update", () => {
     expect(installed(d)).toEqual(new Set([d.bundle.sha256]));
   });
 
-  test("update fails if another run changed the cluster during the confirmation prompt", async () => {
+  test("`ec2 update` fails if another run changed the cluster during the confirmation prompt", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     const parameter = d.cloud.ssm.parameters.get("/raft-lite/raft-lite/cluster")!;
@@ -207,8 +207,8 @@ describe("update", () => {
   });
 });
 
-describe("authorize", () => {
-  test("authorize allows the operator's new address and removes the old one", async () => {
+describe("`ec2 authorize`", () => {
+  test("`ec2 authorize` allows the operator's new address and removes the old one", async () => {
     const d = await running();
     d.nodes.operator = "192.0.2.9";
     expect((await d.status()).code).toBe(1);
@@ -219,15 +219,15 @@ describe("authorize", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("authorize --add keeps the addresses that are already allowed", async () => {
+  test("`ec2 authorize --add` keeps the addresses that are already allowed", async () => {
     const d = await running();
     await d.authorize({ clientCidr: "10.0.0.0/8", add: true });
     expect(clients(d)).toEqual(["198.51.100.7/32", "10.0.0.0/8"]);
   });
 });
 
-describe("status", () => {
-  test("status prints a table of instances and nodes, and exits with 1 without a quorum", async () => {
+describe("`ec2 status`", () => {
+  test("`ec2 status` prints a table of instances and nodes, and exits with 1 without a quorum", async () => {
     const d = await running();
     const { code, stdout } = await d.status();
     expect(code).toBe(0);
@@ -239,20 +239,20 @@ describe("status", () => {
     expect(await d.status()).toMatchObject({ code: 1, stdout: expect.stringContaining("no quorum") });
   });
 
-  test("status fails with one line if the cluster does not exist", async () => {
+  test("`ec2 status` fails with one line if the cluster does not exist", async () => {
     const d = onCloud();
     const { error } = await d.status();
     expect(error?.message).toMatch(/there is no cluster raft-lite in us-east-1/);
   });
 });
 
-describe("command", () => {
+describe("`ec2 command`", () => {
   const urlOf = (d: Deployment, id: string) => {
     const { interfaceId } = instanceOf(d, id);
     return `https://${d.cloud.ec2.interfaces.publicOf(interfaceId)?.address}:8000`;
   };
 
-  test("ec2 command sends to the leader, or to another node if the leader is down, and adds no output", async () => {
+  test("`ec2 command` sends to the leader, or to another node if the leader is down, and adds no output", async () => {
     const d = await running();
     expect(await d.command("SET", "x=5")).toMatchObject({ code: 0, stdout: "", stderr: "" });
     d.nodes.broken.add("A");
@@ -263,14 +263,14 @@ describe("command", () => {
     ]);
   });
 
-  test("ec2 command sends to the leader even if a follower responded first", async () => {
+  test("`ec2 command` sends to the leader even if a follower responded first", async () => {
     const d = await running();
     d.nodes.followers.add("A").add("B");
     expect((await d.command("SET x=5")).code).toBe(0);
     expect(d.sent).toEqual([[urlOf(d, "C"), "SET x=5"]]);
   });
 
-  test("ec2 command suggests ec2 authorize if no node responds", async () => {
+  test("`ec2 command` suggests `ec2 authorize` if no node responds", async () => {
     const d = await running();
     d.nodes.operator = "203.0.113.99";
     expect((await d.command("GET x")).error?.message).toMatch(/^no node answers here \(A: .*ec2 authorize/);
@@ -278,8 +278,8 @@ describe("command", () => {
   });
 });
 
-describe("logs", () => {
-  test("logs prints the lines of all nodes, each prefixed with the node's id", async () => {
+describe("`ec2 logs`", () => {
+  test("`ec2 logs` prints the lines of all nodes, each prefixed with the node's id", async () => {
     const d = await running();
     const { code, stdout } = await d.logs();
     expect(code).toBe(0);
@@ -287,14 +287,14 @@ describe("logs", () => {
     expect(stdout).not.toContain("cursor");
   });
 
-  test("logs for one node prints its lines without a prefix", async () => {
+  test("`ec2 logs` for one node prints its lines without a prefix", async () => {
     const d = await running();
     const { stdout } = await d.logs({ node: "b" });
     expect(stdout.split("\n")).toContain(`a line of ${instanceOf(d, "B").id}`);
     expect(stdout).not.toContain(instanceOf(d, "A").id);
   });
 
-  test("logs -f prints only new lines until it is stopped", async () => {
+  test("`ec2 logs -f` prints only new lines until it is stopped", async () => {
     const d = await running();
     const following = d.logs({ node: "A", follow: true });
     await d.cloud.clock.sleep(30_000);
@@ -306,7 +306,7 @@ describe("logs", () => {
     expect(lines.map((line) => line.startsWith("a line"))).toEqual(lines.map((_, at) => at === 0));
   });
 
-  test("logs fails with instance-not-managed if the instance's SSM agent has not registered yet", async () => {
+  test("`ec2 logs` fails with instance-not-managed if the instance's SSM agent has not registered yet", async () => {
     const d = await running();
     d.cloud.world.pace = { ...d.cloud.world.pace, agentMs: 3_600_000 };
     const { error } = await d.logs({ node: "A" });

@@ -26,7 +26,7 @@ function contentOf(config: CloudConfig, path: string): string {
   return config.write_files.find((file) => file.path === path)?.content ?? "";
 }
 
-/** A file of variables as a shell takes it. */
+/** Returns the variables that a shell reads from an environment file with this content. */
 function variablesOf(content: string): Record<string, string> {
   const file = join(directory, "node.env");
   writeFileSync(file, content);
@@ -53,7 +53,7 @@ test.skipIf(IS_WINDOWS)("the user data sets the node's id, ports and peers", () 
     AWS_REGION: "ap-southeast-2",
   };
   expect(variablesOf(content)).toEqual(expected);
-  // systemd knows no shell: what it reads is what stands there.
+  // systemd reads the file without shell expansion, so the literal values must be correct too.
   expect(
     Object.fromEntries(
       content
@@ -160,14 +160,14 @@ describe("a value that a shell would change is refused", () => {
     ["a line's end", { region: "us-east-1\nRAFT_ID=B" }],
     ["a semicolon", { bundle: { ...launchOf().bundle, bucket: "a;reboot" } }],
     ["nothing", { volumeId: "" }],
-  ])("%s", (_what, change) => {
+  ])("the user data rejects a value that is unsafe in a shell: %s", (_what, change) => {
     expect(() => userData({ ...launchOf(), ...change })).toThrow(RaftLiteError);
     expect(() => userData({ ...launchOf(), ...change })).toThrow(
       expect.objectContaining({ code: "bad-user-data" }),
     );
   });
 
-  test("the update's install command also rejects a value that is unsafe in a shell", () => {
+  test("the install command of `ec2 update` rejects a value that is unsafe in a shell", () => {
     expect(() => installLine({ ...launchOf().bundle, bucket: "a b" }, "us-east-1")).toThrow(
       /^bucket: "a b" cannot/,
     );

@@ -29,7 +29,7 @@ function results(plays: readonly Play[], unchosen: readonly Scenario[] = []): st
   });
 }
 
-test("a fault fails the first scenario that shows it, and the scenarios that test for that fault", () => {
+test("a student's bug fails only the first scenario that shows it and the scenarios that target that bug", () => {
   expect(
     results([
       [replication, "catches-up"],
@@ -42,10 +42,10 @@ test("a fault fails the first scenario that shows it, and the scenarios that tes
   ).toEqual(["catches-up", "held", "catches-up", "left out", "left out", "answers"]);
 });
 
-test("an election won with a stale log fails the scenario for that rule, even if only an earlier scenario showed it", () => {
+test("an election won with a stale log fails the stale-candidate scenario, even if seen only in an earlier one", () => {
   const early: Play = [partitionedFollower, "leader-is-complete"];
   expect(results([early, [staleCandidate, null]])).toEqual(["left out", "leader-is-complete"]);
   expect(results([early], [staleCandidate])).toEqual(["left out"]);
-  // The host cannot run that scenario.
+  // If the host cannot run the stale-candidate scenario, the earlier scenario fails instead.
   expect(results([early])).toEqual(["leader-is-complete"]);
 });

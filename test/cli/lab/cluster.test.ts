@@ -15,7 +15,7 @@ interface Nodes {
   readonly logs: Record<string, string[]>;
 }
 
-/** Three nodes behind one server, which replicate at once. `faults` says what the lab's actions do to them. */
+/** Returns three fake nodes on one server, which replicate instantly. `faults` defines how the lab's actions affect them. */
 async function scripted(faults: (nodes: Nodes) => Partial<LabHarness>): Promise<LabCluster> {
   const nodes: Nodes = { leader: "A", term: 1, logs: { A: [], B: [], C: [] } };
   const server = createServer(async (request, reply) => {

@@ -73,7 +73,7 @@ test("the lab's first command request includes the fields key and value", async 
   expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("acknowledged");
 });
 
-test("a route that accepts none of the guessed fields is reported as no-route, not as the program's fault", async () => {
+test("a route that rejects all guessed field names is reported as `no-route`, not as a bug in the program", async () => {
   const url = await serve((path) => (path === "/submit" ? [400, '{"error":"op is missing"}'] : [404, ""]));
   expect(await new CommandSender().send(url, "SET x=5", 5000)).toMatchObject({
     outcome: "no-route",

@@ -8,17 +8,20 @@ test.each([
   ["founding", "All nodes had answered and none had a cluster"],
   ["peer-lost", "It found the old leader's port closed"],
   ["timeout", "It heard no heartbeat for its election timeout"],
-] as const)("the report reads the cause %s from the winner's log lines", async (cause, sentence) => {
-  const lines = [
-    cause === "timeout" ? "" : logText("A", { type: "candidacy-cause", cause, leader: null }),
-    logText("A", { type: "candidate", term: 1, cause }),
-    "[Node A] Became Leader (term 1)",
-  ];
-  const observer = {
-    traffic: { votesFor: () => [] },
-    journal: { printedBy: () => lines },
-    until: async (find: () => unknown) => find(),
-  };
-  const story = await electionStory({ observer } as unknown as LabCluster, { id: "A", term: 1 } as Sample);
-  expect(story).toContain(`A won the election in term 1. ${sentence}`);
-});
+] as const)(
+  "the lab report reads the election's cause (%s) from the winner's log lines",
+  async (cause, sentence) => {
+    const lines = [
+      cause === "timeout" ? "" : logText("A", { type: "candidacy-cause", cause, leader: null }),
+      logText("A", { type: "candidate", term: 1, cause }),
+      "[Node A] Became Leader (term 1)",
+    ];
+    const observer = {
+      traffic: { votesFor: () => [] },
+      journal: { printedBy: () => lines },
+      until: async (find: () => unknown) => find(),
+    };
+    const story = await electionStory({ observer } as unknown as LabCluster, { id: "A", term: 1 } as Sample);
+    expect(story).toContain(`A won the election in term 1. ${sentence}`);
+  },
+);

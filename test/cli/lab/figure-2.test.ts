@@ -10,7 +10,7 @@ const ALL_HELD = SCENARIO_NAMES.map((name) => ({ name, result: "held" as const }
 const ALL_EVIDENCE = new Set(RULES.flatMap(({ needs }) => needs ?? []));
 const NEVER_CHECKED = uncheckedRules(ALL_HELD, ALL_EVIDENCE);
 
-test("the guide has each rule with its scenario, or lists it as unchecked", () => {
+test("the lab guide lists each Raft rule with its scenario, or as unchecked", () => {
   const guide = readFileSync(new URL("../../../docs/start/lab.md", import.meta.url), "utf8");
   const section = guide.split(/^#+ /m).find((text) => text.startsWith("What a pass does not show"))!;
   expect(section.match(/(?<=^- ).*/gm)).toEqual(NEVER_CHECKED);

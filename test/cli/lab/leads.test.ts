@@ -9,7 +9,7 @@ import { Observer } from "../../../cli/lab/observer.ts";
 import type { RuleName } from "../../../cli/lab/rules.ts";
 import { LabViolation } from "../../../cli/lab/rules.ts";
 
-/** A cluster whose calls, lines and clock the test supplies. */
+/** Returns a fake cluster whose RPCs, log lines and clock the test controls. */
 function staged(url = "") {
   const done = () => Promise.resolve();
   const observer = new Observer(12_000);
@@ -78,7 +78,7 @@ test.each([
 test.each([
   [0, /must clear votedFor/],
   [5, /right to refuse/],
-])("refusals by a follower that is %i terms ahead get the hint %s", (ahead, hint) => {
+])("votes denied by a follower that is %i terms ahead lead to the hint %s", (ahead, hint) => {
   const { refuse, lead } = staged();
   for (let term = 1; term < 9; term++) refuse("A", "B", term, term + ahead);
   expect(lead().hint).toMatch(hint);

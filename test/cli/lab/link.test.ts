@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { Link } from "../../../cli/lab/harness/link.ts";
 import { reservePorts } from "../../../cli/lab/harness/ports.ts";
 
-/** A link to a server that answers when the test does. */
+/** Returns a lab link (a proxy between nodes) to a server whose responses the test sends by hand. */
 async function linked() {
   const { ports, release } = await reservePorts(2);
   const server = createServer();
@@ -62,7 +62,7 @@ test("cutting a link waits until the reply to the RPC in flight is complete", as
   expect(seen).toEqual(["one yes"]);
 });
 
-test("closeAfterReply delivers one reply and blocks further RPCs", async () => {
+test("`closeAfterReply` delivers one reply and blocks further RPCs", async () => {
   const { link, rpc, arrival, isClosed } = await linked();
   await link.set("open");
   let replies = 0;
@@ -74,7 +74,7 @@ test("closeAfterReply delivers one reply and blocks further RPCs", async () => {
   expect([await rpc("heartbeat"), replies]).toEqual(["ECONNREFUSED", 1]);
 });
 
-test("a silent link holds connections until it is opened", async () => {
+test("a lab link in the `silent` state leaves connections hanging until the link is opened", async () => {
   const { link, seen } = await linked();
   await link.set("silent");
   const socket = connect(link.port, "127.0.0.1")

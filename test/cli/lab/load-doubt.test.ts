@@ -12,18 +12,21 @@ test.each([
   ["wrong-answer", "HTTP 500", false],
   ["silence", "no answer", true],
   ["exit", "(SIGKILL)", true],
-] as const)("load may explain that a program is not judged after %s %s: %s", (symptom, why, expected) => {
-  const findings = new LabFindings();
-  findings.unseen = { why, symptom, node: "A" };
-  expect(mayComeFromLoad(result({ verdict: "not judged" }), findings)).toBe(expected);
-});
+] as const)(
+  "machine load may explain the verdict 'not judged' after the symptom %s %s: %s",
+  (symptom, why, expected) => {
+    const findings = new LabFindings();
+    findings.unseen = { why, symptom, node: "A" };
+    expect(mayComeFromLoad(result({ verdict: "not judged" }), findings)).toBe(expected);
+  },
+);
 
 test.each([
   ["held", false, false],
   ["left out", false, true],
   ["left out", true, false],
 ])(
-  "load may explain an unjudged run whose scenario is %s (writes given up: %s): %s",
+  "machine load may explain the verdict 'not judged' if the scenario result is %s (writes given up: %s): %s",
   (end, givenUp, expected) => {
     const findings = new LabFindings();
     findings.hasGivenUpWrites = givenUp;
@@ -47,7 +50,7 @@ test.each([
   ["answers", "exit", "(exit code 1): TimeoutError: timed out", null, true],
   ["one-leader", undefined, "two leaders in term 2", null, false],
 ] as const)(
-  "load may explain a failure of %s (%s; %s; %s): %s",
+  "machine load may explain a violation of the rule %s (%s; %s; %s): %s",
   (code, symptom, evidence, cause, expected) => {
     const failure = { code, evidence, cause } as Failure;
     const findings = new LabFindings();
@@ -56,6 +59,6 @@ test.each([
   },
 );
 
-test("load does not explain a lab that cannot write its report", () => {
+test("a failure to write the lab report is not attributed to machine load", () => {
   expect(fitsLoad("exit", "(exit code 1): cannot write the report")).toBe(false);
 });

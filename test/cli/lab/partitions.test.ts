@@ -32,7 +32,7 @@ async function afterElection() {
   const run = partitionedLeader.run(cluster, { isOwn: false, isInMemory: false });
   await run.next();
   await run.next();
-  /** The scenario goes on only after the safety checker has found a lost entry. */
+  /** Resumes the scenario, but only after the safety checker has found a lost entry. */
   const verdict = async () => {
     await expect(observer.watchFor(10_000)).rejects.toMatchObject({ rule: "leader-is-complete" });
     return run.next().catch((error) => error);
@@ -40,7 +40,7 @@ async function afterElection() {
   return { nodes, observer, verdict };
 }
 
-test("a cut-off leader is blamed for its commit, not the new leader that lacks the entry", async () => {
+test("if a partitioned leader commits alone, the lab blames it and not the new leader that lacks the entry", async () => {
   const { nodes, verdict } = await afterElection();
   nodes.A.commitIndex = 1;
   expect(await verdict()).toMatchObject({

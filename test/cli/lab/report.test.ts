@@ -44,7 +44,7 @@ const blocks = reportBlocks({
   scenarios: [held, { ...held, number: 2, title: "Two candidates", result: "failed", failure }],
 });
 
-test("the report opens with its submission and its first failure", () => {
+test("the lab report starts with the submission's name and the first failure", () => {
   const [opening] = toHtml(blocks).split('<table class="overview">');
   expect(opening).toMatch(
     /<title>.*Zoë &lt;3.*<\/h1>.*Zoë &lt;3.*two leaders.*B voted twice.*votedFor.*C → B: POST \/vote/s,
@@ -69,7 +69,7 @@ test.each([
   [0, 900, [0, 100, 200, 300, 400, 500, 600, 700, 800]],
   [3127, 15_480, [4000, 6000, 8000, 10_000, 12_000, 14_000]],
   [7, 7, [7]],
-])("the axis from %i to %i ms has round ticks", (fromMs, toMs, ticks) => {
+])("a time axis from %i to %i ms has its ticks at round numbers", (fromMs, toMs, ticks) => {
   expect(roundTicks(fromMs, toMs)).toEqual(ticks);
 });
 

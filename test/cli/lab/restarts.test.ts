@@ -27,7 +27,7 @@ test("a restarted node without /status that wins an old term again is blamed for
   };
   const urlOf = () => `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const done = () => Promise.resolve();
-  // Each wins by the other's vote, so the calls show no node that votes twice.
+  // The two winners vote for each other, so the RPCs show no node that grants two votes.
   const openOnly = () => winFirstTerm("A", "C");
   const cluster = new LabCluster(
     { urlOf, start: done, crash: done, isolate: done, close: done, openOnly },

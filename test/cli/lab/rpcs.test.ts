@@ -10,7 +10,7 @@ import { Traffic } from "../../../cli/lab/rpcs/traffic.ts";
 const post = (path: string, body: unknown) => ({ line: `POST ${path} HTTP/1.1`, body: JSON.stringify(body) });
 const reply = (body: unknown, status = 200) => ({ line: `HTTP/1.0 ${status} X`, body: JSON.stringify(body) });
 
-describe("messages", () => {
+describe("parsing HTTP messages", () => {
   const STREAM = Buffer.from(
     [
       "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n→",

@@ -5,7 +5,10 @@ import { SafetyChecker } from "../../../cli/lab/safety.ts";
 import type { Sample } from "../../../cli/lab/status.ts";
 import { indexOf, readLabStatus } from "../../../cli/lab/status.ts";
 
-/** Each answer is "id role term commitIndex entries…", an entry its term and a letter. Returns the rule that they break. */
+/**
+ * Returns the rule that these node statuses violate, or null. Each status is "id role term commitIndex entries…", and each
+ * entry is a term followed by a letter.
+ */
 function brokenRule(answers: readonly string[]): string | null {
   const safety = new SafetyChecker();
   safety.checkCommits();
@@ -36,10 +39,10 @@ test.each([
   ["keeps-committed", ["A leader 1 0 1a", "B follower 2 0 2b"]],
   ["keeps-committed", ["B follower 1 0 1a", "B follower 1 -1"]],
   [null, ["B leader 2 1 1a 2c", "A leader 1 0 1a 1b", "A follower 2 1 1a 2c", "C follower 1 -1"]],
-  // A has its new term a moment before its new role.
+  // A reports its new term a moment before its new role, which is not a violation.
   [null, ["A leader 1 -1", "B leader 2 0 2a", "A leader 2 -1", "A follower 2 -1"]],
   ["one-leader", ["A leader 1 -1", "B leader 2 -1", "A leader 2 -1", "A leader 2 -1"]],
-  // commitIndex counts from 1.
+  // A program whose commitIndex counts from 1 is also accepted.
   [null, ["A leader 1 1 1a", "A leader 1 1 1a 1b", "B leader 2 2 1a 2c"]],
 ])("the safety checker returns %s for the statuses %j", (rule, answers) => {
   expect(brokenRule(answers)).toBe(rule);

@@ -16,7 +16,7 @@ function trial() {
   return { cluster, settings: { dataDirectory, joins: null, secret: null, token: null } };
 }
 
-test("a member is never told to delete only its own data", () => {
+test("the advice for starting afresh never suggests deleting the data of only one member", () => {
   const { cluster, settings } = trial();
   expect(afreshAdvice(settings, LOCAL, false)).toBe(
     `To start afresh, stop all nodes and delete the data of each, here with: ${removalLine(settings.dataDirectory)}`,

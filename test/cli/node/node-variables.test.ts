@@ -83,7 +83,7 @@ test.each<[Record<string, string>, string]>([
   [{ RAFT_JOIN: B, RAFT_REPLACE: "D=B" }, 'RAFT_REPLACE: "D=B"'],
   [{ RAFT_TOKEN_FILE: "" }, "RAFT_TOKEN_FILE is empty"],
   [{ RAFT_PEERS: B, RAFT_JOIN: C }, "RAFT_JOIN and RAFT_PEERS"],
-])("an error names the variable: %j", (variables, words) => {
+])("the error for an invalid environment variable names the variable: %j", (variables, words) => {
   expect(() => read(variables)).toThrow(words);
 });
 
@@ -95,7 +95,7 @@ test("a suggested command line includes values from the environment, and unsets 
   expect(nodeLine(command, { "--peers": null, "--join": B })).not.toContain("RAFT_PEERS");
 });
 
-test("start does not pass flag variables to its nodes, and fails rather than drop a security setting", () => {
+test("`start` does not pass flags from environment variables to its nodes, and fails if one is a security setting", () => {
   vi.stubEnv("RAFT_JOIN", B);
   vi.stubEnv("RAFT_SECRET", "swordfish");
   dropVariables(nodeCommand(), "start");

@@ -21,7 +21,7 @@ function fileOf(name: string, content: string): string {
   return file;
 }
 
-test("the lab's command line gives complete settings", () => {
+test("the flags from the lab handout are enough to produce complete node settings", () => {
   expect(read({ peers: ["http://172.31.20.250:8001,http://172.31.16.147:8002"] })).toEqual({
     id: "A",
     port: 8000,
@@ -89,7 +89,7 @@ describe("timings", () => {
     ["an election timeout takes the heartbeat with it", { electionTimeout: "150-300" }, [50, 150, 300]],
     ["both", { heartbeat: "50", electionTimeout: "300-301" }, [50, 300, 301]],
     ["flags win over the handout's", { labTiming: true, heartbeat: "30" }, [30, 150, 300]],
-  ])("%s", (_name, changes, expected) => {
+  ])("the timing flags set the heartbeat and election timeout: %s", (_name, changes, expected) => {
     expect(timings(changes)).toEqual(expected);
   });
 
@@ -100,7 +100,7 @@ describe("timings", () => {
   });
 });
 
-test("quiescence and low priority are on only if they are configured", () => {
+test("quiescence and low election priority are enabled only by their flags", () => {
   expect(read({ quiesceAfter: "10000", electionPriority: "low" })).toMatchObject({
     quiesceAfterMs: 10_000,
     electionPriority: "low",
@@ -170,7 +170,7 @@ describe("an invalid flag gives a one-line usage error that names the flag", () 
     ["--log", { log: "xml" }],
     ["--data-dir", { dataDir: "" }],
     ["--trace", { trace: "" }],
-  ])("%s %j", (flag, changes) => {
+  ])("an invalid %s gives a one-line usage error that names the flag: %j", (flag, changes) => {
     const error = thrown(() => read(changes));
     expect(isUsageError(error)).toBe(true);
     expect(String(error)).toContain(flag);
@@ -215,7 +215,7 @@ test.each(["raft_secret", "RAFT_SECRET_FILE", "RAFT_TOKEN", "raft_token", "RAFT_
   },
 );
 
-test("an unread security variable is ignored if the secret or token is configured correctly too", () => {
+test("an unsupported variable such as RAFT_TOKEN is ignored if the secret or token is also set correctly", () => {
   const env = {
     RAFT_SECRET: "swordfish",
     raft_secret: "other",

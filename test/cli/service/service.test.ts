@@ -5,7 +5,7 @@ import { serviceCommand } from "../../../cli/commands/service-command.ts";
 import { test as anywhere } from "../../support/process/sandbox-test.ts";
 import { has, runTool } from "../ec2/support/tool.ts";
 
-/** The units are made from the paths, users and tools of a Linux machine. */
+/** These tests run only on Linux, because a systemd unit is generated from the machine's paths, users and tools. */
 const test = process.platform === "linux" ? anywhere : anywhere.skip;
 
 function service(...flags: string[]): { readonly unit: string; readonly said: string } {
@@ -32,7 +32,7 @@ test("the systemd unit passes the given flags to the node, with an absolute data
 });
 
 anywhere.skipIf(!has("systemd-analyze"))(
-  "the unit's exposure score in systemd-analyze security is within the threshold",
+  "the unit's exposure score in `systemd-analyze security` is within the threshold",
   ({ sandbox }) => {
     const file = join(sandbox.directory, "a.service");
     writeFileSync(file, service("--user", "raft-lite", "--data-dir", "/home/ann/data").unit);
@@ -40,7 +40,7 @@ anywhere.skipIf(!has("systemd-analyze"))(
   },
 );
 
-test("service warns of paths that the unit's user cannot access, follows symlinks, and prints no secret", ({
+test("`service` warns of paths that the unit's user cannot access, follows symlinks, and prints no secret", ({
   sandbox,
 }) => {
   const [live, archive, data] = [sandbox.folder("live"), sandbox.folder("archive"), sandbox.folder("data")];
@@ -54,7 +54,7 @@ test("service warns of paths that the unit's user cannot access, follows symlink
   expect(unit + said).not.toContain("swordfish");
 });
 
-test("service warns if the data is in a temporary directory", () => {
+test("`service` warns if the data is in a temporary directory", () => {
   expect(service("--data-dir", "/var/tmp/raft-a").said).toContain(
     "/var/tmp/raft-a is in a temporary directory",
   );
@@ -66,15 +66,15 @@ test.for([
   ["--data-dir", "a\nb", "control characters"],
   ["--user", "a b", "not the name of a user"],
   ["--replace", "B", "needs --join"],
-] as const)("%s %j is refused", ([flag, value, reason]) => {
+] as const)("`service` rejects %s %j", ([flag, value, reason]) => {
   expect(() => service(flag, value)).toThrow(reason);
 });
 
-test("RAFT_SECRET is refused, because the node would run without it", () => {
+test("`service` rejects RAFT_SECRET, because the node in the systemd unit would run without that secret", () => {
   vi.stubEnv("RAFT_SECRET", "swordfish");
   expect(() => service()).toThrow("give --secret-file");
 });
 
-test("service rejects --replace with the node's own id, because the unit would repeat it at every start", () => {
+test("`service` rejects --replace with the node's own id, because the unit would repeat it at every start", () => {
   expect(() => service("--join", "10.0.0.2:8000", "--replace", "A")).toThrow("run that line once");
 });

@@ -22,8 +22,8 @@ const flags: StartFlags = { nodes: "3", port: "8000", dataDir: ".raft-lite", hos
 
 const line: StartLine = (changes) => ["start", ...Object.entries(changes).flat()].join(" ");
 
-describe("start", () => {
-  test("start runs nodes A, B and C, each with the other two as peers", () => {
+describe("`start`", () => {
+  test("`start` runs nodes A, B and C, each with the other two as peers", () => {
     const { nodes } = readStartOptions(flags);
     expect(nodes.map(({ id, port, url }) => [id, port, url])).toEqual([
       ["A", 8000, "http://127.0.0.1:8000"],
@@ -35,7 +35,7 @@ describe("start", () => {
     );
   });
 
-  test("start gives each node its own trace directory", () => {
+  test("`start` gives each node its own trace directory", () => {
     const traces = (trace?: string) =>
       readStartOptions({ ...flags, ...(trace !== undefined && { trace }) }).nodes.map(
         ({ args }) => args.join(" ").match(/--trace (\S+)/)?.[1],
@@ -45,7 +45,7 @@ describe("start", () => {
     expect(traces("off")).toEqual(["off", "off", "off"]);
   });
 
-  test("start passes --allow-origin and --host-name to every node", () => {
+  test("`start` passes --allow-origin and --host-name to every node", () => {
     const more = { allowOrigin: ["https://a.example", "https://b.example"], hostName: ["raft.lan"] };
     for (const { args } of readStartOptions({ ...flags, ...more }).nodes) {
       expect(args.join(" ")).toContain(
@@ -54,7 +54,7 @@ describe("start", () => {
     }
   });
 
-  test("start gives each node all other nodes as its peers", () => {
+  test("`start` gives each node all other nodes as its peers", () => {
     for (const nodes of ["1", "2", "5", "9"]) {
       const cluster = readStartOptions({ ...flags, nodes, host: "::1" }).nodes;
       for (const node of cluster) {
@@ -76,7 +76,7 @@ describe("start", () => {
     ["--data-dir", { dataDir: "" }],
     ["--trace", { trace: "" }],
     ["--host", { host: "h:1" }],
-  ])("start rejects an invalid %s: %j", (flag, changes) => {
+  ])("`start` rejects an invalid %s: %j", (flag, changes) => {
     try {
       readStartOptions({ ...flags, ...changes });
     } catch (error) {
@@ -132,7 +132,7 @@ describe("a port in use", () => {
   const at = (port: number) =>
     readStartOptions({ ...flags, nodes: "1", port: String(port), dataDir: temporary });
 
-  test("start waits for a port in use to become free", async () => {
+  test("`start` waits for a port in use to become free", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => server.once("listening", resolve));
     const { port } = server.address() as AddressInfo;
@@ -141,7 +141,7 @@ describe("a port in use", () => {
     expect(server.listening).toBe(false);
   });
 
-  test("start fails with the port number if the port stays in use", async () => {
+  test("`start` fails with the port number if the port stays in use", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => server.once("listening", resolve));
     const { port } = server.address() as AddressInfo;
@@ -150,7 +150,7 @@ describe("a port in use", () => {
   });
 });
 
-test.skipIf(IS_WINDOWS)("words are quoted for a shell where they have to be", () => {
+test.skipIf(IS_WINDOWS)("shell arguments are quoted only if they need quotes", () => {
   expect(["a/b", "--x=1", "", "a b", "it's", "$HOME"].map(quoted)).toEqual([
     "a/b",
     "--x=1",
@@ -161,7 +161,7 @@ test.skipIf(IS_WINDOWS)("words are quoted for a shell where they have to be", ()
   ]);
 });
 
-test("makeDirectory creates missing parents and returns the first directory that it created", () => {
+test("`makeDirectory` creates missing parents and returns the first directory that it created", () => {
   const top = join(temporary, "top");
   expect(makeDirectory(join(top, "b", "c"))).toBe(top);
   expect(makeDirectory(join(top, "b", "d"))).toBe(join(top, "b", "d"));

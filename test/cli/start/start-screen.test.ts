@@ -106,7 +106,7 @@ test("resizing the terminal loses no log line and leaves no stale table row", as
   expect(terminal.shown).toEqual(["at 120", "at 20", "at 120", ...table]);
 });
 
-test("nothing is written while nothing changes", async () => {
+test("the `start` screen writes nothing to the terminal while its content is unchanged", async () => {
   const { terminal } = open(24, 120);
   await pass();
   await pass();

@@ -4,7 +4,10 @@ import { withOtherMembers } from "../../../cli/support/discover-cluster.ts";
 import { reportOf } from "../../../cli/support/node-report.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 
-/** Leader A is reached through a tunnel. From here, the addresses of B and C lead to a server that is no member. */
+/**
+ * Discovers a cluster whose leader A is reached through a tunnel. For the CLI, the addresses of B and C lead to an unrelated
+ * server.
+ */
 async function throughTunnel(relay: (id: string, status: object) => Response, ...more: string[]) {
   const server = await listen({
     host: "127.0.0.1",

@@ -4,7 +4,7 @@ import { LineOutput } from "../../../cli/support/line-output.ts";
 
 const notice = (lines: number) => `${lines} lines dropped`;
 
-/** Takes nothing until it is told to. */
+/** Returns a stream that completes no write until `release` is called. */
 function stuckStream(): { stream: Writable; taken: string[]; release(): void } {
   const taken: string[] = [];
   let waiting: (() => void) | null = null;
@@ -27,7 +27,7 @@ function stuckStream(): { stream: Writable; taken: string[]; release(): void } {
   };
 }
 
-test("lines go out in order", () => {
+test("`LineOutput` writes lines in order", () => {
   const stream = new PassThrough();
   const output = new LineOutput(stream, 1000, notice);
   output.write("a");
@@ -49,7 +49,7 @@ test("with a stalled reader, lines are dropped and counted, and memory stays bou
   expect(lines.slice(kept)).toEqual([`${500 - kept} lines dropped`, "later"]);
 });
 
-test("flush gives up on a stuck reader", async () => {
+test("`LineOutput.flush` returns after its timeout if the reader is stalled", async () => {
   const { stream } = stuckStream();
   const output = new LineOutput(stream, 1000, notice);
   output.write("a");

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 const OUTPUT = new URL("../../../cli/support/output.ts", import.meta.url).href;
 
-test("a missing dependency is named, with the way to install it", () => {
+test("the error for a missing dependency names the package and the install command", () => {
   // In a process of its own, because vitest would resolve the import itself.
   const program = `import("@absent/library").catch((await import("${OUTPUT}")).printError)`;
   const { stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], {

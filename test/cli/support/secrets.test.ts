@@ -20,7 +20,7 @@ test.each([
   ["a line as cmd.exe's echo writes it", Buffer.from("swordfish \r\n")],
   ["UTF-8 as Notepad saves it", Buffer.from("\ufeffswordfish\r\n")],
   ["UTF-16 as PowerShell writes it", Buffer.from("\ufeffswordfish\r\n", "utf16le")],
-])("a secret in %s is read", (_name, bytes) => {
+])("a secret file in %s is read correctly", (_name, bytes) => {
   expect(read(bytes)).toBe("swordfish");
 });
 

@@ -56,14 +56,14 @@ test("a node of an earlier release gets the command once, without a call id", as
   expect(ids).toEqual([expect.any(String), undefined]);
 });
 
-test("a refusal is printed as the node sent it", async () => {
+test("`raft-lite command` prints a node's error response unchanged", async () => {
   const problem = { code: "unknown-verb", detail: "no such verb" };
   const { send, printed } = await serve(answers(400, problem));
   await expect(send()).rejects.toThrow(/^no such verb$/);
   expect(printed()).toEqual(problem);
 });
 
-test("a refusal after a lost response is printed with an unknown outcome", async () => {
+test("if a retry is rejected after a lost response, the command's outcome is printed as unknown", async () => {
   const { send, printed } = await serve(
     breaks,
     answers(507, { code: "storage-full", detail: "full", outcome: "none" }),
@@ -83,31 +83,37 @@ test.each([
   callExpiredError(0, 1000),
   callTooEarlyError(1000, 0),
   callIdReusedError(),
-])("$code after a lost response is never printed as a command that was not carried out", async (refusal) => {
-  const denial = /not (carried out|executed)/;
-  expect(refusal.message).toMatch(denial);
-  // A pause beyond the command's timeout ends the retries at once.
-  const refuses: RequestListener = (_, response) =>
-    void response.writeHead(refusal.status, { "retry-after": "60" }).end(problemText(refusal));
-  const { send, write } = await serve(breaks, refuses);
-  const message = String(await send().catch((error: unknown) => error));
-  expect(message).toContain("may have been carried out");
-  expect(message + write.mock.calls.join()).not.toMatch(denial);
-});
+])(
+  "if a retry fails with $code after a lost response, the CLI never claims that the command was not executed",
+  async (refusal) => {
+    const denial = /not (carried out|executed)/;
+    expect(refusal.message).toMatch(denial);
+    // A pause beyond the command's timeout ends the retries at once.
+    const refuses: RequestListener = (_, response) =>
+      void response.writeHead(refusal.status, { "retry-after": "60" }).end(problemText(refusal));
+    const { send, write } = await serve(breaks, refuses);
+    const message = String(await send().catch((error: unknown) => error));
+    expect(message).toContain("may have been carried out");
+    expect(message + write.mock.calls.join()).not.toMatch(denial);
+  },
+);
 
 test.each([
   ["no-leader", "this node serves no client (its storage has lost data)"],
   ["timeout", "the leader took no commands in time (its disk is slow)"],
   ["storage-full", "the disk of node B is full"],
-])("%s after a lost response is printed with the node's cause", async (code, detail) => {
-  const refuses: RequestListener = (_, response) =>
-    void response
-      .writeHead(503, { "retry-after": "60" })
-      .end(JSON.stringify({ code, detail, outcome: "none" }));
-  const { send, printed } = await serve(breaks, refuses);
-  await expect(send()).rejects.toThrow(detail);
-  expect(printed()).toEqual({ code, detail, outcome: "unknown" });
-});
+])(
+  "if a retry fails with %s after a lost response, the CLI prints the node's error detail",
+  async (code, detail) => {
+    const refuses: RequestListener = (_, response) =>
+      void response
+        .writeHead(503, { "retry-after": "60" })
+        .end(JSON.stringify({ code, detail, outcome: "none" }));
+    const { send, printed } = await serve(breaks, refuses);
+    await expect(send()).rejects.toThrow(detail);
+    expect(printed()).toEqual({ code, detail, outcome: "unknown" });
+  },
+);
 
 test("a closed port is reported without retries", async () => {
   const { server, send } = await serve();

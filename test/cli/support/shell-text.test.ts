@@ -24,12 +24,15 @@ test.for([
   ["darwin", "=ls", "rm -r '=ls'"],
   ["win32", "a/b", "cmd /c rmdir /s /q a\\b"],
   ["win32", "C:\\my project", 'cmd /c rmdir /s /q "C:\\my project"'],
-  // Through PowerShell these would remove a.
+  // These names get no `cmd /c` prefix, because in PowerShell that form would delete the directory `a` instead.
   ["win32", "a,b", 'rmdir /s /q "a,b"'],
   ["win32", "a$b", 'rmdir /s /q "a$b"'],
-] as const)("on %s, %s is removed by %s", ([platform, directory, line]) => {
-  expect(removalLine(directory, platform)).toBe(line);
-});
+] as const)(
+  "on %s, the suggested command to delete the directory %s is %s",
+  ([platform, directory, line]) => {
+    expect(removalLine(directory, platform)).toBe(line);
+  },
+);
 
 test("the suggested first write is quoted correctly for each shell", () => {
   const options = { caFile: "my ca.pem", raftLite: "npx raft-lite" };
@@ -42,7 +45,7 @@ test("the suggested first write is quoted correctly for each shell", () => {
   ]);
 });
 
-test("certs quotes the paths in the flags that it prints", async ({ sandbox }) => {
+test("`certs` quotes the paths in the flags that it prints", async ({ sandbox }) => {
   const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
   const directory = sandbox.folder("my certs");
   await certsCommand().parseAsync([directory, "--hosts", "a"], { from: "user" });

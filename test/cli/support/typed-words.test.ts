@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { quotedForWindows } from "../../../cli/support/shell-text.ts";
 import { withHyphens, withoutQuotes } from "../../../cli/support/typed-words.ts";
 
-/** Command lines as PDFs, text documents and cmd.exe hand them over. */
+/** Command lines as they arrive after being pasted from a PDF or a text document, or passed through cmd.exe. */
 
 test.each([
   ["node –id A —port 8000", "node --id A --port 8000"],

@@ -24,7 +24,7 @@ function verify(...args: string[]): Promise<{ code: number; stdout: string; stde
   });
 }
 
-/** As nodes leave them: each in `trace` in a directory of its own. */
+/** Writes the recordings in the layout that nodes use: one directory per node, with a `trace` folder inside. */
 function store(name: string, tapes: readonly Tape[]): string {
   const directory = join(temporary, name);
   for (const tape of tapes) {
@@ -35,7 +35,7 @@ function store(name: string, tapes: readonly Tape[]): string {
   return directory;
 }
 
-test("verify exits with 0 for correct recordings, and lists what was checked and what was missing", async () => {
+test("`verify` exits with 0 for correct recordings, and lists what was checked and what was missing", async () => {
   const [a, b] = healthy();
   b.add({ event: "stopped" });
   const directory = store("healthy", [a, b]);
@@ -61,7 +61,7 @@ test("verify exits with 0 for correct recordings, and lists what was checked and
   );
 });
 
-test("verify exits with 1 for a violation, and prints the rule and both conflicting records", async () => {
+test("`verify` exits with 1 for a violation, and prints the rule and both conflicting records", async () => {
   const [a, b, c] = healthy();
   a.add(...wins("A", 2));
   b.add(...wins("B", 2));
@@ -88,7 +88,7 @@ test("verify exits with 1 for a violation, and prints the rule and both conflict
   });
 });
 
-test("verify finds recordings in a file, a directory or several directories", async () => {
+test("`verify` finds recordings in a file, a directory or several directories", async () => {
   const [a, b, c] = healthy();
   const directory = store("several", [a, b, c]);
   const path = (node: string) => join(directory, node, "trace");
@@ -113,7 +113,7 @@ describe("files that are removed while they are read", () => {
   const file = (directory: string, segment: number) =>
     join(directory, `A/trace/A-storeA-00000${segment}.ndjson`);
 
-  test("verify checks the remaining files if a running node deletes old ones during the read", async () => {
+  test("`verify` checks the remaining files if a running node deletes old ones during the read", async () => {
     const directory = store("room", [rotated()]);
     let segment = 0;
     const verdict = await checkRecordings([directory], async (paths) => {
@@ -126,7 +126,7 @@ describe("files that are removed while they are read", () => {
     expect(verdict.gaps.map(({ kind }) => kind)).toContain("head");
   });
 
-  test("verify fails with recording-gone if files keep disappearing during the read", async () => {
+  test("`verify` fails with recording-gone if files keep disappearing during the read", async () => {
     const directory = store("no-room", [rotated()]);
     const find: typeof findRecordings = async (paths) => {
       store("no-room", [rotated()]);
@@ -138,7 +138,7 @@ describe("files that are removed while they are read", () => {
   });
 });
 
-test.skipIf(IS_WINDOWS)("verify refuses to read a device such as /dev/zero", async () => {
+test.skipIf(IS_WINDOWS)("`verify` refuses to read a device such as /dev/zero", async () => {
   const device = join(temporary, "P-storeP-000001.ndjson");
   symlinkSync("/dev/zero", device);
   const { code, stderr } = await verify(device);
@@ -146,7 +146,7 @@ test.skipIf(IS_WINDOWS)("verify refuses to read a device such as /dev/zero", asy
   expect(stderr).toContain("cannot be read: it is neither a file nor a directory");
 });
 
-describe("exit 2, with what is wrong and the usage", () => {
+describe("usage errors of `verify`", () => {
   mkdirSync(join(temporary, "empty"));
   writeFileSync(join(temporary, "empty", "notes.ndjson"), "{}\n");
   const [a] = healthy();
@@ -168,7 +168,7 @@ describe("exit 2, with what is wrong and the usage", () => {
     [["healthy", "nowhere"], "nowhere cannot be read"],
     [["twice"], "are both file 1 of node A, store storeA"],
     [["newer"], "is a recording of version 2, and this release reads version 1"],
-  ])("verify %j exits with 2 and prints the cause and the usage", async (paths, message) => {
+  ])("`verify` %j exits with 2 and prints the cause and the usage", async (paths, message) => {
     const { code, stdout, stderr } = await verify(
       ...paths.map((path) => (path.startsWith("-") ? path : join(temporary, path))),
     );
@@ -196,14 +196,14 @@ describe("the text output of verify", () => {
     expect(text).toContain("  C left no record of start 3 (C-storeC-000002.ndjson:1)");
   });
 
-  test("verify prints the first 20 findings and the total count", async () => {
+  test("`verify` prints the first 20 findings and the total count", async () => {
     const [a, b, c] = healthy();
     for (let round = 0; round < 150; round++) c.add({ event: "term", term: 1 });
     const text = await lines(a, b, c);
     expect(text.at(-1)).toBe("Refused: 150 findings, of which the first 20 are shown.");
   });
 
-  test("any content of a file is safe to print, however long", () => {
+  test("`verify` escapes and shortens text from a recording before printing it", () => {
     const verdict: Verdict = {
       accepted: false,
       recordings: [],
@@ -225,7 +225,7 @@ describe("the text output of verify", () => {
   });
 });
 
-/** The line with the checksum that belongs to it, at the front of a file. */
+/** Returns `line` with its checksum recomputed for the first position in a file. */
 function resealed(line: string): string {
   const open = line.replace(/,"crc":"[0-9a-f]{8}"\}$/, "");
   return `${open},"crc":"${crc32c(new TextEncoder().encode(open)).toString(16).padStart(8, "0")}"}\n`;

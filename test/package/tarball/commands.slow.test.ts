@@ -7,7 +7,7 @@ import { EC2_USE, LAB_USES, runUse } from "./command-uses.ts";
 import { InstalledCommand } from "./installed-command.ts";
 import { PINNED, Project, RUNTIME_NAMES } from "./project.ts";
 
-/** The uses of the installed command line for which tarball.test.ts has no time. */
+/** Tests of the installed CLI that are too slow for tarball.test.ts. */
 
 const WHY_NOT = whyNoMoto();
 if (WHY_NOT !== null) console.warn(`not tested against an emulator of AWS: ${WHY_NOT}`);

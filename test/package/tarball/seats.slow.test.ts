@@ -10,7 +10,7 @@ import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 import { blocksOf } from "./blocks-of.ts";
 import { pack, run } from "./project.ts";
 
-/** A new user's first minutes with groups: examples/seats and the guides, outside the checkout, with their own tools. */
+/** Runs examples/seats and the guides to groups as a new user would: outside the checkout, with the example's own tools. */
 
 const GUIDE = "docs/guides/groups.md";
 const [firstWorker, storesWorker, onNode] = blocksOf(GUIDE, "ts") as [string, string, string];
@@ -41,7 +41,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
-/** Resolves with the function that ends it, as CTRL+C does. */
+/** Starts `wrangler dev`. Resolves with a function that stops it as CTRL+C would. */
 async function wranglerDev(sandbox: Sandbox, cwd: string, port: number): Promise<() => Promise<void>> {
   const words = ["dev", "--ip", "127.0.0.1", "--port", String(port), "--inspector-port", "0"];
   words.push("--persist-to", sandbox.folder("state"), "--var", `ADMIN_TOKEN:${TOKEN}`);
@@ -53,7 +53,7 @@ async function wranglerDev(sandbox: Sandbox, cwd: string, port: number): Promise
   };
 }
 
-/** A Worker of the guide in a folder of the project, checked against what `wrangler types` makes of it. */
+/** Writes one of the guide's Workers into a project folder, and type-checks it against the output of `wrangler types`. */
 function guideProject(name: string, files: Record<string, string>, toml: string): string {
   const folder = join(project, name);
   for (const [file, source] of Object.entries(files)) {
@@ -76,13 +76,15 @@ test("the example pins the tools that the repository is tested with", () => {
   expect(own).toMatchObject(example);
 });
 
-test("the example checks its types, passes its tests and bundles", () => {
+test("the seats example type-checks, passes its tests and can be bundled", () => {
   shell("npm run check");
   expect(shell("npm test")).toMatch(/Tests +8 passed/);
   expect(shell("wrangler deploy --dry-run")).toMatch(/env\.SHOWS \(Show\)/);
 });
 
-test("a show booked under wrangler dev can be backed up and restored on Node", async ({ sandbox }) => {
+test("bookings made in the seats example under `wrangler dev` can be backed up and restored on Node", async ({
+  sandbox,
+}) => {
   const [port] = await sandbox.ports(1);
   const url = `http://127.0.0.1:${port}`;
   const stop = await wranglerDev(sandbox, project, port!);
@@ -118,7 +120,7 @@ test.skipIf(CHROMIUM === null)(
     await ann.getByText("2C is yours.").waitFor();
     await bob.locator(".booked:disabled", { hasText: "2C <b>ann" }).waitFor();
 
-    // Bob's timers stand still, so the next booking is made while he has no socket.
+    // Pause the timers in Bob's tab, so that its WebSocket has not reconnected when the next booking is made.
     await bob.clock.pauseAt(Date.now() + 30_000);
     await stop();
     await bob.getByText("Reconnecting").waitFor();
@@ -137,7 +139,7 @@ test("the guide's first Worker accepts a booking, and the seats example migrates
 }) => {
   const [port] = await sandbox.ports(1);
   const url = `http://127.0.0.1:${port}`;
-  // The Worker's name decides which objects it gets.
+  // Use the example's Worker name, because the name decides which Durable Objects a Worker gets.
   const toml = settings.replace('name = "shows"', 'name = "seats"');
   const stopFirst = await wranglerDev(
     sandbox,
@@ -155,7 +157,7 @@ test("the guide's first Worker accepts a booking, and the seats example migrates
 });
 
 describe("the guide to objects", () => {
-  /** Each block that names its file in its first line. */
+  /** The guide's code blocks, keyed by the file name in each block's first line. */
   const files = Object.fromEntries(
     blocksOf("docs/guides/objects.md", "ts").flatMap((block) => {
       const name = /^\/\/ (\S+)\n/.exec(block)?.[1];
@@ -169,7 +171,7 @@ describe("the guide to objects", () => {
     cpSync(join(project, "vitest.config.ts"), join(folder, "vitest.config.ts"));
   });
 
-  // The example's own tests would find the guide's.
+  // Delete the folder, because the example's test run would otherwise pick up the guide's tests.
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
   test("the alarm test in the objects guide passes", () => {

@@ -105,7 +105,7 @@ describe("the checker accepts a linearizable history", () => {
         [4, 5, "DEL", 1],
       ],
     ],
-  ])("%s", (_, lines) => {
+  ])("the register checker accepts a linearizable history: %s", (_, lines) => {
     expect(refuteRegister(calls(lines))).toBeNull();
   });
 });
@@ -187,7 +187,7 @@ describe("the checker rejects a history that is not linearizable", () => {
       ],
       4,
     ],
-  ])("%s", (_, lines, answered) => {
+  ])("the register checker rejects a non-linearizable history: %s", (_, lines, answered) => {
     const history = calls(lines);
     expect(refuteRegister(history)).toMatchObject({ call: history[answered], isExhaustive: true });
   });
@@ -207,7 +207,7 @@ test("a history full of writes without an answer is checked quickly", () => {
   let at = 0;
   for (let round = 0; round < 60; round++) {
     lines.push([at++, open, round % 5 === 0 ? "DEL" : `SET a${round}`], [at++, open, `SET b${round}`]);
-    // Seen long after it was asked for, if it is seen at all.
+    // Some unanswered writes become visible long after they were sent. The rest never do.
     const seen = round % 3 === 2 ? `a${round - 1}` : null;
     if (seen !== null && (round - 1) % 5 !== 0) lines.push([at++, at++, "GET", seen]);
     lines.push(
@@ -234,7 +234,7 @@ test("the linearizability checker agrees with a brute-force search", () => {
   expect(possible).toBeLessThan((histories * 4) / 5);
 });
 
-/** Up to six calls that overlap at random, few values, any answers. */
+/** Generates up to six randomly overlapping operations, with few distinct values and arbitrary responses. */
 function drawHistory(random: Random): RegisterCall[] {
   const count = random.int(2, 6);
   const moments = random.shuffle(Array.from({ length: 2 * count }, (_, moment) => moment));
@@ -273,7 +273,7 @@ function hasOrder(left: readonly RegisterCall[], state: string): boolean {
   });
 }
 
-/** The state after a call, absent as "" and values as they are; null when its answer is another. */
+/** Returns the register's value after an operation ("" if absent), or null if the recorded response is impossible in `state`. */
 function applied(state: string, { input, output }: RegisterCall): string | null {
   const [answer, after] = ((): [unknown, string] => {
     switch (input.verb) {

@@ -58,7 +58,7 @@ function recoveryOf(
         logs: {
           committedIndex: 1,
           of: () => ({ matched: 1 }),
-          // Three founders of five listed nodes.
+          // Five nodes are in the peer list, and three of them bootstrapped the cluster.
           electorateAt: (_id: string, knowsFounding = true) => ({
             voters: ["A", "B", "C"],
             quorum: knowsFounding ? 2 : 3,
@@ -123,7 +123,7 @@ test.each([
   },
 );
 
-test("two of three initial members may stay leaderless only if neither knows that the founding entry committed", async () => {
+test("two of three initial members may stay leaderless only if neither knows that the bootstrap entry committed", async () => {
   const after = (clusterId: string | null, commands: unknown[] = []) =>
     awaitLeader(
       recoveryOf(
@@ -147,7 +147,7 @@ test.each<[InvariantName, string, string, Partial<Still>]>([
   ["replicas-agree", "another log", "the logs of A and C differ", { log: "other" }],
   ["replicas-agree", "another state", "A holds", { state: "x=1" }],
   ["replicas-agree", "other tables", "A has stored", { stored: "x=1" }],
-])("%s: %s", async (invariant, _, says, what) => {
+])("the recovery check reports a violation of %s: %s", async (invariant, _, says, what) => {
   await expect(finish(recoveryOf(instead("C", what)))).rejects.toMatchObject(named(invariant, says));
 });
 
@@ -162,7 +162,7 @@ test.each([
   ["older-members", false, false],
   ["no-leader", true, false],
 ])(
-  "for a rejection with %s (at the first cluster level: %s), the recovery check passes: %s",
+  "for a rejection with %s (at the first feature level: %s), the recovery check passes: %s",
   async (code, isAtFirstLevel, isWell) => {
     const record = { operation: { name: "LOCK x" }, outcome: { type: "none", code } };
     const ask: Recovery["ask"] = (_machine, heard) => heard(record as HistoryRecord<{ name: string }>);
@@ -191,7 +191,10 @@ test.each([
   },
 );
 
-/** Each wait commits 1000 entries, of which the learner C takes `taken`. It gets its vote once it has no lag. */
+/**
+ * During each wait, the cluster commits 1000 entries and learner C replicates `taken` of them. C becomes a voter once it has
+ * caught up.
+ */
 test.each([
   ["grows has the clients stopped", 500, "stopped"],
   ["shrinks is waited for under load", 1200, "under load"],

@@ -19,7 +19,7 @@ function record(operation: Op, outcome: Outcome, invokedAt: number, endedAt: num
   return { client: 0, node: "A", operation, outcome, invokedAt, endedAt, ...rest };
 }
 
-describe("refuteHistory accepts a linearizable history", () => {
+describe("`refuteHistory` accepts a linearizable history", () => {
   test.each<[string, HistoryRecord<Op>[]]>([
     ["nothing", []],
     ["one after the other", [record(add(1), ok(1), 0, 1), record(look, ok(1), 2, 3)]],
@@ -38,12 +38,12 @@ describe("refuteHistory accepts a linearizable history", () => {
     ],
     ["certainly not", [record(add(1), { type: "none" }, 0, 1), record(look, ok(0), 2, 3)]],
     ["a read without an answer", [record(look, { type: "unknown" }, 0, 1), record(look, ok(0), 2, 3)]],
-  ])("%s", (_what, history) => {
+  ])("`refuteHistory` accepts a linearizable history: %s", (_what, history) => {
     expect(refuteHistory(counter, history)).toBeNull();
   });
 });
 
-describe("refuteHistory rejects a history that is not linearizable", () => {
+describe("`refuteHistory` rejects a history that is not linearizable", () => {
   test.each<[string, HistoryRecord<Op>[], string]>([
     [
       "a lost command",
@@ -63,7 +63,7 @@ describe("refuteHistory rejects a history that is not linearizable", () => {
       "look was answered with [0]",
     ],
     ["before it was asked for", [record(look, ok(1), 0, 1), record(add(1), ok(1), 2, 3)], "look"],
-  ])("%s", (_what, history, said) => {
+  ])("`refuteHistory` rejects a non-linearizable history: %s", (_what, history, said) => {
     expect(refuteHistory(counter, history)).toContain(said);
   });
 });

@@ -147,7 +147,7 @@ describe("CrashingStorage", () => {
     }
     storage = storage.crash(() => 0.5);
     const found = numbers(storage);
-    // 4998 is the last one synced; of the two after it one is kept.
+    // Write 4998 is the last synced write. One of the two later writes survives the crash.
     expect(found).toHaveLength(4999);
     const rows = storage.sql.exec<{ n: number; v: ArrayBuffer }>("SELECT n, v FROM t").toArray();
     expect(rows.every(({ n, v }) => new Uint8Array(v)[0] === n % 256)).toBe(true);

@@ -5,7 +5,7 @@ import { EffectInvariants } from "../../../sim/invariants/effects.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
 import { command } from "../support.ts";
 
-/** What replicas apply and clients are told, held against each other. */
+/** Tests the invariants that compare the commands applied by replicas with the responses sent to clients. */
 
 function watch(tell: (effects: EffectInvariants) => void): InvariantName | undefined {
   let found: InvariantName | undefined;
@@ -18,7 +18,7 @@ function watch(tell: (effects: EffectInvariants) => void): InvariantName | undef
   return found;
 }
 
-/** `applied` with an entry that is committed as it stands. */
+/** Reports that node `id` applied `entry`, and that the entry is committed. */
 function apply(effects: EffectInvariants, id: string, entry: ReturnType<typeof command>, result: unknown) {
   effects.applied(id, entry, result, entry.index, entry.term);
 }
@@ -31,7 +31,7 @@ describe("replicas", () => {
         apply(effects, id, command(4, "SET x=2"), "OK");
         effects.dumped(id, 4, "x=2");
       }
-      // A restart applies again what had not been stored.
+      // After a restart, a node reapplies the entries whose effects it had not stored.
       effects.started("A", 2);
       apply(effects, "A", command(4, "SET x=2"), "OK");
     });
@@ -50,7 +50,7 @@ describe("replicas", () => {
         effects.dumped("B", 1, "x=2");
       },
     ],
-  ])("state-machine-safety fires when replicas apply %s", (_, differ) => {
+  ])("`state-machine-safety` fires when replicas apply %s", (_, differ) => {
     const found = watch((effects) => {
       apply(effects, "A", command(1, "SET x=1"), "OK");
       differ(effects);
@@ -61,16 +61,19 @@ describe("replicas", () => {
   test.each([
     [false, "state-machine-safety"],
     [true, undefined],
-  ])("a replica may report result-lost only after a conversion (converted: %s)", (isConverted, violation) => {
-    const found = watch((effects) => {
-      apply(effects, "A", command(1, "SET x=1"), "OK");
-      effects.isConverted = isConverted;
-      apply(effects, "B", command(1, "SET x=1"), refusal(new RaftLiteError("result-lost", "not known")));
-    });
-    expect(found).toBe(violation);
-  });
+  ])(
+    "a replica may report `result-lost` only after a conversion to `defineObject` (converted: %s)",
+    (isConverted, violation) => {
+      const found = watch((effects) => {
+        apply(effects, "A", command(1, "SET x=1"), "OK");
+        effects.isConverted = isConverted;
+        apply(effects, "B", command(1, "SET x=1"), refusal(new RaftLiteError("result-lost", "not known")));
+      });
+      expect(found).toBe(violation);
+    },
+  );
 
-  test("monotonic-applied fires when an entry is applied twice without a restart", () => {
+  test("`monotonic-applied` fires when an entry is applied twice without a restart", () => {
     const found = watch((effects) => {
       apply(effects, "A", command(2, "SET x=1"), "OK");
       apply(effects, "A", command(2, "SET x=1"), "OK");
@@ -82,7 +85,7 @@ describe("replicas", () => {
     [1, 1],
     [2, 2],
   ])(
-    "applied-follows-commit fires for an uncommitted entry (commit index %i, committed term %i)",
+    "`applied-follows-commit` fires for an uncommitted entry (commit index %i, committed term %i)",
     (commit, committedTerm) => {
       const found = watch((effects) => {
         effects.applied("A", command(2, "SET x=1"), "OK", commit, committedTerm);
@@ -95,7 +98,7 @@ describe("replicas", () => {
 describe("clients", () => {
   const origin = { node: "A", boot: 1, sequence: 7 };
 
-  test("at-most-once fires when a command takes effect at two indexes", () => {
+  test("`at-most-once` fires when a command takes effect at two indexes", () => {
     const found = watch((effects) => {
       apply(effects, "A", command(1, "SET x=1", origin), "OK");
       apply(effects, "A", command(5, "SET x=1", origin), "OK");
@@ -103,7 +106,7 @@ describe("clients", () => {
     expect(found).toBe("at-most-once");
   });
 
-  test('none-means-none fires when a command takes effect after its client got the outcome "none"', () => {
+  test('`none-means-none` fires when a command takes effect after its client got the outcome "none"', () => {
     const found = watch((effects) => {
       effects.refused(origin);
       apply(effects, "B", command(1, "SET x=1", origin), "OK");
@@ -111,7 +114,7 @@ describe("clients", () => {
     expect(found).toBe("none-means-none");
   });
 
-  test('none-means-none fires when a client gets the outcome "none" for a command that took effect', () => {
+  test('`none-means-none` fires when a client gets the outcome "none" for a command that took effect', () => {
     const found = watch((effects) => {
       apply(effects, "B", command(1, "SET x=1", origin), "OK");
       effects.refused(origin);
@@ -122,7 +125,7 @@ describe("clients", () => {
   test.each<[string, number, unknown]>([
     ["of an effect at another index", 2, "OK"],
     ["of another result", 1, "no"],
-  ])("acknowledged-took-effect fires when a client is told %s", (_, index, result) => {
+  ])("`acknowledged-took-effect` fires when a client is told %s", (_, index, result) => {
     const found = watch((effects) => {
       apply(effects, "B", command(1, "SET x=1", origin), "OK");
       effects.answered(origin, index, result);
@@ -130,7 +133,7 @@ describe("clients", () => {
     expect(found).toBe("acknowledged-took-effect");
   });
 
-  test("acknowledged-took-effect fires when an acknowledged command was never applied", () => {
+  test("`acknowledged-took-effect` fires when an acknowledged command was never applied", () => {
     expect(watch((effects) => effects.answered(origin, 1, "OK"))).toBe("acknowledged-took-effect");
   });
 });

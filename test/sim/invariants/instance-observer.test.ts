@@ -5,7 +5,7 @@ import { InstanceObserver } from "../../../sim/invariants/instance-observer.ts";
 import { Monitor } from "../../../sim/invariants/monitor.ts";
 import { committedCluster, content, entries, entry } from "../support.ts";
 
-/** The invariants of objects, on a cluster in which A leads term 1 and has committed two entries. */
+/** Tests the invariants for Durable Objects, on a cluster in which A leads term 1 and has committed two entries. */
 
 const log = entries(1, 1);
 const disk = (id: string, ...more: StoredEntry[]) =>
@@ -32,7 +32,7 @@ test.each([
   expect(found).toBe(expected);
 });
 
-test("sent-is-durable fires when a replaced instance sends an entry that only its successor has stored", () => {
+test("`sent-is-durable` fires when a replaced Durable Object instance sends an entry stored only by its successor", () => {
   const found = watch((leader, monitor) => {
     leader.replace();
     monitor.synced("A", disk("A", entry(1)));
@@ -42,12 +42,12 @@ test("sent-is-durable fires when a replaced instance sends an entry that only it
   expect(found).toBe("sent-is-durable");
 });
 
-test("stored-commit-is-true fires when a Durable Object stores a commit index that is not committed", () => {
+test("`stored-commit-is-true` fires when a Durable Object stores a commit index that is not committed", () => {
   const found = watch((leader) => leader.written("A", { ...disk("A", entry(1)), committed: 3 }, 3));
   expect(found).toBe("stored-commit-is-true");
 });
 
-test("committed-on-quorum fires when a replaced instance commits an entry that no majority holds", () => {
+test("`committed-on-quorum` fires when a replaced Durable Object instance commits an entry without a majority", () => {
   const found = watch((leader) => {
     leader.replace();
     leader.traced("A", { now: 0, trace: { type: "committed", index: 3, previous: 2 } });

@@ -24,7 +24,7 @@ function started(monitor: Monitor, disks: Partial<Record<string, DiskContent>>):
 }
 
 describe("elections", () => {
-  test("election-safety fires when two nodes become leader in one term", () => {
+  test("`election-safety` fires when two nodes become leader in one term", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       trace(monitor, "A", { type: "leader", term: 1 });
@@ -33,7 +33,7 @@ describe("elections", () => {
     expect(found).toBe("election-safety");
   });
 
-  test("election-safety fires when a node sends AppendEntries in another leader's term", () => {
+  test("`election-safety` fires when a node sends AppendEntries in another leader's term", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       trace(monitor, "A", { type: "leader", term: 1 });
@@ -49,7 +49,7 @@ describe("elections", () => {
       messages: [{ type: "RequestVoteResponse", term, requestTerm: term, voteGranted: true, preVote: false }],
     });
 
-  test("one-vote-per-term fires when a node votes for two candidates in one term", () => {
+  test("`one-vote-per-term` fires when a node votes for two candidates in one term", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ storeId: "A", term: 2, votedFor: "B" }) });
       monitor.leaves("A", "B", vote(2));
@@ -59,7 +59,7 @@ describe("elections", () => {
     expect(found).toBe("one-vote-per-term");
   });
 
-  test("vote-is-durable fires when a vote is sent before it is synced", () => {
+  test("`vote-is-durable` fires when a vote is sent before it is synced", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ storeId: "A", term: 1 }) });
       monitor.written("A", content({ storeId: "A", term: 2, votedFor: "B" }), 1);
@@ -68,7 +68,7 @@ describe("elections", () => {
     expect(found).toBe("vote-is-durable");
   });
 
-  test("a vote that is sent late, in a later term, is no violation", () => {
+  test("sending a delayed vote after the node has moved to a later term violates no invariant", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ storeId: "A", term: 3 }) });
       monitor.leaves("A", "B", vote(2));
@@ -76,7 +76,7 @@ describe("elections", () => {
     expect(found).toBeUndefined();
   });
 
-  test("monotonic-term fires when a node's term decreases, while running or across a restart", () => {
+  test("`monotonic-term` fires when a node's term decreases, while running or across a restart", () => {
     const running = watch((monitor) => {
       started(monitor, { A: content({ term: 5 }) });
       trace(monitor, "A", { type: "term", term: 4 });
@@ -91,7 +91,7 @@ describe("elections", () => {
 });
 
 describe("the log", () => {
-  test("leader-append-only fires when a leader removes an entry from its own log", () => {
+  test("`leader-append-only` fires when a leader removes an entry from its own log", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ term: 1, log: entries(1, 1) }) });
       trace(monitor, "A", { type: "leader", term: 1 });
@@ -100,7 +100,7 @@ describe("the log", () => {
     expect(found).toBe("leader-append-only");
   });
 
-  test("log-matching fires when two logs have different entries with the same index and term", () => {
+  test("`log-matching` fires when two logs have different entries with the same index and term", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       monitor.written("A", content({ term: 1, log: [entry(1, "x")] }), 1);
@@ -109,7 +109,7 @@ describe("the log", () => {
     expect(found).toBe("log-matching");
   });
 
-  test("log-matching fires when two logs agree on an entry but not on the previous one", () => {
+  test("`log-matching` fires when two logs agree on an entry but not on the previous one", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       monitor.written("A", content({ term: 3, log: [entry(1), entry(3, "same")] }), 1);
@@ -118,7 +118,7 @@ describe("the log", () => {
     expect(found).toBe("log-matching");
   });
 
-  test("monotonic-time fires when an entry's timestamp is earlier than the previous entry's", () => {
+  test("`monotonic-time` fires when an entry's timestamp is earlier than the previous entry's", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       const log = [entry(1), { ...entry(1), time: -1, checksum: 2 }];
@@ -127,7 +127,7 @@ describe("the log", () => {
     expect(found).toBe("monotonic-time");
   });
 
-  test("committed-on-quorum fires when an entry is committed before a majority has synced it", () => {
+  test("`committed-on-quorum` fires when an entry is committed before a majority has synced it", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ term: 1, log: entries(1) }) });
       monitor.written("B", content({ term: 1, log: entries(1) }), 1);
@@ -136,7 +136,7 @@ describe("the log", () => {
     expect(found).toBe("committed-on-quorum");
   });
 
-  test("monotonic-commit fires when a commit index decreases", () => {
+  test("`monotonic-commit` fires when a commit index decreases", () => {
     const found = watch((monitor) => {
       committedCluster(monitor, entries(1, 1));
       trace(monitor, "A", { type: "committed", index: 1, previous: 2 });
@@ -144,7 +144,7 @@ describe("the log", () => {
     expect(found).toBe("monotonic-commit");
   });
 
-  test("committed-never-changes fires when a node drops a committed entry", () => {
+  test("`committed-never-changes` fires when a node drops a committed entry", () => {
     const found = watch((monitor) => {
       committedCluster(monitor, entries(1, 1));
       monitor.written("B", content({ term: 2, log: [entry(1)] }), 2);
@@ -152,7 +152,7 @@ describe("the log", () => {
     expect(found).toBe("committed-never-changes");
   });
 
-  test("committed-never-changes fires when a node commits a different entry at a committed index", () => {
+  test("`committed-never-changes` fires when a node commits a different entry at a committed index", () => {
     const found = watch((monitor) => {
       committedCluster(monitor, entries(1, 2), ["A", "B"]);
       monitor.written("C", content({ term: 2, log: entries(1, 1) }), 1);
@@ -161,7 +161,7 @@ describe("the log", () => {
     expect(found).toBe("committed-never-changes");
   });
 
-  test("leader-completeness fires when a leader lacks an entry that an earlier leader committed", () => {
+  test("`leader-completeness` fires when a leader lacks an entry that an earlier leader committed", () => {
     const found = watch((monitor) => {
       committedCluster(monitor, entries(1, 1), ["A", "B"]);
       trace(monitor, "C", { type: "leader", term: 2 });
@@ -169,7 +169,7 @@ describe("the log", () => {
     expect(found).toBe("leader-completeness");
   });
 
-  test("leader-completeness allows a leader to lack an entry that was committed in a later term", () => {
+  test("`leader-completeness` allows a leader to lack an entry that was committed in a later term", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       const log = entries(2);
@@ -184,7 +184,7 @@ describe("the log", () => {
     expect(found).toBeUndefined();
   });
 
-  test("leader-completeness fires when a node that lacks a committed entry could be elected (Figure 8)", () => {
+  test("`leader-completeness` fires when a node that lacks a committed entry could be elected (Figure 8)", () => {
     const found = watch((monitor) => {
       const behind = content({ term: 3, log: [entry(1), entry(3)] });
       started(monitor, { C: behind });
@@ -205,7 +205,7 @@ describe("the log", () => {
       messages: [{ type: "AppendEntriesResponse", term, success: true, matchIndex }],
     });
 
-  test("acknowledgement-is-durable fires when an entry is acknowledged before it is synced", () => {
+  test("`acknowledgement-is-durable` fires when an entry is acknowledged before it is synced", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ term: 1 }) });
       monitor.written("A", content({ term: 1, log: entries(1) }), 1);
@@ -214,7 +214,7 @@ describe("the log", () => {
     expect(found).toBe("acknowledgement-is-durable");
   });
 
-  test("acknowledgement-is-durable fires when the acknowledged entry differs from the leader's", () => {
+  test("`acknowledgement-is-durable` fires when the acknowledged entry differs from the leader's", () => {
     const found = watch((monitor) => {
       started(monitor, {
         A: content({ term: 2, log: [entry(1)] }),
@@ -228,7 +228,7 @@ describe("the log", () => {
 });
 
 describe("identity and the node", () => {
-  test("one-cluster fires when two nodes send different cluster ids", () => {
+  test("`one-cluster` fires when two nodes send different cluster ids", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       monitor.leaves("A", "B", JSON.stringify({ clusterId: "one", messages: [] }));
@@ -237,7 +237,7 @@ describe("identity and the node", () => {
     expect(found).toBe("one-cluster");
   });
 
-  test("boot-is-fresh fires when forwarded commands carry a stale boot number", () => {
+  test("`boot-is-fresh` fires when forwarded commands carry a stale boot number", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ boot: 3 }) });
       const messages = [{ type: "Forward", boot: 2, call: 1, commands: [] }];
@@ -246,7 +246,7 @@ describe("identity and the node", () => {
     expect(found).toBe("boot-is-fresh");
   });
 
-  test("nobody-is-refused fires when a node refuses a legitimate peer", () => {
+  test("`nobody-is-refused` fires when a node refuses a legitimate peer", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       const refusal = { code: "wrong-store", message: "wiped", peer: "B", address: null };
@@ -255,11 +255,11 @@ describe("identity and the node", () => {
     expect(found).toBe("nobody-is-refused");
   });
 
-  test("node-does-not-fail fires when a node stops with an unexpected error", () => {
+  test("`node-does-not-fail` fires when a node stops with an unexpected error", () => {
     expect(watch((monitor) => monitor.failed("A", new TypeError("undefined")))).toBe("node-does-not-fail");
   });
 
-  test("status-is-true fires when the status shows a term that is not durable", () => {
+  test("`status-is-true` fires when the status shows a term that is not durable", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ term: 1 }) });
       monitor.shown(statusOf("A", { term: 2 }));
@@ -267,7 +267,7 @@ describe("identity and the node", () => {
     expect(found).toBe("status-is-true");
   });
 
-  test("status-is-true fires when two nodes show different commands at one index", () => {
+  test("`status-is-true` fires when two nodes show different commands at one index", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ term: 1 }), B: content({ term: 1 }) });
       monitor.shown(statusOf("A", { log: [{ term: 1, cmd: "SET x=1" }], commitIndex: 0 }));
@@ -276,7 +276,7 @@ describe("identity and the node", () => {
     expect(found).toBe("status-is-true");
   });
 
-  test.each(["turns without end", "deadlines gone by"])("no-busy-loop fires on %s", (what) => {
+  test.each(["turns without end", "deadlines gone by"])("`no-busy-loop` fires on %s", (what) => {
     let found: InvariantName | undefined;
     const pace = new PaceInvariant("A", (invariant) => {
       found = invariant;
@@ -288,7 +288,7 @@ describe("identity and the node", () => {
     expect(found).toBe("no-busy-loop");
   });
 
-  test("no-busy-loop does not fire for a node that is merely busy", () => {
+  test("`no-busy-loop` does not fire for a node that is merely busy", () => {
     let found: InvariantName | undefined;
     const pace = new PaceInvariant("A", (invariant) => {
       found = invariant;

@@ -4,7 +4,7 @@ import { Counts } from "../../../sim/counts.ts";
 import { Monitor } from "../../../sim/invariants/monitor.ts";
 import { content, entry, trace } from "../support.ts";
 
-/** Majorities are those of the configuration in force: A, B and D vote, E is a learner, and C was removed. */
+/** Majorities are counted in the current configuration: A, B and D are voters, E is a learner, and C was removed. */
 
 const node = (id: string) => ({ id, storeId: id, address: id });
 
@@ -12,7 +12,7 @@ function configurationOf(voters: string): Configuration {
   return { clusterId: "cluster", slots: [...voters].map(node), learners: [node("E")], removed: [node("C")] };
 }
 
-/** A leads by the votes of `voters`. All have the first entry, and `holders` the second. */
+/** Returns a monitor in which `voters` have elected A. All nodes have the first entry, and `holders` also have the second. */
 function elected(voters: string, holders = "AB"): Monitor {
   const monitor = new Monitor([..."ABCDE"], {
     now: () => 0,

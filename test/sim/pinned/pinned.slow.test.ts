@@ -4,8 +4,11 @@ import { isPinned, readSeeds } from "./seeds.ts";
 
 const seeds = readSeeds();
 
-test.concurrent.each(CASES.map((one) => [one.name, one] as const))("%s", async (_, pinned) => {
-  const seed = seeds[pinned.name];
-  const stale = `seed ${seed} no longer shows this; \`npm run sim:pin\` finds a new one`;
-  expect(await isPinned(pinned, seed), stale).toBe(true);
-});
+test.concurrent.each(CASES.map((one) => [one.name, one] as const))(
+  "the pinned simulator seed still reproduces its case: %s",
+  async (_, pinned) => {
+    const seed = seeds[pinned.name];
+    const stale = `seed ${seed} no longer shows this; \`npm run sim:pin\` finds a new one`;
+    expect(await isPinned(pinned, seed), stale).toBe(true);
+  },
+);

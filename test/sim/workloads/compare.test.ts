@@ -10,7 +10,7 @@ import { all, del, delUnder, each, local, put, read, text, watch } from "./store
 
 type Record = HistoryRecord<KeyValueOperation>;
 
-/** What is in the log, at the indexes that clients see; A has applied all of it, one entry in 10 ms. */
+/** The committed log, at the indexes that clients see. Node A has applied all entries, one every 10 ms. */
 const entries: readonly (readonly [operation: StoreOperation, result: unknown])[] = [
   [text(put("a/1", "v1")), "OK"],
   [
@@ -57,7 +57,7 @@ entries.forEach(([operation, result], at) => {
   const data = { time: 0, origin: null, schema, bytes };
   log.applied("A", { index, term: 1, kind: "command", size: 1, data, ordinal: at }, result, 10 * index);
 });
-// A's second run starts with the first four.
+// Node A restarts with the first four entries already applied.
 log.started("A", 4, 4);
 
 function record(on: StoreOperation, result: unknown, more: Partial<Record> = {}): Record {
@@ -97,14 +97,14 @@ const atTwo = [
   ["a/2", "v2", 2, 2],
 ] as const;
 
-test("compareWithLog accepts results that match the committed log", () => {
+test("`compareWithLog` accepts results that match the committed log", () => {
   const records = entries.map(([operation, result], at) => {
     return record(operation, result, { outcome: { type: "ok", result, index: at + 1 } });
   });
   expect(compareWithLog(records, log)).toBeNull();
 });
 
-test("compareWithLog reports a result that differs from the committed log at its index", () => {
+test("`compareWithLog` reports a result that differs from the committed log at its index", () => {
   const wrong = record(text(put("a/2", "v4", { value: "v9" })), true, {
     outcome: { type: "ok", result: true, index: 3 },
   });
@@ -151,7 +151,7 @@ test("a watch is answered as soon as its node has applied a change after its ind
   expect(held(0, 500)).toMatch(
     /^WATCH a\/\* after 2 .* was held back 450.0 ms after change 5 had been applied there$/,
   );
-  // In its second run the node has not got there.
+  // After its restart, the node has not applied entry 5 yet, so the watch may keep waiting.
   expect(held(0, 500, 2)).toBeNull();
 });
 

@@ -30,13 +30,13 @@ test.each([
   ["no change of leader", { ...good, leaderChanges: 0 }, false],
   ["too little at once", { ...good, overlapping: 0.19 }, false],
   ["too short", { ...good, operations: 499 }, false],
-])("isEvidence decides whether a history counts toward coverage: %s", (_, figures, expected) => {
+])("`isEvidence` decides whether a history counts toward coverage: %s", (_, figures, expected) => {
   expect(isEvidence(figures)).toBe(expected);
 });
 
 const allEvents = new Map(mustOccur.map((what) => [what, 1]));
 
-test("coverage fails when a kind of fault never occurred, and says when it has too few seeds to apply", () => {
+test("the coverage check fails if a fault type was never injected, and is skipped if there are too few seeds", () => {
   const counts = new Map(allEvents).set("fault: bridge partition", 0);
   counts.delete("truncations");
   expect(checkCoverage(counts, Array(100).fill(good))).toEqual({
@@ -91,7 +91,7 @@ test("only operations on the same keys count as overlapping, and watches and loc
   });
 });
 
-test("every kind of operation and of outcome has a name", () => {
+test("`kindsOf` returns a label for every kind of operation and outcome in a history", () => {
   const lines: Line[] = [
     [0, 1, text(put("x", "v1")), answer(done())],
     [2, open, text(put("x", "v2"))],

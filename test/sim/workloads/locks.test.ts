@@ -12,7 +12,10 @@ const A = "00000000-0000-0000-0000-00000000000a";
 const B = "00000000-0000-0000-0000-00000000000b";
 const DONE = { rows: [], errors: [] };
 
-/** A log by hand. Entries 1 and 2 make sessions A and B, with a lock-delay of 100 ms. The fastest clock runs at double speed. */
+/**
+ * A hand-written log. Entries 1 and 2 create sessions A and B, with a lock-delay of 100 ms. The fastest clock runs at double
+ * speed.
+ */
 class Script {
   readonly log = new CommittedLog();
   readonly broken: string[] = [];
@@ -94,7 +97,7 @@ test.each([
     script.invariants.renewed(A, 500);
     script.nowMs = expiredMs;
     script.apply({ type: "expire", timers: [A, B] });
-    // This answer comes after the expiry.
+    // The response to B's renewal arrives after the session has expired.
     script.invariants.renewed(B, 500);
     expect(script.broken).toEqual(Array(times).fill("ttl-is-kept"));
   },

@@ -9,7 +9,7 @@ import { execute, hasOrder } from "./store-orders.ts";
 
 const shape: StoreShape = { directories: [{ prefix: "a/", keys: ["a/1", "a/2"] }], keys: ["a/1"] };
 
-test("checkStore accepts random histories of a correct store, however the operations overlap", () => {
+test("`checkStore` accepts random histories of a correct store, however the operations overlap", () => {
   const random = new Random(1, "true histories");
   const refused: unknown[] = [];
   for (let count = 0; count < 1500; count++) {
@@ -20,7 +20,7 @@ test("checkStore accepts random histories of a correct store, however the operat
   expect(refused).toEqual([]);
 });
 
-test("checkStore is fast on long histories with many unanswered operations", () => {
+test("`checkStore` is fast on long histories with many unanswered operations", () => {
   const random = new Random(3, "long histories");
   for (let count = 0; count < 6; count++) {
     const history = drawHistory(random, 800);
@@ -29,7 +29,7 @@ test("checkStore is fast on long histories with many unanswered operations", () 
   }
 });
 
-test("checkStore agrees with a brute-force search on histories with altered responses", () => {
+test("`checkStore` agrees with a brute-force search on histories with altered responses", () => {
   const random = new Random(2, "tampered histories");
   const wronglyRefused: unknown[] = [];
   let refused = 0;
@@ -44,7 +44,7 @@ test("checkStore agrees with a brute-force search on histories with altered resp
     if (!possible && verdict === null) missed++;
   }
   expect(wronglyRefused).toEqual([]);
-  // Where answers withhold the index of a value, the checker assumes any index that no other write has.
+  // A few misses are expected: if responses omit a value's index, the checker allows any index that no other write has.
   expect(missed).toBeLessThan(histories / 500);
   expect(refused).toBeGreaterThan(histories / 4);
   expect(refused).toBeLessThan((histories * 9) / 10);
@@ -58,7 +58,10 @@ interface Running {
 
 const maxAtOnce = 12;
 
-/** A store that executes the operations of a few clients one at a time, each somewhere between its two ends. */
+/**
+ * Generates a linearizable history of a few clients. Each operation takes effect at some point between its request and its
+ * response.
+ */
 function drawHistory(random: Random, operations: number): StoreCall[] {
   const load = new StoreLoad(shape);
   const calls: StoreCall[] = [];
@@ -68,7 +71,7 @@ function drawHistory(random: Random, operations: number): StoreCall[] {
   let lastChange = 1;
   let position = 0;
   let begun = 0;
-  // With gaps, as other entries leave them.
+  // Leave gaps between the indexes, as other log entries would.
   const carry = (each: Running) => {
     index += random.int(2, 5);
     const { keys: after, answer, changed } = execute(keys, each.operation, index);
@@ -95,13 +98,16 @@ function drawHistory(random: Random, operations: number): StoreCall[] {
     if (answer !== null) load.heard(0, each.operation, answer);
     const { operation, invokedAt } = each;
     calls.push({ client: 0, node: "A", run: 1, operation, answer, invokedAt, endedAt: position++ });
-    // What was given up may still be executed.
+    // An operation may still take effect after its client has given up.
     if (each.answer === null && random.chance(0.7)) carry(each);
   }
   return calls;
 }
 
-/** All ways of reading are the same here but a node's own state, which needs a node. */
+/**
+ * Returns a random operation. Every read is made linearizable, because a local read needs a node and the other modes are
+ * equivalent here.
+ */
 function drawOperation(load: StoreLoad, random: Random): StoreOperation {
   const operation = load.next(0, random);
   return operation.type === "read" ? { ...operation, mode: { type: "linearizable" } } : operation;
@@ -117,7 +123,7 @@ function reportedAnswer({ operation, answer }: Running, random: Random): StoreAn
   return { ...answer, index: null, items: answer.items.map((item) => ({ ...item, modifyIndex: null })) };
 }
 
-/** Gives one answer in place of another of its kind, or changes a little in it. */
+/** Corrupts one response in the history, by substituting another response of the same kind or by altering it slightly. */
 function tamperWith(history: readonly StoreCall[], random: Random): StoreCall[] {
   const answered = history.filter(({ answer }) => answer !== null);
   if (answered.length === 0) return [...history];

@@ -23,7 +23,7 @@ import {
 const set = (key: string, value: string) => text(put(key, value));
 const ok = answer(done());
 
-describe("checkStore accepts a linearizable history", () => {
+describe("`checkStore` accepts a linearizable history", () => {
   test.each<[string, readonly Line[]]>([
     ["nothing at all", []],
     [
@@ -102,12 +102,12 @@ describe("checkStore accepts a linearizable history", () => {
         [12, 13, watch("a/", 5), found(5, "a/1=v1@2", "a/2=v2@5")],
       ],
     ],
-  ])("%s", (_, lines) => {
+  ])("`checkStore` accepts a linearizable history: %s", (_, lines) => {
     expect(checkStore(history(lines, [2, 2, 2]))).toBeNull();
   });
 });
 
-describe("checkStore rejects a history that is not linearizable", () => {
+describe("`checkStore` rejects a history that is not linearizable", () => {
   test.each<[string, readonly Line[], says: RegExp]>([
     [
       "a lost write",
@@ -354,7 +354,7 @@ describe("checkStore rejects a history that is not linearizable", () => {
       ],
       /^SET x=v2 of client 1 .* when there was x: v1; but READ x of client 2/,
     ],
-  ])("%s", (_, lines, says) => {
+  ])("`checkStore` rejects a non-linearizable history: %s", (_, lines, says) => {
     expect(checkStore(history(lines))).toMatch(says);
   });
 });

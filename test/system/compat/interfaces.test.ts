@@ -11,7 +11,10 @@ import * as fourth from "./interfaces/fourth-release.ts";
 import * as second from "./interfaces/second-release.ts";
 import * as third from "./interfaces/third-release.ts";
 
-/** `npm run check` compiles the implementations against today's types. These tests run them. A release adds a file. */
+/**
+ * These tests run implementations of each release's interfaces, which `npm run check` compiles against the current types.
+ * Each release adds one file.
+ */
 
 const IDS = ["A", "B", "C"];
 

@@ -8,7 +8,7 @@ import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 import { holdUntil, isMissing, linesOfDocs, openStore, Program } from "./support/programs.ts";
 
-/** How many requests a node has refused for want of a leader. */
+/** Returns how many requests a node has rejected because there was no leader. */
 async function refusals({ url }: TestNode): Promise<number> {
   const { text } = await call(`${url}/metrics`);
   const counts = [...text.matchAll(/^\w+\{.*code="(?:no-leader|timeout)".*\} (\d+)$/gm)];
@@ -16,14 +16,14 @@ async function refusals({ url }: TestNode): Promise<number> {
 }
 
 describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command on %s", ([, start]) => {
-  test("consul lock keeps its lock while there is no leader", async ({ sandbox }) => {
+  test("`consul lock` keeps its lock while there is no leader", async ({ sandbox }) => {
     const store = await openStore(sandbox, start, "ABC");
     const consul = new Program(sandbox, "consul", store);
     const holder = consul.start("lock", "job", `${holdUntil("end")}; echo done`);
     await holder.line("held");
     const others = store.cluster.others(store.node);
     await Promise.all(others.map((node) => node.kill()));
-    // One of the two may be a renewal, which the program repeats after any error.
+    // Wait for two rejected requests, because one may be a session renewal, which `consul lock` retries after any error.
     await until(
       "its watch of the lock is refused",
       async () => (await refusals(store.node)) >= 2 || holder.ending,
@@ -36,7 +36,7 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
     expect(holder.lines).toEqual(["held", "done"]);
   });
 
-  test("consul kv reads, writes, compares, exports, imports and deletes", async ({ sandbox }) => {
+  test("`consul kv` reads, writes, compares, exports, imports and deletes", async ({ sandbox }) => {
     const store = await openStore(sandbox, start, "A");
     const shown = await new Program(sandbox, "sh", store).run(
       "-ec",
@@ -67,7 +67,7 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
   });
 
   test.for([1, 2])(
-    "consul lock -n=%i admits the next waiter when a holder exits",
+    "`consul lock -n=%i` admits the next waiter when a holder exits",
     async (limit, { sandbox }) => {
       const consul = new Program(sandbox, "consul", await openStore(sandbox, start, "A"));
       const lock = ["lock", `-n=${limit}`];
@@ -81,7 +81,7 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
     },
   );
 
-  test("consul watch sees changes to a key and to a prefix", async ({ sandbox }) => {
+  test("`consul watch` sees changes to a key and to a prefix", async ({ sandbox }) => {
     const consul = new Program(sandbox, "consul", await openStore(sandbox, start, "A"));
     const key = consul.start("watch", "-type=key", "-key=app/a", "cat");
     const prefix = consul.start("watch", "-type=keyprefix", "-prefix=app/", "cat");

@@ -67,7 +67,7 @@ for (const name of ["terraform", "tofu"]) {
       "the Terraform backend stores a 3 MB state in chunks, %s",
       async (setting, { sandbox }) => {
         const { keys, stored, apply } = await openProject(sandbox, start, name, setting);
-        // The state has it as input, as result and as output.
+        // The Terraform state contains this value three times: as input, result and output.
         const large = randomBytes(750_000).toString("base64");
         await apply(large);
         expect((await keys()).filter((key) => key.includes("/tfstate.")).length).toBeGreaterThan(3);

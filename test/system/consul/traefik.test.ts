@@ -50,7 +50,7 @@ describe.skipIf(isMissing("traefik")).concurrent.for(HOSTS)("Traefik on %s", ([,
     const leader = await store.cluster.leader();
     await leader.kill();
     expect((await ask("/two")).text).toBe("shop");
-    // Traefik knows one address. On a busy machine the lead may have moved there.
+    // Traefik knows only one node's address. On a busy machine that node may have been the killed leader, so restart it.
     if (leader === store.node) await leader.start();
     await put(RULE, "Path(`/three`)");
     await served("/three");

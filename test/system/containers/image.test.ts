@@ -55,7 +55,10 @@ function runPod(container: Container, pod: string, data: string, ...flags: strin
   return namespace.run('podman run --network pods "$@"', ...flags, ...runArguments(container, pod, volumes));
 }
 
-/** The aliases are the names that the two services would give the pod. */
+/**
+ * Starts a container in place of a pod. Its network aliases are the DNS names that the two Kubernetes services would give
+ * the pod.
+ */
 function startReplica(ordinal: number): Promise<string> {
   const pod = `raft-lite-${ordinal}`;
   const aliases = [`${pod}.raft-lite-peers`, "raft-lite"].map((name) => `--network-alias=${name}`);

@@ -6,7 +6,7 @@ import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-/** `npm run dev` around wrangler: one line for what is wrong, and nothing left behind. */
+/** Tests that `npm run dev`, which wraps wrangler, reports errors in one line and leaves no process behind. */
 
 const NODES = /^Nodes: .*\/A /;
 const OFFLINE = {
@@ -25,7 +25,7 @@ function dev(sandbox: Sandbox, port: number, state: string, env: NodeJS.ProcessE
   });
 }
 
-/** Processes that a sandbox has started, or that these have started in turn: all of them carry its name. */
+/** Returns the pids of the sandbox's processes and their descendants, which all inherit the sandbox's name. */
 function pidsOf(sandbox: Sandbox): number[] {
   return readdirSync("/proc").flatMap((name) => {
     try {
@@ -38,7 +38,7 @@ function pidsOf(sandbox: Sandbox): number[] {
   });
 }
 
-/** Types what follows `with: ` in the only line of a command that has failed. */
+/** Runs the shell command that a failed command suggests after `with: ` in its one-line error. */
 async function followAdvice(sandbox: Sandbox, refused: Running, flags = ""): Promise<Running> {
   expect(await refused.ended()).toMatchObject({ code: 1 });
   expect(refused.lines).toHaveLength(1);
@@ -47,7 +47,7 @@ async function followAdvice(sandbox: Sandbox, refused: Running, flags = ""): Pro
   return sandbox.run(line, "sh", ["-c", line], { cwd: CHECKOUT, env });
 }
 
-test("npm run dev reports a port or state directory in use in one line, and suggests a working command", async ({
+test("`npm run dev` reports a port or state directory in use in one line, and suggests a working command", async ({
   sandbox,
 }) => {
   const [taken] = (await sandbox.ports(3)) as [number];
@@ -72,14 +72,14 @@ test("RAFT_CHAOS=0 disables fault injection, and `chaos` prints the wrangler com
   await until("the fault", async () => (await cut(second).ended()).code === 0);
 });
 
-describe.skipIf(!existsSync("/proc/self/environ"))("stopping npm run dev", () => {
+describe.skipIf(!existsSync("/proc/self/environ"))("stopping `npm run dev`", () => {
   test.for([
     ["SIGINT", "itself"],
     ["SIGTERM", "itself"],
     ["SIGKILL", "itself"],
     ["SIGKILL", "wrangler"],
   ] as const)(
-    "npm run dev: %s to %s leaves no process behind and unlocks the state directory",
+    "`npm run dev`: %s to %s leaves no process behind and unlocks the state directory",
     async ([signal, whom], { sandbox }) => {
       const [port] = (await sandbox.ports(1)) as [number];
       const state = sandbox.folder("state");

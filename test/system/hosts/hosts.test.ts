@@ -11,8 +11,8 @@ import type { HostNode } from "./support/host-node.ts";
 import type { Volume } from "./support/volume.ts";
 
 /**
- * The lab on three machines with the addresses that it was first run with: each has processes, files and a systemd of
- * its own, and becomes a node by the very lines of the user data that an instance gets.
+ * Runs the lab on three simulated machines with the original lab's addresses. Each has its own processes, files and systemd,
+ * and is installed by the same user data as an EC2 instance.
  */
 
 const reason = whyNoHosts();
@@ -48,7 +48,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
         await leader.kill();
         return () => leader.start();
       },
-      // systemd brings it back.
+      // systemd restarts the crashed follower.
       async stopFollower(follower) {
         await follower.crash();
         return () => Promise.resolve();
@@ -59,7 +59,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     });
   });
 
-  test("clients reach their port and peers theirs, and neither reaches the other's", async () => {
+  test("clients can reach only the client port, and peers only the peer port", async () => {
     explain();
     const { vpc } = harness;
     const [a, b] = cluster.nodes as [HostNode, HostNode];
@@ -122,7 +122,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     }
   });
 
-  /** A write that stays, and the log of all that run once it is everywhere. */
+  /** Commits a write through the leader of the nodes in `among`. */
   async function write(among: Cluster<HostNode>, cmd: string): Promise<void> {
     const leader = await among.leader();
     await leader.insist(cmd);
@@ -195,7 +195,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect((await node.status("?log=all")).log).toEqual([]);
     await write(others, "SET wiped=2");
     expect((await (await others.leader()).status()).term).toBe(term);
-    // With the volume that it has its promises on it is let in again.
+    // With its original volume, which holds its votes and log, the node is accepted again.
     await node.powerOff();
     await harness.install(node, volumes.get(node)!);
     expect((await cluster.converged()).log.at(-1)?.cmd).toBe("SET wiped=2");
@@ -236,7 +236,8 @@ describe.skipIf(reason !== null)("three hosts", () => {
     };
     await startAfter("cp -a . ../saved; rm -r ./*");
     const leader = await others.leader();
-    // `ec2 replace --keep-id` takes a member that the leader hears for one that is well.
+    // Rejected starts must not count as contact, because `ec2 replace --keep-id` treats a member in contact with the leader
+    // as healthy.
     await until("the leader does not count its refused starts as contact", async () => {
       const listed = (await (await fetch(`${leader.url}/v1/members`)).json()) as MemberStatus[];
       return (listed.find(({ id }) => id === node.id)?.contactMs ?? Infinity) > 6_000;
@@ -246,7 +247,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     await until("its problem is one that `ec2 status` knows", async () =>
       (await node.status()).raft.problem?.endsWith(`--replace ${node.id}`),
     );
-    // The member is still the one of the saved directory.
+    // The cluster still identifies the member by the saved data directory.
     await node.host.insist(
       "sh",
       "-ec",
@@ -272,7 +273,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     });
     await write(new Cluster([...cluster.others(gone), newcomer]), "SET joined=1");
     expect(await newcomer.get("joined")).toBe("1");
-    // The same user data starts the member as usual.
+    // After joining, the node restarts as an ordinary member with unchanged user data.
     await newcomer.crash();
     expect(await newcomer.get("joined")).toBe("1");
   });

@@ -12,7 +12,7 @@ import type { Host, Outcome } from "./support/host.ts";
 import type { HostNode } from "./support/host-node.ts";
 import type { Volume } from "./support/volume.ts";
 
-/** One machine's first start, its updates, and what may go wrong with either. */
+/** Tests the first boot and the updates of one machine, including failures. */
 
 const reason = whyNoHosts();
 if (reason !== null) writeSync(2, `skipped: this machine gives no hosts of their own: ${reason}\n`);
@@ -31,14 +31,14 @@ describe.skipIf(reason !== null)("a host", () => {
   const explain = () => onTestFailed(() => console.error(harness.sandbox.transcript()));
 
   describe("at its first start", () => {
-    /** Its user data's files are there, and nothing has been run. */
+    /** Returns a host on which the user data's files are written, but no command has run yet. */
     async function prepared(volume: Volume): Promise<Host> {
       const host = await harness.boot(node);
       host.writeFiles(harness.userData(node, volume));
       return host;
     }
 
-    /** The user data's command, for no longer than this many seconds of waiting. */
+    /** Runs the user data's boot command, and limits its waiting to `seconds`. */
     function boot(host: Host, volume: Volume, seconds: number): Promise<Outcome> {
       const [command = []] = host.commandsOf(harness.userData(node, volume));
       return host.run("env", `RAFT_PATIENCE_SECONDS=${seconds}`, ...command);
@@ -68,7 +68,7 @@ describe.skipIf(reason !== null)("a host", () => {
       expect(own.hasFileSystem()).toBe(true);
       expect(foreign.hasFileSystem()).toBe(false);
       expect(host.read("/etc/fstab").match(/ \/var\/lib\/raft-lite ext4 [a-z,]*nofail/g)).toHaveLength(1);
-      // Once more, as a user would do by hand: nothing is lost, and nothing is there twice.
+      // Rerun the boot script, as a user might. It must not lose or duplicate anything.
       const before = host.read("/etc/fstab");
       expect(await boot(host, own, 20)).toMatchObject({ code: 0 });
       expect(host.read("/etc/fstab")).toBe(before);
@@ -107,7 +107,7 @@ describe.skipIf(reason !== null)("a host", () => {
       expect(await boot(host, volume, 1)).toMatchObject({ code: 1 });
       expect(await agentPid()).toBe(sleeping);
       await host.attach(volume);
-      // What the machine does when it comes up again.
+      // Simulate a reboot by starting the boot unit.
       expect(await host.insist("systemctl", "is-enabled", "raft-lite-boot")).toBe("enabled\n");
       await host.insist("systemctl", "start", "raft-lite-boot");
       await until(
@@ -117,7 +117,7 @@ describe.skipIf(reason !== null)("a host", () => {
       await until("it is done", async () =>
         (await host.run("systemctl", "is-active", "raft-lite-boot")).output.startsWith("inactive"),
       );
-      // Its role is known by now.
+      // The SSM agent must have been restarted, now that the instance's IAM role is available.
       expect(await agentPid()).not.toBe(sleeping);
       const { output: pid } = await host.run("systemctl", "show", "--property=MainPID", "raft-lite");
       await host.insist("systemctl", "start", "raft-lite-boot");
@@ -143,7 +143,7 @@ describe.skipIf(reason !== null)("a host", () => {
         harness.cloud.calls.some((call) => call.startsWith("ssm")),
       );
       harness.cloud.allow("ssm");
-      // What it was installed by may have given up on it: systemd has not.
+      // The installer may have stopped waiting for the node, but systemd keeps retrying.
       await running.ended();
       await until(
         "the node answers",
@@ -153,7 +153,7 @@ describe.skipIf(reason !== null)("a host", () => {
     });
   });
 
-  describe("that is already installed", () => {
+  describe("a host that is already installed", () => {
     let host: Host;
     let first: string;
 
@@ -170,7 +170,7 @@ describe.skipIf(reason !== null)("a host", () => {
     const answers = async () =>
       (await host.insist("curl", "-s", "http://127.0.0.1:8000/status")).startsWith('{"node":"A"');
 
-    /** A release as this one, but for a change of its program. */
+    /** Builds a copy of the current bundle, with `change` applied to its program. */
     async function release(name: string, change: (program: string) => string): Promise<BundleSource> {
       const directory = join(harness.sandbox.directory, name);
       mkdirSync(directory);
@@ -198,18 +198,18 @@ describe.skipIf(reason !== null)("a host", () => {
       expect(await releases()).toEqual([first, second.sha256].sort());
       expect(await update(third)).toMatchObject({ code: 0 });
       expect([await version(), await releases()]).toEqual(["3.0.0", [second.sha256, third.sha256].sort()]);
-      // What is still there is not fetched again.
+      // A release that is still on disk is not downloaded again.
       const calls = harness.cloud.calls.filter((call) => call.startsWith("s3")).length;
       expect(await update(second)).toMatchObject({ code: 0 });
       expect(harness.cloud.calls.filter((call) => call.startsWith("s3"))).toHaveLength(calls);
       expect([await version(), await releases()]).toEqual(["2.0.0", [second.sha256, third.sha256].sort()]);
-      // Twice is as good as once.
+      // Repeating an update is idempotent.
       expect(await update(second)).toMatchObject({ code: 0 });
       expect([await version(), await releases()]).toEqual(["2.0.0", [second.sha256, third.sha256].sort()]);
       expect((await node.status()).raft.storeId).toBe(raft.storeId);
     });
 
-    /** The very process goes on, of the very release. */
+    /** Runs `action`, and checks that the node keeps running with the same pid and release. */
     async function untouched(action: () => Promise<Outcome>): Promise<Outcome> {
       const picture = async () => [await node.mainPid(), await version(), await releases(), await answers()];
       const before = await picture();
@@ -274,7 +274,7 @@ describe.skipIf(reason !== null)("a host", () => {
         node.lines.some((line) => line.includes("going on with the secret of the last start")),
       );
       await until("it answers", answers);
-      // Without one it does not start, and says what is missing; and it goes on trying.
+      // Without a cached secret, the node fails to start and logs what is missing. systemd keeps retrying.
       await host.insist("rm", "/run/raft-lite/secret");
       expect((await host.run("systemctl", "restart", "raft-lite")).code).not.toBe(0);
       await until("it says so", () =>

@@ -22,7 +22,7 @@ const PROGRAMS = {
 
 const local = (script: string) => script.replaceAll("10.0.0.", "127.0.0.");
 
-/** The words that run a script of the docs in root's home, on the machine with this number. */
+/** Returns the command arguments that run a script from the docs in root's home directory, on machine number `at`. */
 function typed(script: string, at: number): string[] {
   return [
     "env",
@@ -34,7 +34,7 @@ function typed(script: string, at: number): string[] {
   ];
 }
 
-/** A's lines, changed as the page says for B and C. */
+/** Adapts the manual's shell commands for node A to node B or C, as the manual instructs. */
 function forNode(script: string, at: number): string {
   return script.replace(/\bA\b/g, IDS[at]!).replace(`10.0.0.${at + 1}:`, "10.0.0.1:");
 }

@@ -7,13 +7,13 @@ import { Manual } from "./support/manual.ts";
 import type { Adaptation } from "./support/site.ts";
 import { NAMES, Site } from "./support/site.ts";
 
-/** The procedures of docs/operating, typed as they stand on three machines. */
+/** Runs the procedures in docs/operating exactly as written, on three machines. */
 
 const TRUST = "export RAFT_CA=tls/ca.pem CURL_CA_BUNDLE=tls/ca.pem";
 const TLS_FLAGS = "--tls-cert tls/node.pem --tls-key tls/node-key.pem --tls-ca tls/ca.pem";
 const CLIENT_FLAGS = "--client-port 9000 --advertise https://NAME:9000";
 
-/** The table under "With TLS and a client port". */
+/** Rewrites a shell command according to the manual's table under "With TLS and a client port". */
 const withTlsAndClientPort: Adaptation = (command, address) => {
   const named = command.replaceAll("http://", "https://").replace(/10\.0\.0\.\d\b/g, (ip) => NAMES[ip]!);
   const forClients = (text: string) => text.replace(/(?<=:|-port )[89](?=00\d)/g, "9");
@@ -24,7 +24,10 @@ const withTlsAndClientPort: Adaptation = (command, address) => {
   return `${TRUST}; ${named.replace(/ --advertise \S+/, "")} ${TLS_FLAGS} ${client}`;
 };
 
-/** A is the node that began alone. Its address matters most once another node leads. */
+/**
+ * Checks the cluster under different leaders. A started as a single node, so its stored address matters most once another
+ * node leads.
+ */
 async function expectSoundUnderAnyLeader(site: Site, ids: string): Promise<void> {
   await site.expectSound(ids);
   // Without --join, C has only the addresses that the leader has stored.
@@ -70,7 +73,7 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
   await site.type("raft-lite restore monday.gz --id A --data-dir unpacked", first);
   await site.type("gunzip < monday.gz | raft-lite restore - --id A --data-dir piped", first);
 
-  // A has every acknowledged write, because a majority of two is both.
+  // A has every acknowledged write, because a two-node cluster needs both nodes for a majority.
   await second!.loseDisk();
   await stop(site.node("A"));
   expect(await site.follow(manual.steps("Recover from a lost majority"))).toMatch(threeVoters);

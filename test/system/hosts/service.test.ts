@@ -7,7 +7,7 @@ import { Cloud } from "./support/cloud.ts";
 import { Host } from "./support/host.ts";
 import { Vpc } from "./support/vpc.ts";
 
-/** In a home that only root may enter, and with characters that mean something in a unit. */
+/** An awkward path: only root may enter it, and it has characters that are special in a systemd unit. */
 const PLACE = `/root/a b:%h \${X} "c" 'd';`;
 const UNIT = "/etc/systemd/system/raft-lite.service";
 const NODE_URL = "https://127.0.0.1:8000";

@@ -18,16 +18,16 @@ import { until } from "../../support/process/until.ts";
 
 const MANUAL = readFileSync(join(CHECKOUT, "docs/operating/monitoring.md"), "utf8");
 const RULES = /```yaml\n(groups:.*?)```/s.exec(MANUAL)![1]!;
-/** Longer than every `for`. */
+/** Longer than the `for` duration of every alert rule. */
 const MINUTES = 14;
-/** For single nodes without writes: they too wait for an election timeout before they lead. */
+/** Short timings for single nodes that get no writes, because even a single node waits for an election timeout before it leads. */
 const timings = { heartbeatMs: 20, electionTimeoutMinMs: 100, electionTimeoutMaxMs: 120 };
 
 interface Case {
   readonly ids: string;
   readonly options?: Partial<StartNodeOptions>;
   readonly certificateDays?: number;
-  /** No other rule may fire, but for those of `mayFire`. */
+  /** The alerts that must fire. No other alert may fire, except those in `mayFire`. */
   readonly fires: readonly string[];
   readonly mayFire?: readonly string[];
   run(cluster: ScrapedCluster, sandbox: Sandbox): Promise<void>;
@@ -64,7 +64,7 @@ const CASES: Record<string, Case> = {
     ids: "AB",
     fires: ["NodeDown", "NoLeader", "Unhealthy", "RequestsFailing"],
     async run(cluster) {
-      // The follower is stopped: a leader would hand over, and its successor would lead for a while.
+      // Stop the follower, because a stopped leader would transfer leadership, and its successor would lead for a while.
       const left = await cluster.leader();
       await cluster.stop(left.node.id === "A" ? "B" : "A");
       await until("the leader steps down", () => left.node.status(0).leader === null);
@@ -158,7 +158,7 @@ async function certificate(sandbox: Sandbox, days: number): Promise<TlsSettings>
 /** The input of `promtool test rules`, which asks for all rules that fired at any time. */
 function ruleTest({ history }: ScrapedCluster, { fires, mayFire = [] }: Case): object {
   const series = [...new Set(history.flatMap(Object.keys))].map((name) => {
-    // promtool's clock begins at 0.
+    // Shift timestamp metrics, because promtool's clock starts at 0.
     const shift = name.includes("_timestamp_") ? Date.now() / 1000 : 0;
     return {
       series: name,

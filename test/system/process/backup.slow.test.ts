@@ -31,7 +31,7 @@ async function succeeds(sandbox: Sandbox, ...args: string[]): Promise<string> {
   return running.stdout;
 }
 
-/** Keys, bytes, index and term. */
+/** Runs `backup`, and returns the key count, byte count, index and term that it prints. */
 async function backUp(sandbox: Sandbox, file: string, ...from: string[]): Promise<number[]> {
   const printed = await succeeds(sandbox, "backup", file, ...from);
   const [, ...numbers] = SUMMARY.exec(printed) ?? [];
@@ -39,7 +39,7 @@ async function backUp(sandbox: Sandbox, file: string, ...from: string[]): Promis
   return numbers.map(Number);
 }
 
-/** Restores a file and starts the node by the line that `restore` ends with. */
+/** Restores a backup file, and starts the node with the shell command that `restore` prints last. */
 async function restored(sandbox: Sandbox, file: string, id: string): Promise<ProcessNode> {
   const [port] = await sandbox.ports(1);
   const node = sandbox.node({ id, port: port!, words: [], cwd: sandbox.folder("new") });
@@ -95,7 +95,7 @@ test("a backup of a cluster under load restores a consistent point in time", asy
   const written = writers.acknowledged.slice(0, acknowledged).map((cmd) => /SET (\w+)=/.exec(cmd)![1]!);
   expect(written.filter((key) => !found.has(key))).toEqual([]);
 
-  // A client that watched the old cluster, which went on after the backup.
+  // Simulate a watcher from the old cluster, whose index advanced beyond the backup. Its blocking read must return at once.
   const { headers } = await call(`${node.url}/v1/kv/all/0?index=${index! + 5}&wait=1m`, { timeoutMs: 5000 });
   expect(Number(headers["x-consul-index"])).toBeGreaterThan(index! + 2 ** 32);
   await node.insist("SET x=5");

@@ -4,7 +4,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser, openReboundSite, openSite } from "../../support/process/web-browser.ts";
 
-/** A real browser with pages of other sites open, on the machine of a cluster. */
+/** Tests cross-origin protection with a real browser that runs on the same machine as the cluster. */
 
 describe.skipIf(CHROMIUM === null)("in Chromium", () => {
   test("cross-origin pages can neither write to nor read from a node unless their origin is allowed", async ({
@@ -53,7 +53,7 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     const browser = await openBrowser(sandbox);
     const page = await browser.newPage();
     const [first, ...others] = cluster.nodes;
-    // People type this name, and the nodes know each other by another.
+    // Test both host names, because users type localhost while the nodes know each other as 127.0.0.1.
     for (const host of ["localhost", "127.0.0.1"]) {
       await page.goto(`http://${host}:${first!.port}/status`);
       for (const { id, url } of others) {

@@ -5,7 +5,7 @@ import type { ProcessNode } from "../../support/process/node.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-/** The log tells why: on a terminal as in a pipe. */
+/** Tests that a node logs the causes of events, both on a terminal and in a pipe. */
 
 test.concurrent("a candidate logs the loss of the killed leader before its candidacy", async ({
   sandbox,
@@ -47,7 +47,7 @@ test.runIf(hasScript).concurrent("CTRL+S stops a node's lines, and not the node"
   const wait = `for i in $(seq 1200); do [ -e ${resumed} ] && break; sleep 0.1; done`;
   const keys = `printf '\\023\\n'; ${wait}; printf '\\021'; sleep 120`;
   const words = `bin/raft-lite.js node --id A --host 127.0.0.1 --port ${port} --data-dir ${sandbox.folder("A")}`;
-  // `read` returns when the terminal has taken CTRL+S.
+  // The shell's `read` delays the node's start until the terminal has processed CTRL+S.
   const line = `(${keys}) | script -qec 'read key; ${PINNED_NODE} ${words}' /dev/null`;
   const terminal = sandbox.run("script", "sh", ["-c", line], { cwd: CHECKOUT });
   try {

@@ -3,7 +3,7 @@ import { startCluster } from "../../support/process/cluster-page.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-test("raft-lite chaos prints which fault it ended and which faults remain", async ({ sandbox }) => {
+test("`raft-lite chaos` prints which fault it ended and which faults remain", async ({ sandbox }) => {
   const { urls } = await startCluster(sandbox);
   const chaos = async (...words: string[]) => {
     const running = sandbox.raftLite("chaos", ["chaos", ...words, "--url", urls[0]!]);
@@ -30,7 +30,7 @@ test("raft-lite chaos prints which fault it ended and which faults remain", asyn
   await fetch(`${urls[1]}/A/chaos/start`, { method: "POST" });
   await until("A is back", async () => (await fetch(`${urls[0]}/health`)).ok);
 
-  // The node that is asked knows no leader, or a former one.
+  // Partition A, so that the node which receives the `chaos` request knows no leader or a stale one.
   await chaos("cut", "A");
   await until("the others have a leader", async () => (await fetch(`${urls[1]}/v1/kv/x`)).status === 404);
   expect((await chaos("cut", "leader"))[0]).toMatch(/^[BC] is cut off/);

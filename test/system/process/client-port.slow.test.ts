@@ -7,7 +7,7 @@ import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** Each in one spelling at least. */
+/** Every peer route, in at least one of its spellings. */
 const NODES_ROUTES = [
   "/raft",
   "/requestVote",
@@ -22,7 +22,7 @@ interface TwoPorts {
   readonly clients: string;
 }
 
-/** Nodes that hear each other at one port and clients at another. */
+/** Creates nodes that have separate peer and client ports. */
 async function twoPortCluster(sandbox: Sandbox, ids: string): Promise<TwoPorts[]> {
   const ports = await sandbox.ports(2 * ids.length);
   const peers = [...ids].map((id, at) => `${id}=127.0.0.1:${ports[at]}`).join(",");
@@ -33,7 +33,7 @@ async function twoPortCluster(sandbox: Sandbox, ids: string): Promise<TwoPorts[]
   });
 }
 
-/** The status that an upgrade to a stream of peers is answered with. */
+/** Requests an HTTP upgrade to a peer stream, and returns the response status. */
 function upgrade(url: string): Promise<number> {
   return new Promise((resolve, reject) => {
     const sent = request(`${url}/raft`, {
@@ -72,7 +72,7 @@ test("the client port serves all client routes and no peer routes", async ({ san
         403,
         "raft-routes-closed",
       ]);
-      // What is wrong with the message is looked at where it may come in.
+      // On the peer port, the request gets as far as validation instead of being rejected with 403.
       expect([path, (await post(`${node.url}${path}`, {})).status]).not.toEqual([path, 403]);
     }
     expect(await upgrade(clients)).toBe(403);

@@ -9,7 +9,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 
-/** Writes every key once, and notes what it was told of each. */
+/** Writes each key once, and records the outcome of each write. */
 class KeyWriter {
   readonly acknowledged: string[] = [];
   readonly unknown: string[] = [];
@@ -54,7 +54,7 @@ describe.each(HOSTS)("%s", (_host, start) => {
     const client = new Client({ nodes: cluster.nodes.map(({ url }) => url) });
 
     const retries: ClientError[] = [];
-    // They begin at different nodes, so that the first crash hits one.
+    // The watches start on different nodes, so that the first crash affects one of them.
     const watches = cluster.nodes.map(() => {
       const shown: number[] = [];
       const states = client.watch("round", { onRetry: (error) => retries.push(error) });
@@ -78,7 +78,7 @@ describe.each(HOSTS)("%s", (_host, start) => {
       expect(await client.put("round", String(round))).toMatchObject({ ok: true });
       const areAllThere = () => watches.every(({ shown }) => shown.at(-1) === round);
       await until(`all watches show round ${round}`, areAllThere);
-      // It is not waited for: any two of three are enough.
+      // Do not wait for the restart, because the other two nodes are a majority.
       void leader.start();
     }
     await Promise.all(writers.map((writer) => writer.stop()));

@@ -8,9 +8,9 @@ import { test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 
-/** What Consul's users have: its client for Node, as npm brings it, against our nodes. */
+/** Tests the unmodified `consul` client from npm against Raft Lite nodes. */
 
-/** Of a row; its declared types leave out what an option makes of `Value`. */
+/** A key-value row. Declared here because the client's types omit how an option changes the type of `Value`. */
 interface Row<Value = string> {
   readonly Key: string;
   readonly Value: Value;
@@ -20,11 +20,11 @@ interface Row<Value = string> {
   readonly LockIndex: number;
 }
 
-/** What this client makes of the reply `false`. */
+/** The value that the `consul` client returns for the response `false`. */
 const REFUSED = undefined;
 
 function clientOf({ url }: TestNode): Consul {
-  // Its declared types leave out where it finds a node behind a path.
+  // The cast is needed because the client's types omit `baseUrl`, which reaches a node under a path prefix.
   return new Consul({ baseUrl: `${url}/v1` } as ConstructorParameters<typeof Consul>[0]);
 }
 
@@ -36,7 +36,7 @@ async function rows(client: Consul, prefix: string): Promise<Row[]> {
   return (await client.kv.get({ key: prefix, recurse: true })) as Row[];
 }
 
-/** A watch and all it has told of: a value, all values below a prefix, or undefined for what is absent. */
+/** Records everything that a watch reports: a value, all values under a prefix, or undefined for a missing key. */
 class Watcher {
   readonly seen: unknown[] = [];
   readonly errors: unknown[] = [];
@@ -72,7 +72,7 @@ class Watcher {
   }
 }
 
-/** Keys of every kind come back as they were put, at another node. */
+/** Checks that unusual keys written on one node are read back unchanged on another. */
 async function putOddKeys(cluster: Cluster<TestNode>, host: string): Promise<void> {
   const [here, there] = cluster.nodes.map((node) => clientOf(node).kv) as [Consul["kv"], Consul["kv"]];
   const keys = [
@@ -83,7 +83,7 @@ async function putOddKeys(cluster: Cluster<TestNode>, host: string): Promise<voi
     "q?recurse#f",
     "a\\b",
     "/leading//and/trailing/",
-    // Fetch takes them for steps from folder to folder: no Worker ever sees them.
+    // Test "." and ".." only on Node, because `fetch` resolves them as path segments before a Worker sees them.
     ...(host === "Node" ? [".", ".."] : []),
     "../status",
     "a/../b",
@@ -125,7 +125,7 @@ describe.each(HOSTS)("%s", (host, start) => {
     expect(first).toMatchObject({ Key: "app/name", Value: "größer 😀", Flags: 0, LockIndex: 0 });
     expect(first.CreateIndex).toBe(first.ModifyIndex);
 
-    // Of compare-and-set calls with one index one succeeds, and 0 means only if absent.
+    // Only one of several compare-and-set requests with the same index succeeds. Index 0 means that the key must not exist.
     const cas = first.ModifyIndex;
     const tries = await Promise.all(
       ["1", "2", "3"].map((value) => kv.set({ key: "app/name", value, cas, flags: 42 })),
@@ -170,7 +170,8 @@ describe.each(HOSTS)("%s", (host, start) => {
     expect(await kv.del({ key: "app/deep/", recurse: true })).toBe(true);
     expect(await kv.keys("app/")).toEqual(["app/bytes", "app/other"]);
 
-    // A client that believes to hold a lock must not get a plain write.
+    // An acquire with an unknown session must fail. If it became a plain write, the client would believe that it holds the
+    // lock.
     await expect(kv.set({ key: "lock", value: "", acquire: "session" })).rejects.toMatchObject({
       statusCode: 500,
       message: expect.stringContaining("invalid session"),
@@ -218,7 +219,7 @@ describe.each(HOSTS)("%s", (host, start) => {
     void leader.start();
     await atLeader.tells("4");
     await tell("5");
-    // Something else than what they wait for leaves them alone.
+    // A write to an unrelated key must not trigger the watches.
     expect(await kv.set("elsewhere", "x")).toBe(true);
     expect(await kv.del("watched/key")).toBe(true);
     await Promise.all(all.map((watcher) => watcher.tells(undefined)));
@@ -226,7 +227,7 @@ describe.each(HOSTS)("%s", (host, start) => {
     for (const watcher of all) {
       const story = watcher === atLeader ? ["1", "2", "4", "5"] : ["1", "2", "3", "4", "5"];
       expect(watcher.seen).toEqual([undefined, ...story, undefined]);
-      // Only the one whose node was killed met with errors: connections that were closed and refused.
+      // Only the watcher on the killed node saw errors (closed and refused connections).
       if (watcher === atLeader) expect(watcher.errors).not.toEqual([]);
       else expect(watcher.errors).toEqual([]);
       await watcher.end();

@@ -5,7 +5,7 @@ import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** More than SQLite keeps in memory: some of them are read from the file again. */
+/** The values exceed SQLite's cache, so some must be read from the file again. */
 const VALUES = 16;
 const VALUE_BYTES = 1_000_000;
 
@@ -38,7 +38,7 @@ test("a flipped bit on disk stops the node with a one-line error, and the corrup
 
   for (let at = 0; at < VALUES; at++) flipBitOf(node, value(at));
   for (let at = 0; at < VALUES && node.running; at++) {
-    // Some are in memory still.
+    // A read may still succeed, because some values are cached in memory.
     const reply = await call(`${node.url}/v1/kv/key${at}?raw`).catch(() => null);
     if (reply?.status === 200) expect(reply.text === value(at)).toBe(true);
   }

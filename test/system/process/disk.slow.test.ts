@@ -45,14 +45,15 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
     await old.insist("SET x=1");
     const others = cluster.others(old);
     const strace = await injectSyncs(sandbox, old.process, "delay_enter=600000000");
-    // Something that its disk does not take.
+    // Send a write that blocks on the leader's stalled disk.
     void post(`${old.url}/command`, { cmd: "SET x=2" }).catch(() => {});
     const leader = await until("another to lead", async () => {
       for (const node of others) if ((await node.status()).state === "Leader") return node;
       return null;
     });
     await leader.insist("SET x=3");
-    // What it shows is what a crash would leave it with: it cannot write down that it is deposed.
+    // The old leader still reports its old term, because the status shows only durable state and the new term cannot be
+    // persisted.
     expect((await old.status()).term).toBeLessThan((await leader.status()).term);
     strace.signal("SIGKILL");
     await old.insist("SET y=1");
@@ -87,16 +88,16 @@ describe.runIf(canMount())("a full disk", () => {
     expect(await full.stop()).toEqual({ code: 0, signal: null });
     const again = full.start();
     await until("it says so again", () => /is full\. /.test(again.stderr));
-    // It says so before it listens.
+    // Poll /health, because the node logs the full disk before it starts listening.
     expect((await until("an answer", () => call(`${full.url}/health`))).status).toBe(503);
     disk.resize("64m");
-    // Not the logs are compared: that of a full disk is shorter.
+    // Compare values instead of logs, because the node with the full disk has a shorter log.
     await until("it has caught up", async () => (await full.get("x")) === "1");
     expect(await full.get("big19")).toBe(big);
     await full.stop();
   });
 
-  test("a node that rejoined with --replace of its own id does not repeat that after being wiped to free space", async ({
+  test("a node that rejoined with `--replace` of its own id does not rejoin again after being wiped to free space", async ({
     sandbox,
   }) => {
     const cluster = await sandbox.cluster("ABC");
@@ -136,11 +137,11 @@ describe.runIf(canMount())("a full disk", () => {
     await writers.more(50);
     const filler = join(sandbox.directory, ".raft-lite/filler");
     fillUp(filler);
-    // The vote for another one is a write.
+    // Force an election, so that the nodes must write their votes to the full disk.
     await leader.kill();
     leader.start();
     await until("all nodes wait for disk space", () => {
-      // A node that stops frees some disk space.
+      // Keep filling the disk, because a node frees some space when it stops.
       fillUp(filler);
       return cluster.nodes.every((node) => /is full\./.test(node.process.stderr));
     });

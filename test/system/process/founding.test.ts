@@ -3,7 +3,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 
 /** The first election of real processes. */
 
-/** Longer than the test may take. */
+/** An election timeout longer than the test's time limit, so that it never fires. */
 const NO_TIMEOUT = ["--election-timeout", "590000-600000"];
 
 test.concurrent.for(["ABC", "CBA"])(

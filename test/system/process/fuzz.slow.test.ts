@@ -7,7 +7,10 @@ import type { ClusterPlan } from "../../verification/fuzz/portable/fuzz.ts";
 import { fuzz } from "../../verification/fuzz/portable/fuzz.ts";
 import { socketTarget } from "../../verification/fuzz/socket-target.ts";
 
-/** The fuzz of test/verification/fuzz over real sockets, byte by byte: what no fetch would send. Longer: FUZZ_RUNS=50 TEST_SEED=7. */
+/**
+ * Runs the fuzzer of test/verification/fuzz over raw sockets, to send bytes that `fetch` never would. For a longer run, set
+ * FUZZ_RUNS=50 TEST_SEED=7.
+ */
 const runs = Number(process.env.FUZZ_RUNS ?? 1);
 const path = process.env.FUZZ_PATH;
 
@@ -28,7 +31,7 @@ test("no fuzzed request breaks a node process", { timeout: 3_600_000 }, async ({
     raw: true,
     shrinkMs: 120_000,
     open: async ({ ids, secret, token }) => {
-      // One at a time: two cores are shared by all.
+      // Stop the previous cluster first, because all nodes share two CPU cores.
       for (const node of running?.nodes ?? []) await node.kill();
       running = await sandbox.cluster(ids.join(""), UNDISTURBED, sandbox.folder(`run-${++count}`));
       running.start();

@@ -7,9 +7,12 @@ import { runRaftLite } from "../../support/process/command-line.ts";
 import { Sandbox } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-/** The commands are given a gateway to the follower. In its responses, the members' addresses lead to another program. */
+/**
+ * The CLI gets only the address of a gateway to the follower. The member addresses in the gateway's responses point to an
+ * unrelated server.
+ */
 const TOKEN = "0123456789abcdef".repeat(2);
-/** More than one page of the leader's list. */
+/** Enough locks to fill more than one page of the leader's lock list. */
 const LOCKS = 60;
 const sandbox = new Sandbox();
 const tokenFile = join(sandbox.directory, "token");
@@ -60,22 +63,22 @@ afterAll(() => sandbox.dispose());
 const run = (address: string, ...words: string[]) =>
   runRaftLite(sandbox, address, [...words, "--token-file", tokenFile]);
 
-test("status reaches the leader only through the given address", async () => {
+test("`status` reaches the leader only through the given address", async () => {
   expect((await run(gateway, "status")).stdout).toContain(`2 of 2 nodes follow ${leader.id}`);
 });
 
-test("locks fetches every lock's expiry time from the leader through the given address", async () => {
+test("`locks` fetches every lock's expiry time from the leader through the given address", async () => {
   expect((await run(gateway, "locks")).stdout.match(/ in \d+ s$/gm)).toHaveLength(LOCKS);
 });
 
 test.each(["status", "members", "backup file", "kv get key --timeout 1s", "chaos cut A"])(
-  "raft-lite %s does not follow redirects",
+  "`raft-lite %s` does not follow redirects",
   async (line) => {
     expect((await run(`${gateway}/moved`, ...line.split(" "))).code).toBe(1);
   },
 );
 
-test("chaos contacts a member only if its address is given in --url", async () => {
+test("`chaos` contacts a member only if its address is given in --url", async () => {
   const refusal = { code: 1, stderr: expect.stringContaining("add it to --url") };
   expect(await run(gateway, "chaos", "cut", leader.id)).toMatchObject(refusal);
   const both = `${gateway},${leader.url}`;

@@ -14,7 +14,7 @@ vi.mock("../../../ec2-node/peers/peer-stream.ts", async (original) => {
   return { ...real, openStream: vi.fn(real.openStream) };
 });
 
-/** The streams that running nodes have asked for. The signal of a node's transport identifies the caller. */
+/** Returns the peer streams that running nodes have tried to open. The abort signal of a node's transport identifies the node. */
 function askedStreams() {
   const { calls, settledResults } = vi.mocked(openStream).mock;
   return calls
@@ -26,7 +26,7 @@ function askedStreams() {
     .filter(({ caller }) => !caller.aborted);
 }
 
-/** Nodes in this process: A, B and C found a cluster, and D joins it. */
+/** Sets up in-process nodes: A, B and C bootstrap a cluster, and D joins it. */
 async function nodesIn(sandbox: Sandbox) {
   const ports = await sandbox.ports(4);
   const portOf = (id: string) => ports["ABCD".indexOf(id)]!;

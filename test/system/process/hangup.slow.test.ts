@@ -13,7 +13,7 @@ test("without a terminal a node rereads its files at SIGHUP, and keeps running",
   const [port] = await sandbox.ports(1);
   const variables = { RAFT_ID: "A", RAFT_HOST: "127.0.0.1", RAFT_PORT: `${port}`, RAFT_TOKEN_FILE: "token" };
   writeFileSync(join(sandbox.directory, "token"), "old \r\n");
-  // Without its reading every second, only the signal can bring the new token.
+  // Disable the node's once-a-second reload, so that only SIGHUP can load the new token.
   const noIntervals = "data:text/javascript,globalThis.setInterval=()=>setTimeout(()=>{})";
   const node = sandbox.run(
     "A",
@@ -36,7 +36,7 @@ test("without a terminal a node rereads its files at SIGHUP, and keeps running",
   expect(await node.ended()).toEqual({ code: 0, signal: null });
 });
 
-test("a cluster of raft-lite start survives a logout under nohup", async ({ sandbox }) => {
+test("a cluster of `raft-lite start` survives a logout under nohup", async ({ sandbox }) => {
   const { running, urls } = await startCluster(sandbox, 1);
   running.signalGroup("SIGHUP");
   await running.line(REREADS);
@@ -62,7 +62,7 @@ test.runIf(process.platform === "linux")(
     await npx.line(/Became Leader/);
     npx.signalGroup("SIGHUP");
     await npx.line(REREADS);
-    // The launcher looks for npm ten times a second.
+    // Wait two seconds, so that the launcher notices that npm has exited. It checks ten times a second.
     const blocked = await call(`http://127.0.0.1:${port}/v1/kv/x?index=1&wait=2s`);
     expect([blocked.status, (await call(`http://127.0.0.1:${port}/health`)).status]).toEqual([404, 200]);
   },

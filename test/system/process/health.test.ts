@@ -18,7 +18,7 @@ async function health(
   return `${(await running.ended()).code}: ${running.stdout}${running.stderr}`.trim();
 }
 
-test("raft-lite health reports only the given node, with the reason if it is unhealthy", async ({
+test("`raft-lite health` reports only the given node, with the reason if it is unhealthy", async ({
   sandbox,
 }) => {
   const absent = `127.0.0.1:${(await sandbox.ports(1))[0]}`;
@@ -34,7 +34,7 @@ test("raft-lite health reports only the given node, with the reason if it is unh
   expect(await health(sandbox, ["--url", `${absent},${well.url}`])).toMatch(/^2: .*checks one node/);
 });
 
-test("raft-lite health needs no arguments in a TLS node's environment, and verifies an explicit address", async ({
+test("`raft-lite health` needs no arguments in a TLS node's environment, and verifies an explicit address", async ({
   sandbox,
 }) => {
   const [port, absent] = await sandbox.ports(2);
@@ -58,7 +58,7 @@ test("raft-lite health needs no arguments in a TLS node's environment, and verif
   );
 });
 
-test("health sends a given token, and gives up on a server that does not answer", async ({ sandbox }) => {
+test("`health` sends a given token, and gives up on a server that does not answer", async ({ sandbox }) => {
   const [port] = await sandbox.ports(1);
   const tokens: unknown[] = [];
   const server = createServer(({ headers }) => tokens.push(headers.authorization));

@@ -28,7 +28,7 @@ const piped = (input: string | Uint8Array, ...words: string[]) =>
 const SILENT = { code: 0, stdout: "", stderr: "" };
 const putAll = (...keys: string[]) => client.batch(keys.map((put) => ({ put, value: "v" })));
 
-/** A line of the shell, in which `raft_lite` is the command. */
+/** Runs a shell command in which the function `raft_lite` invokes the CLI. */
 async function shell(line: string, isTerminal = false): Promise<string> {
   const script = `raft_lite() { "${PINNED_NODE}" "${BIN}" "$@" --url ${address}; }; ${line}`;
   const env = { ...process.env, SHELL: "/bin/sh" };
@@ -39,7 +39,7 @@ async function shell(line: string, isTerminal = false): Promise<string> {
   return running.stdout + running.stderr;
 }
 
-test("kv get prints the raw value, or the HTTP API's row with --json, and exits with 3 for a missing key", async () => {
+test("`kv get` prints the raw value, or the HTTP API's row with --json, and exits with 3 for a missing key", async () => {
   expect(await kv("put", "one/a b//ü?", "-5", "--flags", "18446744073709551615")).toMatchObject(SILENT);
   expect(await kv("get", "one/a b//ü?")).toMatchObject({ code: 0, stdout: "-5", stderr: "" });
   const row = await (await fetch(`${address}/v1/kv/${encodeURIComponent("one/a b//ü?")}`)).text();
@@ -48,7 +48,7 @@ test("kv get prints the raw value, or the HTTP API's row with --json, and exits 
   expect(await kv("get", "one/none")).toMatchObject({ code: 3, stdout: "", stderr });
 });
 
-test("kv put reads values from empty to the maximum size from a file or pipe, and rejects larger ones", async () => {
+test("`kv put` reads values from empty to the maximum size from a file or pipe, and rejects larger ones", async () => {
   const largest = randomBytes(1_048_576);
   writeFileSync(join(sandbox.directory, "largest"), largest);
   expect(await kv("put", "size/file", "--file", "largest")).toMatchObject(SILENT);
@@ -75,7 +75,7 @@ test("a failed --cas check changes nothing and exits with 3", async () => {
   expect((await kv("delete", "cas")).code).toBe(3);
 });
 
-test("kv list prints one key per line, and kv delete accepts a prefix", async () => {
+test("`kv list` prints one key per line, and `kv delete` accepts a prefix", async () => {
   await putAll("tree/a/1", "tree/a/2", "tree/b\nc", "trees");
   expect((await kv("list", "tree/", "--separator", "/")).stdout).toBe("tree/a/\ntree/b\\nc\n");
   expect(JSON.parse((await kv("list", "tree/b", "--json")).stdout)).toEqual(["tree/b\nc"]);
@@ -98,13 +98,13 @@ test.each([
   [["get", "a", "--url", ""], 2, "--url is empty"],
   [["put", "a", "--file", "missing"], 1, "cannot read missing: there is no such file"],
   [["import", "."], 1, "it is a directory"],
-])("kv %j fails with an error that names the cause", async (words, code, cause) => {
+])("`kv %j` fails with an error that names the cause", async (words, code, cause) => {
   const ran = await kv(...words);
   expect(ran).toMatchObject({ code, stdout: "" });
   expect(ran.stderr.split("\n")[0]).toContain(cause);
 });
 
-test("kv import loads a whole export and shows progress, and imports nothing from a bad file", async () => {
+test("`kv import` loads a whole export and shows progress, and imports nothing from a bad file", async () => {
   const rows = Array.from({ length: 2500 }, (_, at) => ({
     key: `move/ü${String(at).padStart(4, "0")}`,
     flags: at,
@@ -123,7 +123,7 @@ test("kv import loads a whole export and shows progress, and imports nothing fro
 });
 
 describe.skipIf(process.platform !== "linux")("standard output", () => {
-  test("kv get handles a slow reader, a closed pipe and a full disk on stdout", async () => {
+  test("`kv get` handles a slow reader, a closed pipe and a full disk on stdout", async () => {
     await client.put("out", "x".repeat(500_000));
     expect((await shell("raft_lite kv get out | (sleep 3; wc -c)")).trim()).toBe("500000");
     expect(await shell("raft_lite kv get out | head -c 2")).toBe("xx");
@@ -132,13 +132,13 @@ describe.skipIf(process.platform !== "linux")("standard output", () => {
     );
   });
 
-  test("on a terminal, kv get escapes control characters and appends a newline", async () => {
+  test("on a terminal, `kv get` escapes control characters and appends a newline", async () => {
     await client.put("terminal", "a\u001b[2J");
     expect(await shell("raft_lite kv get terminal", true)).toBe("a\\u001b[2J\r\n");
   });
 });
 
-test("locks lists each lock once with the leader's expiry time, and kv export skips the client's internal keys", async () => {
+test("`locks` lists each lock once with the leader's expiry time, and `kv export` skips the client's internal keys", async () => {
   expect(await runRaftLite(sandbox, address, ["locks", "--json"])).toMatchObject({ code: 0, stdout: "[]\n" });
   await using lock = await client.lock("jobs/a", { holder: "worker\u001b 1", ttlMs: 60_000 });
   const { ID } = (await (await fetch(`${address}/v1/session/create`, { method: "PUT" })).json()) as {
@@ -168,7 +168,7 @@ test("an export omits the client's locks, and its import changes only the keys t
   await using overwritten = await client.lock("same/other");
   await client.put("same/other", "an address");
   await client.txn([{ verb: "lock", key: "same/held", value: "data", session: overwritten.session }]);
-  // Together these are more than one transaction may read.
+  // Together, these values exceed the read limit of one transaction.
   const large = [1, 2, 3, 4, 5].map((at) => `same/large${at}`);
   await putAll("same/a", "same/b", "same/flags", ...large);
   await client.put("same/empty", "");
@@ -191,7 +191,7 @@ test("an export omits the client's locks, and its import changes only the keys t
   expect((await kv("export", "same/")).stdout).toBe(stdout);
 });
 
-test("kv import handles keys that URL normalisation would change, with small and large values", async () => {
+test("`kv import` handles keys that URL normalisation would change, with small and large values", async () => {
   const rows = [".", "..", "../a", ".\ufeff%2e\0"].map((key) => ({
     key,
     flags: 1,
@@ -215,12 +215,12 @@ test("the aliases set, ls, rm and del work, and a Unicode dash in a key or value
   ).toHaveLength(3);
 });
 
-test("raft-lite lock warns if one of its own flags follows the program's name", async () => {
+test("`raft-lite lock` warns if one of its own flags follows the program's name", async () => {
   const ran = await runRaftLite(sandbox, address, ["lock", "late", "echo", "--try"]);
   expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining("--try is read as a flag of lock") });
 });
 
-test("locks shows the waiters", async () => {
+test("`raft-lite locks` lists the clients that are waiting for a lock", async () => {
   const held = await client.lock("jobs/b");
   const next = client.lock("jobs/b", { holder: "second" });
   const locks = async (...flags: string[]) =>
@@ -234,7 +234,7 @@ test("locks shows the waiters", async () => {
   await (await next).release();
 });
 
-test("kv watch and the other commands keep working when the leader is killed", async () => {
+test("`kv watch` and the other commands keep working when the leader is killed", async () => {
   const leader = await cluster.leader();
   const all = [leader, ...cluster.others(leader)].map(({ url }) => url).join();
   await putAll("seen/old");

@@ -10,9 +10,9 @@ import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-/** `lab --each` with small programs and few scenarios. `npm run lab:class` judges a whole class. */
+/** Tests `lab --each` with small programs and few scenarios. `npm run lab:class` tests a full class of student submissions. */
 
-/** It keeps its state in its working directory. */
+/** Returns a script that runs a Raft program, which keeps its state in its working directory. */
 const raft = (more = "") =>
   `exec "${PINNED_NODE}" "${join(CHECKOUT, "test/cli/lab/node.js")}" --dir . ${more} "$@"`;
 const TEMPLATE = '. "{submission}/run.sh"';
@@ -41,7 +41,7 @@ const statOf = (pid: string) =>
   process.platform === "linux" ? readFileSync(`/proc/${pid}/stat`, "utf8") : "";
 
 describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
-  test("lab --each gives each submission its own verdict, report and working directory", async ({
+  test("`lab --each` gives each submission its own verdict, report and working directory", async ({
     sandbox,
   }) => {
     const odd = `-O'Neil, "Zoë" $x {id}`;
@@ -66,7 +66,9 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     expect(readdirSync(sandbox.directory)).toEqual(["class"]);
   });
 
-  test("lab --each runs a class with the guide's command and start script", async ({ sandbox }) => {
+  test("`lab --each` checks student submissions with the guide's command and start script", async ({
+    sandbox,
+  }) => {
     sandbox.folder("examples");
     writeFileSync(join(sandbox.directory, START_SCRIPT_PATH), START_SCRIPT);
     const byPosition = STUDENTS.find(({ quirk }) => quirk === "by position")!;
@@ -96,7 +98,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     [`exec node -e 'http.createServer((_, r) => r.writeHead(500).end()).listen({port}, "127.0.0.1")'`, false],
     ["exec sleep 100", true],
   ] as const)(
-    "a lab reports whether load can explain the failure of `%s`",
+    "a lab run reports whether machine load can explain the failure of `%s`",
     async ([script, expected], { signal }) => {
       const { argv, execArgv } = process;
       Object.assign(process, { argv: [argv[0], join(CHECKOUT, "bin/raft-lite.js")], execArgv: [] });
@@ -109,7 +111,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     },
   );
 
-  test("lab --each reruns a submission alone if one of its ports was in use", async ({ sandbox }) => {
+  test("`lab --each` reruns a submission alone if one of its ports was in use", async ({ sandbox }) => {
     const firstLab = join(sandbox.directory, "first");
     const collides = `[ -e "${firstLab}" ] || echo $PPID > "${firstLab}"
       if grep -qx $PPID "${firstLab}"; then echo "OSError: Address already in use"; exit 1; fi`;
@@ -122,7 +124,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
   });
 
   test.for(["SIGINT", "SIGKILL"] as const)(
-    "after %s, lab --each keeps the finished results and leaves no process running",
+    "after %s, `lab --each` keeps the finished results and leaves no process running",
     async (signal, { sandbox }) => {
       const hangs = `echo $$ $PPID >> "${join(sandbox.directory, "pids")}"; exec sleep 100`;
       handIn(sandbox, { anna: "kill -9 $PPID", ben: hangs, cem: hangs });
@@ -149,7 +151,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     ["--each class --cmd {submission} --scenarios nothing", "nothing"],
     ["--each class --cmd {submission} --name a", "--name"],
     ["--jobs 2", "--jobs needs --each"],
-  ] as const)("lab rejects the arguments %s", async ([words, message], { sandbox }) => {
+  ] as const)("`lab` rejects the arguments %s", async ([words, message], { sandbox }) => {
     handIn(sandbox, { anna: "" });
     const running = sandbox.raftLite("lab", ["lab", ...words.split(" ")]);
     expect((await running.ended()).code).toBe(2);

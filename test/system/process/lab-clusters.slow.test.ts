@@ -5,7 +5,7 @@ import { call } from "../../support/process/http.ts";
 import { expectStatuses } from "../../support/process/lab-script.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** The lab with other clusters than its own. */
+/** Runs the lab's steps on clusters whose size or flags differ from the original lab's. */
 
 test.concurrent("five nodes form a cluster although each writes --peers in another format, and one lists itself", async ({
   sandbox,
@@ -18,7 +18,7 @@ test.concurrent("five nodes form a cluster although each writes --peers in anoth
     (others) => ["--peers", ...others.map(([, port], at) => `127.0.0.1:${port}${at < 3 ? "," : ""}`)],
     (others) => ["--peers", others.map(([id, port]) => `${id}=127.0.0.1:${port}`).join(",")],
     (others) => [
-      // One list for all: it names the node itself, and mixes what can be mixed.
+      // A peer list that all nodes could share: it includes the node itself, and mixes address formats.
       "--peers",
       [...others.map(([id, port]) => `${id}:localhost:${port}`), `E=http://localhost:${ports[4]}`].join(", "),
     ],
@@ -36,7 +36,7 @@ test.concurrent("five nodes form a cluster although each writes --peers in anoth
   expect((await first.command("SET x=5")).status).toBe(200);
   await expectStatuses(cluster, first, [[term, "SET x=5"]]);
 
-  // Two of five may be gone, the leader among them.
+  // A five-node cluster survives the loss of two nodes, including the leader.
   const gone = cluster.others(first)[0]!;
   await Promise.all([first.stop(), gone.stop()]);
   const second = await cluster.leader();

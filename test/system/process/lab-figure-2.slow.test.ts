@@ -43,7 +43,7 @@ function judge(
   );
 }
 
-/** An edit that only makes Python throw would prove nothing. */
+/** Checks that the lab failed the program for a Raft violation. A mere Python exception from the edit would prove nothing. */
 function expectCaught({ verdict, summary, markdown }: Run): void {
   expect(verdict, summary).toBe("failed");
   expect(markdown).not.toMatch(/(Name|Type|Syntax|Indentation|Attribute)Error/);
@@ -75,7 +75,7 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
   test.for(CHECKED)(
     "the lab detects a violation of $name in the scenario $scenario",
     async ({ edits, scenario }, { sandbox }) => {
-      // A node with a disk comes back with an old term only after a change of the leader.
+      // Include a leader change, because a node that persists its term restarts with a stale term only after one.
       const list = scenario === "follower-failure" ? "2-4" : `2,${scenario}`;
       expectCaught(await judge(sandbox, "lab", edits, "--scenarios", list, "--patience", "6"));
     },

@@ -7,7 +7,7 @@ import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 
-describe.concurrent("raft-lite lab", () => {
+describe.concurrent("`raft-lite lab`", () => {
   test("the lab's report agrees with the nodes' flight recordings", async ({ sandbox }) => {
     const { code, leaders, scenarios, html, markdown } = await labRun(sandbox);
     expect(code).toBe(0);

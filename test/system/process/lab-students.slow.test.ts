@@ -14,7 +14,7 @@ import { labRun } from "../../support/process/lab-run.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** Programs in the dialects of a real class, judged by the line in the docs. LAB_ROUNDS=10 repeats each. */
+/** Runs the documented `lab` command on programs written in the styles of real students. LAB_ROUNDS=10 repeats each test. */
 
 const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 const [PLAIN, WITHOUT_STATUS] = [STUDENTS[6]!, STUDENTS[5]!];
@@ -41,7 +41,7 @@ describe.concurrent.for(STUDENTS)("$server, peers as $peers, $route, status $sta
 });
 
 test.concurrent.for([...STUDENTS, ...FURTHER_STUDENTS])(
-  "a program that $fault (status format $status) fails the scenarios that test for that fault",
+  "a program that $fault (status format $status) fails the scenarios that target that bug",
   rounds,
   async (student, { sandbox }) => {
     const { code, failure, scenarios } = await judge(
@@ -149,7 +149,7 @@ describe.concurrent("the lab", () => {
     expect(failure?.code).toBe("leader-is-complete");
   });
 
-  test("the lab reports both faults of a program that has two", async ({ sandbox }) => {
+  test("the lab reports both bugs of a program that has two", async ({ sandbox }) => {
     const source = sourceOf(PLAIN, false, [
       ...FAULTS["never sends old entries again"].edits,
       ...FAULTS["answers OK without a majority"].edits,

@@ -8,9 +8,9 @@ import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-/** The lab that this project replaces (docs name it so): its command lines, its replies and its log, to the letter. */
+/** Tests exact compatibility with the original lab that this project replaces: its command lines, responses and log output. */
 
-/** How a report writes the peers of a node, as the words the shell makes of it. */
+/** The peer arguments in the format of each original lab report, as the shell splits them. */
 const REPORTS: readonly (readonly [report: string, peers: (ports: readonly number[]) => string[]])[] = [
   ["report 1", (ports) => ["--peers", ports.map((port) => `http://127.0.0.1:${port}`).join(",")]],
   ["report 2", ([one, two]) => ["--peers", `127.0.0.1:${one},`, `127.0.0.1:${two}`]],
@@ -84,13 +84,13 @@ test.concurrent("every node accepts each of the lab's command routes, fields and
       { ok: true, index, term, leader: leader.id, result },
     ]);
   }
-  // A read leaves no entry; its index is the commitIndex it saw.
+  // A read appends no log entry. Its response has the commitIndex at which it was served.
   for (const node of cluster.nodes) {
     const read = { ok: true, index: sent.length - 1, term, leader: leader.id };
     expect(JSON.parse((await node.command("get x")).text)).toEqual({ ...read, result: "" });
     expect(JSON.parse((await node.command("GET y")).text)).toEqual({ ...read, result: null });
   }
-  // As curl sends it without a header.
+  // curl uses this content type if the user gives no header.
   const headers = { "content-type": "application/x-www-form-urlencoded" };
   const bare = await call(`${one.url}/command`, { method: "POST", body: '{"cmd":"SET w=1"}', headers });
   expect(bare.status).toBe(200);

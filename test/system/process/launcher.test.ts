@@ -9,8 +9,8 @@ import { IS_WINDOWS, removeTemporary } from "../../support/machine.ts";
 import { oldNode } from "../../support/process/sandbox-test.ts";
 
 /**
- * The launcher on a Node that cannot run the sources. Such a Node is played by this one with type stripping switched
- * off, and the pinned Node by this one with it on again.
+ * Tests the launcher on a Node that cannot run TypeScript. The current Node simulates both versions: the old Node with type
+ * stripping off, and the pinned Node with it on.
  */
 const PROGRAM = `
 const say = (line: string) => console.log(line);
@@ -56,10 +56,10 @@ afterEach(() => {
     child.kill("SIGKILL");
     const pid = /^pid (\d+)$/m.exec(stdout)?.[1];
     try {
-      // If the process is gone, as it should be, another process may have its pid now.
+      // Check the command line before killing, because the process has normally exited and its pid may have been reused.
       if (readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(home)) process.kill(Number(pid), "SIGKILL");
     } catch {
-      // Gone.
+      // The process has already exited.
     }
   }
   removeTemporary(home);
@@ -74,7 +74,7 @@ function run(command: string, args: string[], nodeOptions = "") {
     cwd: home,
     env: { ...process.env, NODE_OPTIONS: nodeOptions },
     stdio: ["ignore", "pipe", "pipe"],
-    // A group of its own, as a terminal gives one to each command.
+    // Start a new process group, as a terminal does for each command.
     detached: true,
   });
   const output = { process: child, stdout: "", stderr: "" };
@@ -132,7 +132,7 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
     expect(await once(output.process, "close")).toEqual([null, "SIGTERM"]);
   });
 
-  test("the launcher forwards every signal that raft-lite lock relays, even in quick succession", async () => {
+  test("the launcher forwards every signal that `raft-lite lock` relays, even in quick succession", async () => {
     const output = launch("lock");
     await programOf(output);
     for (const signal of ["SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const) {
@@ -182,7 +182,7 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
     await programOf(output);
     process.kill(-output.process.pid!, "SIGINT");
     await vi.waitFor(() => expect(output.stdout).toContain("got SIGINT"), { timeout: 20_000 });
-    // Longer than a forwarded copy takes.
+    // Wait long enough for a duplicate SIGINT from the launcher to arrive.
     await new Promise((done) => setTimeout(done, 500));
     expect(count(output.stdout, "got SIGINT")).toBe(1);
   });
@@ -218,8 +218,8 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
 });
 
 /**
- * The package holds compiled files and no sources. A Node that has SQLite behind a flag (before 22.13) is played by this
- * one with SQLite switched off.
+ * The package contains only compiled files. The current Node with SQLite disabled simulates a Node before 22.13, which needs
+ * a flag for SQLite.
  */
 describe("the launcher of the package", () => {
   beforeEach(() => {
@@ -263,7 +263,7 @@ describe("the launcher of the package", () => {
     },
   );
 
-  test("raft-lite start gets the V8 flags for its nodes on every platform", async () => {
+  test("`raft-lite start` gets the V8 flags for its nodes on every platform", async () => {
     const output = launchPackage("", "start");
     expect(await once(output.process, "close")).toEqual([0, null]);
     expect(output.stdout).toMatch(/^flags --min-semi-space-size=16,.*--no-parallel-scavenge/m);

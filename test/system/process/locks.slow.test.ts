@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => sandbox.dispose());
 
-/** It is paused at the worst moment: between its check of the lock and its write. */
+/** A lock holder that is paused at the worst moment: between checking its lock and writing. */
 const HOLDER = `
   import { createClient } from ${JSON.stringify(`${CHECKOUT}/exports/client.ts`)};
   const [node, resource] = process.argv.slice(1);
@@ -32,7 +32,7 @@ const HOLDER = `
   console.log("lost " + lock.lost.aborted);
   console.log("write " + await write());`;
 
-/** Its last release has a waiter behind it, so the client keeps the session for a moment. */
+/** A program that waits for the lock. Another waiter is queued at its last release, so its client briefly keeps the session. */
 const WAITER = `
   import { createClient } from ${JSON.stringify(`${CHECKOUT}/exports/client.ts`)};
   await using lock = await createClient({ nodes: [process.argv[1]] }).lock("queue", { holder: "in the queue" });
@@ -59,7 +59,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
   });
 
   test.each(["SIGSTOP", "SIGKILL"] as const)(
-    "after %s to raft-lite lock, the child command ends before the lock is released",
+    "after %s to `raft-lite lock`, the child command ends before the lock is released",
     async (signal) => {
       const { running, pids } = await stubborn(signal);
       running.signal(signal);
@@ -90,7 +90,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     for (const waiter of waiters) expect(await waiter.ended()).toMatchObject({ code: 0 });
     const tokens = [first.token, ...waiters.map(({ stdout }) => Number(stdout)), last.token];
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
-    // The killed waiter was passed, so its session may not have expired yet.
+    // The queue skipped the killed waiter, whose session may not have expired yet.
     const sessions = async () =>
       (await (await fetch(`${url}/v1/session/list`)).text()).match(/in the queue/g) ?? [];
     expect((await sessions()).length).toBeLessThanOrEqual(1);
@@ -106,7 +106,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     expect(running.stderr).toContain('the lock "deleted" is lost');
   });
 
-  test("raft-lite lock passes arguments, fencing token and signals to its command, and returns its exit code", async () => {
+  test("`raft-lite lock` passes arguments, fencing token and signals to its command, and returns its exit code", async () => {
     const script = 'trap "exit 7" INT; sleep 100 & echo "$! $RAFT_LOCK_TOKEN $*"; wait';
     const running = locked("job", "--", "sh", "-c", script, "sh", "--peers", "a", "--version");
     const [pid, token, ...words] = (await running.line(/^\d/)).split(" ");
@@ -114,7 +114,8 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     expect(words).toEqual(["--peers", "a", "--version"]);
     await fails(75, "is taken", "job", "--try", "--", "true");
 
-    // Its session is listed before it knows the id. It can end the session only from then on.
+    // Watch the waiter's requests through a proxy. Its session appears in the list before the waiter learns the id, which it
+    // needs to end the session.
     const wire = await sandbox.proxy(Number(new URL(url).port));
     let hasTried = false;
     wire.watch((sent) => {

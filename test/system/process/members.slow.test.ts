@@ -10,7 +10,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../support/process/timings.ts";
 import { until } from "../../support/process/until.ts";
 
-/** Members as an operator changes them. test/verification/histories does it under load and faults. */
+/** Tests membership changes as an operator makes them. test/verification/histories tests them under load and injected faults. */
 
 /** The timeout is given here because some of these nodes start alone and get peers later. */
 const LOCAL = ["--host", "127.0.0.1", "--election-timeout", LONG_ELECTION_TIMEOUT];
@@ -87,7 +87,7 @@ test("with a secret and a token, rejected joins, a learner, removals and a join 
   expect((await call(`${a.url}/v1/members/B`, { method: "DELETE" })).status).toBe(401);
   expect(await succeeds(run("members", b.url))).toMatch(/^L +learner +Follower +http:/m);
 
-  // The node that is asked is the one that goes.
+  // Send the removal request to the node that is being removed.
   const left = await succeeds(run("members", "remove", "A", "--url", a.url, "--json"));
   expect(JSON.parse(left)).toMatchObject([
     { id: "B", role: "voter" },
@@ -105,7 +105,7 @@ test("with a secret and a token, rejected joins, a learner, removals and a join 
   expect(await second.insist("GET x")).toMatchObject({ result: "1" });
 });
 
-/** The words after `node` of the line that a wiped node has printed. */
+/** Returns the arguments after `node` in the rejoin command that a wiped node prints. */
 async function advisedWords(running: Running): Promise<string[]> {
   await running.line(/bring it back with: /);
   return running.lines
@@ -136,7 +136,9 @@ test("a wiped member prints the command that lets it rejoin under its id", async
   expect(await succeeds(old.process)).toContain("was removed from its cluster");
 });
 
-test("a wiped node of `start` frees its port for the rejoin command that it prints", async ({ sandbox }) => {
+test("under `raft-lite start`, a wiped node frees its port for the rejoin command that it prints", async ({
+  sandbox,
+}) => {
   const [port] = await sandbox.ports(3);
   const words = ["start", "--port", String(port)];
   const first = sandbox.raftLite("start", words);

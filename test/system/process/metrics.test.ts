@@ -9,7 +9,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
 import { till } from "../../support/remote-object.ts";
 
-test("/metrics has the version of package.json, sessions, held locks, and the refusals of both ports", async ({
+test("/metrics reports the package version, sessions, held locks, and rejected requests on both ports", async ({
   sandbox,
 }) => {
   const cluster = await ScrapedCluster.start(sandbox, "A", { clientPort: 0 });
@@ -17,7 +17,7 @@ test("/metrics has the version of package.json, sessions, held locks, and the re
   const session = async (path: string, body = "{}") =>
     (await fetch(`${node.url}/v1/session/${path}`, { method: "PUT", body })).text();
   const [holder, ended] = [JSON.parse(await session("create")).ID, JSON.parse(await session("create")).ID];
-  // More than are counted in one turn.
+  // Create more locks than /metrics counts in one loop turn.
   for (let group = 0; group < 6; group++) {
     const steps = Array.from({ length: 60 }, (_, at) => ({
       KV: { Verb: "lock", Key: `${group}/${at}`, Value: "", Session: holder },
@@ -42,7 +42,7 @@ test("/metrics has the version of package.json, sessions, held locks, and the re
   });
 });
 
-test("/metrics times client requests in the fast lane and node:http on both ports, except long polls and probes", async ({
+test("/metrics times requests on both ports, via the HTTP fast path or node:http, except long polls and probes", async ({
   sandbox,
 }) => {
   await using node = await startNode({
@@ -52,7 +52,7 @@ test("/metrics times client requests in the fast lane and node:http on both port
     clientPort: 0,
     dataDir: sandbox.folder("A"),
   });
-  // Only keep-alive connections take the fast lane.
+  // Use keep-alive, because only such connections take the fast lane (the HTTP path that bypasses node:http).
   const agent = new Agent({ keepAlive: true });
   sandbox.atEnd(() => agent.destroy());
   const startedAt = performance.now();
@@ -73,7 +73,7 @@ test("/metrics times client requests in the fast lane and node:http on both port
   expect(samples.nodejs_heap_size_used_bytes).toBeLessThanOrEqual(samples.nodejs_heap_size_total_bytes!);
 });
 
-test("/metrics times the calls of an object, but not its watches", async ({ sandbox }) => {
+test("/metrics times method calls to a `defineObject` program, but not watches", async ({ sandbox }) => {
   await using node = await startNode({
     id: "A",
     host: "127.0.0.1",

@@ -31,7 +31,9 @@ describe.concurrent("a port in use", () => {
     expect(await node.get("x")).toBe("5");
   });
 
-  test("node and start fail with one line if another program uses their port", async ({ sandbox }) => {
+  test("`raft-lite node` and `raft-lite start` fail with a one-line error if another program uses their port", async ({
+    sandbox,
+  }) => {
     const [first, second] = (await sandbox.ports(3)) as [number, number, number];
     const server = createServer().listen({ host: "127.0.0.1", port: second });
     sandbox.atEnd(() => server.close());

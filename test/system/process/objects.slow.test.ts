@@ -19,7 +19,7 @@ async function backUp(sandbox: Sandbox, ...source: string[]): Promise<string> {
   return file;
 }
 
-test("an alarm whose leader is killed mid-run fires on the next leader, and the recordings pass verify", async ({
+test("if the leader is killed during an alarm, the alarm fires on the next leader, and the recordings pass `verify`", async ({
   sandbox,
 }) => {
   const cluster = await ledgerNodes(sandbox, "ABC");
@@ -42,7 +42,7 @@ test("an alarm whose leader is killed mid-run fires on the next leader, and the 
   expect(verify.lines.at(-1)).toMatch(/^Accepted: 3 recordings/);
 });
 
-test("an object's clients get results and error details, and each command takes effect once despite kill -9", async ({
+test("`defineObject` clients get results and error details, and each command takes effect once despite kill -9", async ({
   sandbox,
 }) => {
   const cluster = await ledgerNodes(sandbox, "ABC");
@@ -77,7 +77,7 @@ test("an object's clients get results and error details, and each command takes 
 });
 
 describe("a backup", () => {
-  /** A ledger of defineStateMachine with a stored state, and a command after it. */
+  /** Returns a `defineStateMachine` ledger node that has a saved state and one later command in its log. */
   async function released(sandbox: Sandbox): Promise<LedgerNode> {
     const node = (await ledgerNodes(sandbox, "A")).node("A");
     await node.deploy("released");
@@ -112,7 +112,7 @@ describe("a backup", () => {
     },
   );
 
-  test("a backup whose log ends inside a multi-entry change omits that change, and accepts new ones", async ({
+  test("if a backup's log ends inside a multi-entry state change, the restored node drops it and accepts new writes", async ({
     sandbox,
   }) => {
     const cluster = await ledgerNodes(sandbox, "AB");
@@ -125,7 +125,7 @@ describe("a backup", () => {
     const file = join(leader.dataDirectory, "raft.sqlite");
     await until("three pieces", async () => (await leader.status("?log=0")).raft.lastIndex === lastIndex + 3);
     await leader.stop();
-    // What a follower has that has not received the last piece.
+    // Delete the change's last entry, to simulate a follower that has not received it.
     using database = new DatabaseSync(file);
     expect(database.prepare("DELETE FROM entries WHERE idx = ?").run(lastIndex + 3).changes).toBe(1);
     database.close();
@@ -136,7 +136,7 @@ describe("a backup", () => {
     expect((await node.read()).memos.map(({ length }) => length)).toEqual([4, 600_000]);
   });
 
-  test("a backup of an unconverted directory is restored for the old program, and can then be converted", async ({
+  test("a backup taken before conversion to `defineObject` restores for the old program, and can then be converted", async ({
     sandbox,
   }) => {
     const old = await released(sandbox);

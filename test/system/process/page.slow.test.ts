@@ -9,7 +9,7 @@ import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 
 describe.skipIf(CHROMIUM === null)("the page", () => {
-  test("under npm start, the page shows writes, a partition and crashes", async ({ sandbox }) => {
+  test("under `npm start`, the page shows writes, a partition and crashes", async ({ sandbox }) => {
     const [{ running, urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
     const seen = await ClusterPage.open(browser, urls[0]!);
     await writesAndEdits(seen, urls[0]!);
@@ -53,7 +53,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
         return original(...call);
       };
     })`);
-    // The laptop is closed while a write is under way.
+    // Simulate a laptop that is suspended while a write is in flight.
     await seen.page.clock.install();
     await seen.page.route("**/command?*", async (route) => {
       await seen.page.clock.fastForward(60_000);
@@ -77,7 +77,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     while (key < 31) await put();
     await seen.shows("Writes are still accepted.", "Disk space");
     await seen.shows("A is nearly full", "Disk space");
-    // A leader that alone is full hands over, so the writes go on until the page shows it.
+    // Keep writing until the page shows the notice, because a leader transfers leadership if it is the only full node.
     const notice = seen.page.getByRole("region", { name: "Disk space" });
     await until(
       "the page says that writes are refused",
@@ -131,7 +131,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
   });
 });
 
-test("a node of raft-lite start restarts after an injected crash, and stays partitioned", async ({
+test("a node of `raft-lite start` restarts after an injected crash, and stays partitioned", async ({
   sandbox,
 }) => {
   const {

@@ -34,7 +34,7 @@ test.concurrent("a partition between the leader and one follower causes no elect
   expect(await follower.get("x")).toBe("2");
 });
 
-test.concurrent("a node that is cut off from all and comes back does not raise the term", async ({
+test.concurrent("a node that is isolated and then reconnected does not raise the term", async ({
   sandbox,
 }) => {
   const { cluster, cut, heal } = await wired(sandbox, "ABCDE", ASKING);
@@ -56,7 +56,7 @@ test.concurrent("a node that is cut off from all and comes back does not raise t
   );
 });
 
-test.concurrent("a leader cut off from all steps down, the others elect once, and it follows on healing", async ({
+test.concurrent("an isolated leader steps down, is replaced in one election, and becomes a follower when the partition heals", async ({
   sandbox,
 }) => {
   const { cluster, cut, heal } = await wired(sandbox, "ABC", ASKING);
@@ -66,7 +66,8 @@ test.concurrent("a leader cut off from all steps down, the others elect once, an
   const others = cluster.others(old);
   await old.insist("SET x=1");
   for (const node of others) cut(old, node);
-  // It still takes itself for the leader: what it accepts now may yet be executed, and is not called a failure.
+  // The isolated node still acts as leader. A write that it accepts may still commit, so the outcome is not reported as a
+  // definite failure.
   const refused = await post(`${old.url}/command?timeout=300ms`, { cmd: "SET x=lost" });
   expect(refused.status).toBe(503);
   await old.process.line(/^\[Node .\] Stepped down: no majority answers/);
@@ -77,7 +78,7 @@ test.concurrent("a leader cut off from all steps down, the others elect once, an
   await leader.insist("SET x=2");
   const { term: newTerm } = await leader.status();
   expect(newTerm).toBeGreaterThan(term);
-  // A read there times out: it does not get the old value.
+  // A read on the isolated node times out instead of returning the stale value.
   const read = await post(`${old.url}/command?timeout=300ms`, { cmd: "GET x" });
   expect([read.status, JSON.parse(read.text).outcome]).toEqual([503, "none"]);
   await failsToGetVotes(old, 2);

@@ -45,10 +45,11 @@ describe.skipIf(missingPackages.length > 0)("Debian's programs, unmodified", () 
 
     const leader = await cluster.leader();
     await leader.kill();
-    // Patroni knows one address. On a busy machine the lead may have moved there.
+    // Each Patroni knows only one node's address. On a busy machine that node may have been the killed leader, so restart
+    // it.
     if (leader === one || leader === other) leader.start();
     await cluster.leader();
-    // By then the new leader has ended every session that is not renewed.
+    // Wait longer than the TTL, so that the new leader expires any session that is not renewed.
     await sleep(TTL_SECONDS * 1000 + 1000);
     expect(await leaderLock(other)).toEqual(lock);
     expect(first.patroni.lines.filter((line) => /demot/i.test(line))).toEqual([]);

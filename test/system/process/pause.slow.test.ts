@@ -15,14 +15,14 @@ test.concurrent("a leader that is paused for 5 s serves no stale read, loses no 
   const old = await cluster.leader();
   const others = cluster.others(old);
   const { term } = await old.status();
-  // Three of the readers are at the one that stands still: their requests wait in its socket for it to wake up.
+  // Three readers use the leader that will be paused, so their requests queue in its sockets until it resumes.
   const clients = new OneKeyClients("x", [...cluster.nodes, old, old], others);
   await clients.moreWrites(50);
   old.process.signal("SIGSTOP");
   const stoppedAt = performance.now();
   await clients.moreWrites(50);
   await sleep(Math.max(0, 5_000 - (performance.now() - stoppedAt)));
-  // What comes in at the very moment of waking meets a node that still takes itself for the leader.
+  // These reads arrive just as the node resumes, while it still believes that it is the leader.
   const first = Array.from({ length: 20 }, () => old.command("GET x").catch(() => null));
   const newest = clients.acknowledged;
   old.process.signal("SIGCONT");
@@ -52,7 +52,7 @@ test.concurrent("pausing and resuming a follower changes neither the leader nor 
   const writers = new Writers(cluster, 3);
   await writers.more(20);
   follower!.process.signal("SIGSTOP");
-  // Longer than any election timeout.
+  // Keep the follower paused for longer than any election timeout.
   await sleep(4_000);
   follower!.process.signal("SIGCONT");
   await writers.more(50);
@@ -74,7 +74,7 @@ test.concurrent("both followers are paused: nothing is acknowledged meanwhile, a
   const refused = await post(`${leader.url}/command?timeout=1s`, { cmd: "SET x=2" });
   expect(refused.status).toBe(503);
   const { ok, outcome } = JSON.parse(refused.text);
-  // Unknown, unless it came so late that there was no leader any more.
+  // The outcome is "unknown", or "none" if the leader had already stepped down when the write arrived.
   expect([ok, outcome]).toEqual([false, expect.stringMatching(/^(unknown|none)$/)]);
   const read = await post(`${leader.url}/command?timeout=1s`, { cmd: "GET x" });
   expect([read.status, JSON.parse(read.text).outcome]).toEqual([503, "none"]);

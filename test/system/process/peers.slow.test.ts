@@ -4,12 +4,9 @@ import { expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** One peer's trouble stays its own. */
+/** Tests that a problem with one peer does not affect the other peers. */
 
-/**
- * The system's resolver, which looks up two names at a time, and never comes to an end with those of machines that are
- * gone.
- */
+/** A fake system DNS resolver. It runs at most two lookups at a time, and a lookup of a missing machine hangs forever. */
 const RESOLVER = `
 const dns = require("node:dns");
 const { lookup } = dns;
@@ -74,7 +71,7 @@ test.concurrent("a member that restarts on another port is accepted, although it
   back.start();
   const now = new Cluster([leader, other!, back]);
   await now.converged();
-  // It counts.
+  // Kill the other follower, to show that the moved member counts towards the majority.
   await other!.kill();
   await leader.insist("SET x=2");
   expect(await back.get("x")).toBe("2");

@@ -14,13 +14,13 @@ const CLIENTS_PER_NODE = 8;
 const SEVERAL = 3;
 const LONG_TIMEOUT = { timeoutMs: LIMIT_MS };
 
-/** It does not detect duplicates, so a command that is applied twice shows. */
+/** A state machine without deduplication, so that a command applied twice is visible in its list. */
 const list = defineStateMachine({
   initial: () => ({ items: [] as string[] }),
   commands: { push: (state, item: string) => state.items.push(item) },
 });
 
-/** Three nodes, each behind a relay that delays all calls to it. */
+/** Starts three nodes, each behind a relay that delays its incoming RPCs. */
 async function distantCluster(sandbox: Sandbox, hasTls: boolean) {
   const tls = hasTls ? (await writeSet(sandbox.directory, await createCa())).files : undefined;
   const ports = await sandbox.ports(3);
@@ -49,8 +49,8 @@ async function distantCluster(sandbox: Sandbox, hasTls: boolean) {
 }
 
 /**
- * Observes the streams in this process, because a relay cannot read frames under TLS. `onCall` gets each new call's
- * body and the number of calls in flight on its connection. It returns what to do if that call fails.
+ * Observes the peer streams in this process, because a relay cannot read frames under TLS. `onCall` gets each new RPC's body
+ * and the number of RPCs in flight on its connection. It may return a callback to run if that RPC fails.
  */
 function watchStreams(onCall: (body: Buffer, inFlight: number) => (() => void) | undefined): Disposable {
   const inFlight = new Map<PeerStream, number>();
@@ -89,7 +89,8 @@ test.for([
         for (let number = 0; isLoaded; number++) {
           const item = `item ${at} ${client} ${number}`;
           positions.set(item, (await node.execute(list.commands.push(item), LONG_TIMEOUT)).result);
-          // Clients that are answered together would otherwise share one call forever.
+          // Stagger the clients, because clients that get their responses together would otherwise always be batched into
+          // one RPC.
           await new Promise((resolve) => setTimeout(resolve, (7 * (client + number)) % (2 * ONE_WAY_MS)));
         }
       }),

@@ -5,11 +5,14 @@ import type { ProcessNode } from "../../support/process/node.ts";
 import { allQuiet } from "../../support/process/quiet.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** Nodes that may go quiet do, and lose nothing by it (docs/internals/consensus.md, "Quiet clusters"). */
+/**
+ * Tests that idle nodes go quiet (quiesce) if configured to, without losing anything (docs/internals/consensus.md, "Quiet
+ * clusters").
+ */
 
 const QUIET = ["--quiesce-after", "300"];
 
-/** Calls between nodes so far, as each of them counts what it took in. */
+/** Returns the number of RPCs that each node has received so far. */
 async function messages(cluster: Cluster): Promise<number[]> {
   const count = async (node: ProcessNode) => {
     const { text } = await call(`${node.url}/metrics`);
@@ -18,8 +21,10 @@ async function messages(cluster: Cluster): Promise<number[]> {
   return await Promise.all(cluster.running.map(count));
 }
 
-test.concurrent("an idle cluster goes quiet, and serves as soon as a client calls", async ({ sandbox }) => {
-  // A follower that is woken waits for its leader for only half an election timeout.
+test.concurrent("an idle cluster goes quiet (quiesces), and serves the next client request immediately", async ({
+  sandbox,
+}) => {
+  // Use a long election timeout, because a woken follower waits only half of it for its leader.
   const cluster = await sandbox.cluster("ABC", [...QUIET, "--election-timeout", "4500-5000"]);
   cluster.start();
   const leader = await cluster.leader();
@@ -46,7 +51,7 @@ test.concurrent("an idle cluster goes quiet, and serves as soon as a client call
   }
 });
 
-test.concurrent("a quiet leader that is killed is replaced; the cluster goes quiet again after its return", async ({
+test.concurrent("a quiet (quiesced) cluster replaces a killed leader, and goes quiet again after that node returns", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC", QUIET);
@@ -65,7 +70,7 @@ test.concurrent("a quiet leader that is killed is replaced; the cluster goes qui
   for (const node of cluster.nodes) expect(await node.get("x")).toBe("2");
 });
 
-test.concurrent("a quiet leader that is stopped is replaced without a request that wakes the cluster", async ({
+test.concurrent("a quiet (quiesced) cluster replaces a cleanly stopped leader without any client request", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC", QUIET);

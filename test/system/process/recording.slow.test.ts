@@ -7,7 +7,7 @@ import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { Writers } from "../../support/process/writers.ts";
 
-/** What real nodes record, under kill -9 too, and what `raft-lite verify` says of it. */
+/** Tests the flight recordings of real nodes, including after kill -9, and the verdict of `raft-lite verify`. */
 
 interface Verified {
   readonly code: number | null;
@@ -21,7 +21,7 @@ async function verify(sandbox: Sandbox, ...paths: string[]): Promise<Verified> {
   return { code, verdict: JSON.parse(process.stdout) as Verdict };
 }
 
-test.concurrent("verify accepts the recordings of a leader kill, a restart and a clean stop, and rejects an edited one", async ({
+test.concurrent("`verify` accepts the recordings of a leader kill, a restart and a clean stop, and rejects an edited one", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");
@@ -38,7 +38,7 @@ test.concurrent("verify accepts the recordings of a leader kill, a restart and a
   await writers.expectNothingLost();
   const { commitIndex } = await cluster.converged();
 
-  // While they run.
+  // First verify the recordings while the nodes are still running.
   const directories = cluster.nodes.map(({ dataDirectory }) => dataDirectory);
   const running = await verify(sandbox, ...directories);
   expect(running.verdict.findings).toEqual([]);

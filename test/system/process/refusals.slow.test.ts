@@ -13,7 +13,7 @@ import { until } from "../../support/process/until.ts";
  */
 const ORDERS = ["012", "021", "102", "120", "201", "210"];
 
-/** The orders that differ where the other two nodes are alike: the odd one is started first, second or last. */
+/** Returns three start orders, with node `odd` first, second or last. The other two nodes are interchangeable. */
 function ordersOf(odd: number): string[] {
   const [one, two] = [0, 1, 2].filter((position) => position !== odd);
   return [`${odd}${one}${two}`, `${one}${odd}${two}`, `${one}${two}${odd}`];
@@ -27,7 +27,7 @@ async function startInOrder(nodes: readonly ProcessNode[], order: string): Promi
   }
 }
 
-/** The healthy ones serve, among themselves, and their logs hold only what was sent to them. */
+/** Checks that the healthy nodes serve requests, and that their logs hold only the commands sent to them. */
 async function expectServing(healthy: Cluster, before: readonly string[]): Promise<void> {
   await healthy.leader();
   await healthy.nodes[0]!.insist("SET healthy=1");
@@ -41,7 +41,7 @@ interface Untouched {
   readonly term: number;
 }
 
-/** The refused one lives and says why it does not take part; its log and its term are as they were. */
+/** Checks that the rejected node keeps running and reports why it is excluded, and that its log and term are unchanged. */
 async function expectRefused(node: ProcessNode, { lastIndex, term }: Untouched): Promise<void> {
   await until(`${node.id} names its problem`, async () => (await node.status()).raft.problem !== null);
   const status = await node.status();
@@ -51,8 +51,8 @@ async function expectRefused(node: ProcessNode, { lastIndex, term }: Untouched):
 }
 
 /**
- * Directories of clusters that have committed one command each, made once and copied: the addresses of a node's list
- * win over those in its directory, so that they serve at any ports.
+ * Data directories of clusters that have each committed one command, created once and copied for each test. The copies work
+ * on any ports, because a node's peer list overrides the stored addresses.
  */
 const stock = new Sandbox();
 const STOCKED = { here: "ABC", there: "DEF", namesake: "ABC" };
@@ -179,7 +179,7 @@ describe.concurrent("one node under two URLs of a list", () => {
       await startInOrder([a, b, c], order);
       await expectServing(new Cluster([b, c]), []);
       await a.process.line(/^\[Node A\] \S+ and \S+ are the same node B: list it once$/);
-      // The leader has a reason to call that node.
+      // Check the leader's output, because the leader is the node that sends RPCs to the misconfigured node.
       const leader = await new Cluster([b, c]).leader();
       await leader.process.line(
         / refuses this node: node A lists one node at two addresses and takes no part until that is mended/,

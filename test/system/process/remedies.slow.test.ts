@@ -13,7 +13,7 @@ import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.
 const TERMINAL: NodeJS.ProcessEnv = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm_|INIT_CWD)/i.test(name))),
   npm_config_update_notifier: "false",
-  // A wrong `npx` must fail, and not ask the registry.
+  // Keep npm offline, so that a wrong `npx` command fails instead of contacting the registry.
   npm_config_offline: "true",
 };
 
@@ -21,7 +21,7 @@ function type(sandbox: Sandbox, line: string, cwd = sandbox.directory, env: Node
   return sandbox.run(line, "sh", ["-c", line], { cwd, env: { ...TERMINAL, ...env } });
 }
 
-/** The first group of the first line that matches. */
+/** Waits for the first output line that matches `pattern`, and returns its first capture group. */
 async function printed(running: Running, pattern: RegExp): Promise<string> {
   return pattern.exec(await running.line(pattern))![1]!;
 }
@@ -36,15 +36,15 @@ async function interrupt(running: Running): Promise<void> {
   await running.ended();
 }
 
-describe("npm start", () => {
-  /** `start` proposes a port ten further on. */
+describe("`npm start`", () => {
+  /** Returns a port, directory and flags for `start`. Reserves 11 ports, because `start` suggests the port ten higher. */
   async function place(sandbox: Sandbox): Promise<{ port: number; directory: string; flags: string }> {
     const [port] = (await sandbox.ports(11)) as [number];
     const directory = join(sandbox.directory, "my state");
     return { port, directory, flags: `--nodes 1 --port ${port} --data-dir '${directory}'` };
   }
 
-  test("npm start suggests a working command if its port is in use", async ({ sandbox }) => {
+  test("`npm start` suggests a working command if its port is in use", async ({ sandbox }) => {
     const { port, directory, flags } = await place(sandbox);
     const server = createServer().listen(port, "127.0.0.1");
     sandbox.atEnd(() => server.close());
@@ -56,7 +56,7 @@ describe("npm start", () => {
     expect(existsSync(join(directory, "A"))).toBe(true);
   });
 
-  test("npm start suggests working commands when run twice, or with another number of nodes", async ({
+  test("`npm start` suggests working commands when run twice, or with another number of nodes", async ({
     sandbox,
   }) => {
     const { port, flags } = await place(sandbox);
@@ -72,7 +72,7 @@ describe("npm start", () => {
     await type(sandbox, await printed(larger, /start it with `(.*?)`/), CHECKOUT).line(/Became Leader/);
   });
 
-  test("npm start suggests a working command if its directory cannot be created", async ({ sandbox }) => {
+  test("`npm start` suggests a working command if its directory cannot be created", async ({ sandbox }) => {
     const { port, directory, flags } = await place(sandbox);
     writeFileSync(directory, "");
     const refused = type(sandbox, `npm start -- ${flags}`, CHECKOUT);
@@ -82,7 +82,7 @@ describe("npm start", () => {
   });
 
   test.for(["--port PORT", "--port=PORT"])(
-    "npm start suggests a working command if %s comes before the --",
+    "`npm start` suggests a working command if %s comes before the --",
     async (flag, { sandbox }) => {
       const { port, directory } = await place(sandbox);
       const typed = `npm start ${flag.replace("PORT", String(port))} -- --nodes 1 --data-dir '${directory}'`;
@@ -94,12 +94,12 @@ describe("npm start", () => {
     },
   );
 
-  test("npm start names all flags that npm consumed before the --", async ({ sandbox }) => {
+  test("`npm start` names all flags that npm consumed before the --", async ({ sandbox }) => {
     const refused = type(sandbox, "npm start --nodes 0 --port 0", CHECKOUT);
     await refused.line(/kept --nodes and --port for itself: type the same flags behind npm start --$/);
   });
 
-  test("npm start's command to delete the data works when npm was run from another directory", async ({
+  test("`npm start`'s command to delete the data works when npm was run from another directory", async ({
     sandbox,
   }) => {
     const { port } = await place(sandbox);
@@ -117,7 +117,7 @@ describe("npm start", () => {
 describe("after a start without --peers", () => {
   const TO_DISCARD = /To discard the data .* and run: (rm -r .*)/;
 
-  /** These nodes have each founded a cluster of their own, and are stopped. */
+  /** Returns a stopped cluster in which each node in `ids` once ran without --peers, and so bootstrapped its own cluster. */
   async function withForgotten(sandbox: Sandbox, ids: string): Promise<Cluster> {
     const cluster = await sandbox.cluster("ABC");
     for (const id of ids) {
@@ -178,7 +178,7 @@ describe("after a start without --peers", () => {
     await joined.line(/Has joined the cluster as a voter/);
     expect(await b.get("alone")).toBe("1");
 
-    // A has another member now, so a peer list is no reason to remove its data.
+    // A's cluster now has a second member, so starting A with a peer list must not suggest deleting its data.
     await a.stop();
     await cluster
       .node("A")
@@ -216,7 +216,7 @@ describe("how suggested commands invoke the CLI", () => {
   });
 });
 
-test("the environment variable that chaos suggests enables fault injection", async ({ sandbox }) => {
+test("the environment variable that `chaos` suggests enables fault injection", async ({ sandbox }) => {
   const [port] = (await sandbox.ports(1)) as [number];
   const cut = () => sandbox.raftLite("chaos", ["chaos", "cut", "A", "--url", `127.0.0.1:${port}`]);
   const plain = sandbox.node({ id: "A", port, words: [] });

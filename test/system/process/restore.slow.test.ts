@@ -16,7 +16,7 @@ import { storedBackup } from "../compat/support/released-data.ts";
 const PROGRAM = `"${PINNED_NODE}" "${join(CHECKOUT, "bin/raft-lite.js")}"`;
 const SUMMARY = /^\S+: 1 keys, (\d+) bytes, index \d+, term \d+\n$/;
 
-/** Types a line into a shell, in which `raft-lite` is this program. */
+/** Runs a shell command, with `raft-lite` replaced by this checkout's CLI. */
 function type(sandbox: Sandbox, line: string): Running {
   return sandbox.run("shell", "bash", ["-o", "pipefail", "-c", line.replaceAll("raft-lite ", `${PROGRAM} `)]);
 }
@@ -27,7 +27,7 @@ async function ends(sandbox: Sandbox, line: string, code = 0): Promise<Running> 
   return running;
 }
 
-/** Starts the nodes by the lines that a command has printed. */
+/** Starts nodes with the shell commands found in the output `printed`. */
 function follow(sandbox: Sandbox, printed: string): Running[] {
   const lines = printed
     .split("\n")
@@ -35,7 +35,7 @@ function follow(sandbox: Sandbox, printed: string): Running[] {
   return lines.map((line) => sandbox.run("node", "bash", ["-c", `exec ${line} --host 127.0.0.1`]));
 }
 
-/** A node with one key, of more bytes than a pipe holds. Resolves with its URL. */
+/** Starts a node with one value that is larger than a pipe's buffer. Resolves with the node's URL. */
 async function source(sandbox: Sandbox): Promise<string> {
   const cluster = await sandbox.cluster("A", ["--host", "127.0.0.1"]);
   cluster.start();
@@ -74,7 +74,7 @@ test("nodes that each restored the backup refuse to start, and one node's sugges
   await untilVoters(`http://127.0.0.1:${ports[1]}`, ["A", "B", "C"]);
 });
 
-test("the commands that restore prints create a cluster of three nodes", async ({ sandbox }) => {
+test("the shell commands that `restore` prints create a cluster of three nodes", async ({ sandbox }) => {
   writeFileSync(join(sandbox.directory, "file"), storedBackup());
   const [port] = await sandbox.ports(3);
   follow(
@@ -84,7 +84,7 @@ test("the commands that restore prints create a cluster of three nodes", async (
   await untilVoters(`http://127.0.0.1:${port}`, ["A", "B", "C"]);
 });
 
-test("restore --advertise gives the member its address", async ({ sandbox }) => {
+test("`restore --advertise` sets the restored member's address", async ({ sandbox }) => {
   writeFileSync(join(sandbox.directory, "file"), storedBackup());
   const { stdout } = await ends(
     sandbox,
@@ -120,7 +120,7 @@ test.skipIf(firstReleaseMissing !== null)(
   },
 );
 
-test("backup and restore work through every kind of pipe", async ({ sandbox }) => {
+test("`backup` and `restore` work through every kind of pipe", async ({ sandbox }) => {
   const from = `--url ${await source(sandbox)}`;
   const { stdout, stderr } = await ends(sandbox, `raft-lite backup - ${from} > file`);
   expect(stdout).toBe("");
@@ -178,7 +178,7 @@ test("restoring from a truncated, corrupt or empty pipe leaves the directory unc
   }
 });
 
-test("CTRL+C while restore waits for a pipe leaves nothing behind", async ({ sandbox }) => {
+test("CTRL+C while `restore` waits for a pipe leaves no files behind", async ({ sandbox }) => {
   const running = type(
     sandbox,
     "mkfifo fifo; exec 3<> fifo; exec raft-lite restore fifo --id N --data-dir new/N",
@@ -190,7 +190,7 @@ test("CTRL+C while restore waits for a pipe leaves nothing behind", async ({ san
 });
 
 test.skipIf(spawnSync("script", ["--version"]).status !== 0)(
-  "backup and restore refuse to use a terminal for the backup data",
+  "`backup` and `restore` refuse to use a terminal for the backup data",
   async ({ sandbox }) => {
     for (const words of ["backup - --data-dir A", "restore - --id A --data-dir A"]) {
       const { stdout } = await ends(sandbox, `script -qec 'raft-lite ${words}' /dev/null`, 2);

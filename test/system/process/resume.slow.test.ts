@@ -15,7 +15,7 @@ test("a node logs that it resumes from stored data, until the lab guide's comman
     });
     expect((await running.ended()).code).toBe(0);
   };
-  /** Runs the node for one write, and gives the line after the one with its port. */
+  /** Runs the node for one write, and returns the log line that follows "Started on port". */
   const secondLine = async (env: NodeJS.ProcessEnv = {}) => {
     const node = sandbox.node({ id: "A", port, words: ["--data-dir", directory], env });
     await node.start().line(/Started on port/);

@@ -5,7 +5,7 @@ import { describe, expect } from "vitest";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 
-/** The AWS SDK belongs to `ec2` alone: shown by the files that the system is asked to open. */
+/** Checks that only the `ec2` command loads the AWS SDK, by tracing which files each command opens. */
 
 const hasStrace = spawnSync("strace", ["-f", "--seccomp-bpf", "-o", "/dev/null", "true"]).status === 0;
 
@@ -24,11 +24,11 @@ async function sdkFiles(sandbox: Sandbox, line: string, last?: RegExp): Promise<
     AWS_REGION: "us-east-1",
     AWS_ACCESS_KEY_ID: "none",
     AWS_SECRET_ACCESS_KEY: "none",
-    // Never asks the address where EC2 has the credentials of an instance.
+    // Prevent the SDK from asking the EC2 metadata service for credentials.
     AWS_EC2_METADATA_DISABLED: "true",
   };
   const program = [PINNED_NODE, join(CHECKOUT, "bin/raft-lite.js"), ...words];
-  // With the filter only these calls stop the process, and not all others as well.
+  // With --seccomp-bpf, strace stops the process only at the traced system calls.
   const calls = ["-f", "--seccomp-bpf", "-s", "4096", "-e", "trace=open,openat,openat2", "-o", trace];
   const running = sandbox.run(line, "strace", [...calls, ...program], { env });
   if (last !== undefined) {
@@ -37,7 +37,7 @@ async function sdkFiles(sandbox: Sandbox, line: string, last?: RegExp): Promise<
   }
   await running.ended();
   const opened = readFileSync(trace, "utf8").split("\n");
-  // It did start: otherwise it would open none of it either.
+  // Check that the CLI really started, because a failed start would also open no SDK file.
   expect(opened.some((line) => line.includes("commander"))).toBe(true);
   return opened.filter((line) => /\/(@aws-sdk|@smithy|@aws-crypto)\//.test(line));
 }
@@ -52,11 +52,11 @@ describe.skipIf(!hasStrace)("the AWS SDK", () => {
     ["verify ."],
     ["ec2 --help"],
     ["ec2 up --nodes 4"],
-  ])("raft-lite %s does not load the AWS SDK", async ([line, last], { sandbox }) => {
+  ])("`raft-lite %s` does not load the AWS SDK", async ([line, last], { sandbox }) => {
     expect(await sdkFiles(sandbox, line, last)).toEqual([]);
   });
 
-  test("raft-lite ec2 loads the AWS SDK", async ({ sandbox }) => {
+  test("`raft-lite ec2` loads the AWS SDK", async ({ sandbox }) => {
     expect((await sdkFiles(sandbox, "ec2 status")).length).toBeGreaterThan(10);
   });
 });

@@ -21,7 +21,7 @@ async function openFile(sandbox: Sandbox, link: string, options: BrowserContextO
 
 const stateOf = ({ page }: ClusterPage) => page.locator("main[data-state]").getAttribute("data-state");
 
-/** The rules of axe that the page breaks, with the elements. */
+/** Returns the page's axe accessibility violations, with the affected elements. */
 async function axeFindings({ page }: ClusterPage): Promise<string[]> {
   if (await page.evaluate(`typeof axe === "undefined"`)) await page.evaluate(axe.source);
   return await page.evaluate(
@@ -234,7 +234,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     expect(await seen.page.getByRole("textbox", { name: "Command" }).inputValue()).toBe("a b?");
   });
 
-  test("the simulator can be operated by keyboard alone, and a message also by pointer", async ({
+  test("the simulator can be operated by keyboard alone, and a message can also be selected with the pointer", async ({
     sandbox,
   }) => {
     const player = new Player("seed=1", 0);

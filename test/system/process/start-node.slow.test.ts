@@ -73,12 +73,12 @@ class StoredCounter implements StateMachine {
   }
 }
 
-describe("a node embedded with startNode", () => {
-  test("startNode runs a custom state machine, and restores its state after a restart", async () => {
+describe("a node embedded with `startNode`", () => {
+  test("`startNode` runs a custom state machine, and restores its state after a restart", async () => {
     const first = await start({ stateMachine: tally.create() });
     expect((await first.execute(tally.commands.add({ ...ticket(1), by: 5 }))).result).toBe(5);
     expect((await first.execute(tally.commands.push({ ...ticket(2), item: "a" }))).result).toBe(1);
-    // Sent again, as after a lost answer.
+    // Resend the command, as a client would after a lost response.
     expect((await first.execute(tally.commands.add({ ...ticket(1), by: 5 }))).result).toBe(1);
     await first.stop();
     const second = await start({ stateMachine: tally.create() });
@@ -89,7 +89,7 @@ describe("a node embedded with startNode", () => {
     expect((await second.execute(tally.commands.shift(ticket(3)))).result).toBe("a");
   });
 
-  test("startNode stores a state machine's state, and replays only later commands at the next start", async () => {
+  test("`startNode` stores a state machine's state, and replays only later commands at the next start", async () => {
     const first = await start({ stateMachine: tally.create() });
     const item = "x".repeat(10_000);
     for (let number = 1; number <= 40; number++)
@@ -100,7 +100,7 @@ describe("a node embedded with startNode", () => {
     const second = await start({ stateMachine });
     expect(await second.read(({ state: { queue } }) => queue.length)).toBe(40);
     expect(applied.mock.calls.length).toBeLessThan(20);
-    // The request that was sent last is known still.
+    // After the restart, the last request is still recognised as a duplicate.
     const again = tally.commands.push({ ...ticket(40), item: "again" });
     expect((await second.execute(again)).result).toBe(40);
     expect((await second.execute(tally.commands.shift(ticket(41)))).result).toBe(`1 ${item}`);
@@ -118,7 +118,7 @@ describe("a node embedded with startNode", () => {
     expect(second.stateMachine.opened).toBeGreaterThan(2);
   });
 
-  test("startNode runs the key-value store and its routes by default", async () => {
+  test("`startNode` runs the key-value store and its routes by default", async () => {
     const node = await startNode({ id: "A", port: 0, dataDir: join(home, "A") });
     running.push(node);
     expect(await node.execute("SET x=5")).toMatchObject({ ordinal: 0, leader: "A", result: "OK" });
@@ -155,7 +155,7 @@ describe("a node embedded with startNode", () => {
     expect(await node.read(({ state }) => state.calls)).toBe(2);
   });
 
-  test("startNode serves the application's routes too, and reports their errors to onRequestError", async () => {
+  test("`startNode` serves the application's routes too, and reports their errors to onRequestError", async () => {
     const errors: unknown[] = [];
     const node = await start({
       stateMachine: tally.create(),
@@ -179,7 +179,7 @@ describe("a node embedded with startNode", () => {
     expect(errors).toEqual([expect.objectContaining({ message: "a fault" })]);
   });
 
-  test("startNode opens a client port on request, and closes it on stop()", async () => {
+  test("`startNode` opens a client port on request, and closes it on stop()", async () => {
     const lines: string[] = [];
     const node = await start({
       stateMachine: tally.create(),
@@ -196,7 +196,7 @@ describe("a node embedded with startNode", () => {
     expect((await start({ stateMachine: tally.create() })).clientPort).toBeNull();
   });
 
-  test("startNode reports activity through the log and onEvent callbacks", async () => {
+  test("`startNode` reports activity through the log and onEvent callbacks", async () => {
     const lines: string[] = [];
     const events: string[] = [];
     const node = await start({
@@ -215,7 +215,7 @@ describe("a node embedded with startNode", () => {
   test.each([
     ["alone", undefined],
     ["beside lines, which only count at such a rate", () => undefined],
-  ])("onEvent receives every step of every command: %s", async (_name, log) => {
+  ])("`onEvent` receives an event for every stage of every command: %s", async (_name, log) => {
     const steps = new Map<string, number>();
     const node = await start({
       stateMachine: tally.create(),
@@ -271,7 +271,7 @@ describe("a node embedded with startNode", () => {
     }
   });
 
-  test("a node that fails calls onFatal once", async () => {
+  test("a node that fails calls `onFatal` once", async () => {
     const failed = vi.fn();
     const stateMachine = {
       ...new StoredCounter(),
@@ -285,7 +285,7 @@ describe("a node embedded with startNode", () => {
     } satisfies StateMachine;
     const node = await start({ stateMachine, onFatal: failed });
     await expect(node.execute("x")).rejects.toMatchObject({ details: { outcome: "unknown" } });
-    // The recording of what led to it is written first.
+    // Wait for `onFatal`, because the node writes its flight recording first.
     await vi.waitFor(() => expect(failed).toHaveBeenCalled(), { timeout: 20_000 });
     expect(failed.mock.calls).toEqual([
       [expect.objectContaining({ message: "the state machine is broken" })],
@@ -294,7 +294,7 @@ describe("a node embedded with startNode", () => {
   });
 });
 
-describe("without onFatal, a node's failure ends the process with the cause on stderr", () => {
+describe("without `onFatal`, a node's failure ends the process with the cause on stderr", () => {
   /** Runs a program to its end. */
   function run(program: string): SpawnSyncReturns<string> {
     const file = join(home, "program.ts");
@@ -343,15 +343,15 @@ describe("without onFatal, a node's failure ends the process with the cause on s
 });
 
 describe("a failed start leaves nothing behind", () => {
-  test("startNode fails if its port is in use, and releases the directory", async () => {
+  test("`startNode` fails if its port is in use, and releases the directory", async () => {
     const first = await start({ stateMachine: tally.create() });
     const again = start({ id: "B", port: first.port, stateMachine: tally.create() });
     await expect(again).rejects.toMatchObject({ code: "port-in-use" });
-    // Its directory is free again.
+    // The failed start has released B's data directory.
     await start({ id: "B", stateMachine: tally.create() });
   });
 
-  test("startNode fails if its client port is in use, and releases the peer port and the directory", async () => {
+  test("`startNode` fails if its client port is in use, and releases the peer port and the directory", async () => {
     const first = await start({ stateMachine: tally.create() });
     const { ports, release } = await reservePorts(1);
     try {
@@ -360,20 +360,20 @@ describe("a failed start leaves nothing behind", () => {
         code: "port-in-use",
         message: expect.stringContaining("the option clientPort"),
       });
-      // The other port is free again, and so is the directory.
+      // The failed start has released the peer port and the data directory.
       await start(options);
     } finally {
       release();
     }
   });
 
-  test("startNode fails if its directory is in use, without disturbing the running node", async () => {
+  test("`startNode` fails if its directory is in use, without disturbing the running node", async () => {
     const { port } = await start({ stateMachine: tally.create() });
     await expect(start({ stateMachine: tally.create() })).rejects.toMatchObject({ code: "directory-in-use" });
     expect((await fetch(`http://127.0.0.1:${port}/status`)).status).toBe(200);
   });
 
-  test("startNode rejects invalid options before it creates a directory", async () => {
+  test("`startNode` rejects invalid options before it creates a directory", async () => {
     await expect(start({ port: -1, stateMachine: tally.create() })).rejects.toMatchObject({
       code: "wrong-usage",
     });
@@ -381,7 +381,7 @@ describe("a failed start leaves nothing behind", () => {
   });
 });
 
-test("startNode configures the node to batch commands when it is busy", async () => {
+test("`startNode` configures the node to batch commands when it is busy", async () => {
   const open = vi.spyOn(RaftNode, "open");
   await start({ stateMachine: new StoredCounter() });
   expect(open).toHaveBeenLastCalledWith(expect.objectContaining({ busyCommands: 8 }));

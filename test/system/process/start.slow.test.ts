@@ -11,7 +11,7 @@ import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-/** A stop takes two seconds at most; the rest is for a machine that has other things to do. */
+/** A shutdown takes at most two seconds. The rest is a margin for a busy machine. */
 const STOPPED_WITHIN_MS = 10_000;
 
 interface Started {
@@ -23,7 +23,7 @@ interface Started {
   again(): Promise<Started>;
 }
 
-/** A directory and ports for one local cluster, and the words that run it. */
+/** Returns a directory and ports for one local cluster, and the matching arguments for `start`. */
 async function place(sandbox: Sandbox): Promise<{ port: number; directory: string; words: string[] }> {
   const [port] = (await sandbox.ports(3)) as [number];
   const directory = sandbox.folder("state of three");
@@ -65,8 +65,8 @@ function isRefused(port: number): Promise<boolean> {
 
 const hasCurl = spawnSync("curl", ["--version"]).status === 0;
 
-describe.concurrent("start", () => {
-  test("start prints the nodes' URLs, commands to try, and how to delete the data", async ({ sandbox }) => {
+describe.concurrent("`start`", () => {
+  test("`start` prints the nodes' URLs, commands to try, and how to delete the data", async ({ sandbox }) => {
     const { running, port, directory, cluster } = await start(sandbox);
     const said = running.stdout.split("\n\n")[0]!.split("\n");
     const url = (at: number) => `http://127.0.0.1:${port + at}`;
@@ -101,7 +101,7 @@ describe.concurrent("start", () => {
     ["kill -9 of npx", "npx", ["raft-lite", "start"], "process", "SIGKILL"],
     ["kill -9 of itself", PINNED_NODE, ["bin/raft-lite.js", "start"], "process", "SIGKILL"],
   ] as const)(
-    "start stops all nodes and keeps their data: %s",
+    "`start` stops all nodes and keeps their data: %s",
     async ([, command, before, whom, signal], { sandbox }) => {
       const started = await start(sandbox, command, [...before]);
       await started.cluster.nodes[0]!.insist("SET x=5");
@@ -123,7 +123,7 @@ describe.concurrent("start", () => {
     },
   );
 
-  test("start exits with 0 on CTRL+C and on SIGTERM", async ({ sandbox }) => {
+  test("`start` exits with 0 on CTRL+C and on SIGTERM", async ({ sandbox }) => {
     const { words } = await place(sandbox);
     for (const signal of ["SIGINT", "SIGTERM"] as const) {
       const running = sandbox.raftLite("start", ["start", ...words]);
@@ -133,7 +133,7 @@ describe.concurrent("start", () => {
     }
   });
 
-  test("start reports a node that was killed with kill -9, and how to restart it", async ({ sandbox }) => {
+  test("`start` reports a node that was killed with kill -9, and how to restart it", async ({ sandbox }) => {
     const { running, port, cluster } = await start(sandbox);
     await cluster.nodes[0]!.insist("SET x=5");
     const pids = spawnSync("pgrep", ["-f", `node --id B --port ${port + 1} `], { encoding: "utf8" }).stdout;
@@ -152,7 +152,7 @@ describe.concurrent("start", () => {
     await again.ended(STOPPED_WITHIN_MS);
   });
 
-  test("start exits with 1 when no node is left", async ({ sandbox }) => {
+  test("`start` exits with 1 when no node is left", async ({ sandbox }) => {
     const { words, directory } = await place(sandbox);
     const running = sandbox.raftLite("start", ["start", ...words, "--nodes", "1"]);
     await running.line(/Started on port/);
@@ -160,7 +160,7 @@ describe.concurrent("start", () => {
     expect(await running.ended()).toEqual({ code: 1, signal: null });
   });
 
-  test("start rejects, in one line, a directory that holds a cluster of another size", async ({
+  test("`start` rejects, in one line, a directory that holds a cluster of another size", async ({
     sandbox,
   }) => {
     const { words, directory } = await place(sandbox);
@@ -170,7 +170,7 @@ describe.concurrent("start", () => {
     await three.ended(STOPPED_WITHIN_MS);
     const one = sandbox.raftLite("start", ["start", ...words, "--nodes", "1"]);
     expect(await one.ended()).toEqual({ code: 1, signal: null });
-    // remedies.slow.test.ts runs the line.
+    // The suggested shell command is masked here, because remedies.slow.test.ts runs it.
     expect(one.stderr.replace(/`.* start --nodes 3 .*`/, "LINE")).toBe(
       `raft-lite: ${directory} holds a cluster of 3, not 1: start it with LINE, take another --data-dir, ` +
         `or start afresh with rm -r '${directory}'\n`,
@@ -178,7 +178,7 @@ describe.concurrent("start", () => {
   });
 
   const hasScript = spawnSync("script", ["--version"]).status === 0;
-  test.runIf(hasScript)("start shows a live status table on a terminal", async ({ sandbox }) => {
+  test.runIf(hasScript)("`start` shows a live status table on a terminal", async ({ sandbox }) => {
     const { port, words } = await place(sandbox);
     const words_ = ["start", ...words].map((word) => `'${word}'`).join(" ");
     const terminal = sandbox.run("script", "script", ["-qec", `npx raft-lite ${words_}`, "/dev/null"], {
@@ -189,15 +189,15 @@ describe.concurrent("start", () => {
     await until("its followers", () => /(.* Follower +\d+ +[ABC] .*[\s\S]*){2}/.test(terminal.stdout));
     expect(terminal.stdout).toContain("\u001b[");
     expect((await call(`http://127.0.0.1:${port}/status`)).status).toBe(200);
-    // The terminal goes away: so does what runs on it.
+    // Closing the terminal must stop the nodes that run in it.
     terminal.signal("SIGKILL");
     for (const at of [0, 1, 2])
       await until("the nodes to stop", () => isRefused(port + at), STOPPED_WITHIN_MS);
   });
 });
 
-describe("status and command", () => {
-  test("status and command report correctly with all nodes up, with one down, and without a quorum", async ({
+describe("`raft-lite status` and `raft-lite command`", () => {
+  test("`status` and `command` report correctly with all nodes up, with one down, and without a quorum", async ({
     sandbox,
   }) => {
     const cluster = await sandbox.cluster("ABC");

@@ -5,7 +5,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 
 const cells = (table: string) => table.split("\n").map((line) => line.split(/ {2,}/));
 
-test("status with one address shows all members and their releases, and no lag for a dead leader", async ({
+test("`status` with one address shows all members and their releases, and no lag for a dead leader", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");

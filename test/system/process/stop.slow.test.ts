@@ -5,10 +5,10 @@ import { call, post } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** A stop takes two seconds at most; the rest is for a machine that has other things to do. */
+/** A shutdown takes at most two seconds. The rest is a margin for a busy machine. */
 const STOPPED_WITHIN_MS = 10_000;
 
-/** Clients of one node that send one command after the other, until it tells them to go elsewhere. */
+/** Clients that send commands to one node in sequence, until the stopping node rejects them. */
 class Regulars {
   readonly answers: { readonly cmd: string; readonly status: number; readonly text: string }[] = [];
   /**
@@ -62,7 +62,8 @@ async function stopUnderLoad(cluster: Cluster, node: ProcessNode, signal: NodeJS
   const { log } = await cluster.converged();
   const cmds = log.map(({ cmd }) => cmd);
   expect(cmds.filter((cmd) => regulars.cut.includes(cmd))).toEqual([]);
-  // What was answered with "none" is nowhere, all else is there, and once.
+  // A command rejected with the outcome "none" must not be in the log. Every other answered command must be there exactly
+  // once.
   for (const { cmd, status } of regulars.answers) {
     expect([cmd, cmds.filter((one) => one === cmd).length]).toEqual([cmd, status === 200 ? 1 : 0]);
   }

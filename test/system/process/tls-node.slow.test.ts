@@ -53,7 +53,7 @@ test("both ports serve clients without a certificate, and refuse plain HTTP", as
   for (const port of [node.port, node.clientPort]) {
     const url = `https://127.0.0.1:${port}`;
     const kept = { ...client, agent: new Agent({ keepAlive: true }) };
-    // The long one leaves the fast lane with its body unread.
+    // The long value makes the fast lane (the node's own HTTP parser) pass the request to node:http with its body unread.
     for (const value of ["short", Array.from({ length: 100_000 }, (_, at) => at).join()]) {
       expect((await ask(`${url}/v1/kv/x`, { ...kept, method: "PUT" }, value)).status).toBe(200);
       expect((await ask(`${url}/v1/kv/x?raw`, kept)).body === value).toBe(true);
@@ -193,7 +193,7 @@ test("a misspelt or incomplete TLS setting prevents the node from starting", asy
   expect(() => readProcessSettings(flags, {})).toThrow("both --tls-cert and --tls-key");
 });
 
-test("a node that waits for disk space says so over TLS", async ({ sandbox }) => {
+test("a node that is waiting for disk space reports that state to TLS clients", async ({ sandbox }) => {
   const tls = new NodeTls((await writeSet(sandbox.directory, own)).files, () => {});
   const [port, clientPort] = await sandbox.ports(2);
   const full = new RaftLiteError("storage-full", "no room", { cause: { errcode: SQLITE_FULL } });
@@ -218,7 +218,7 @@ test("a node that waits for disk space says so over TLS", async ({ sandbox }) =>
 test("a cluster switches to TLS one node at a time, and accepts writes throughout", async ({ sandbox }) => {
   const { files } = await writeSet(sandbox.directory, own);
   const ports = await sandbox.ports(4);
-  // A has no list, so it knows the others by their http:// addresses in the log.
+  // A has no peer list, so it knows the other nodes only by their http:// addresses in the log.
   const run = (at: number, more: Partial<StartNodeOptions> = {}) =>
     start(sandbox, "ABC"[at]!, {
       port: ports[at]!,

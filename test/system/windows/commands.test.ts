@@ -93,7 +93,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     for (const port of ports) await healthy(port);
     stopped.pressCtrlC();
     expect(await stopped.succeeds()).not.toMatch(/unexpectedly/);
-    // A node that was killed would have left its log and raft.pid.
+    // Check for a clean shutdown: a killed node would have left its write-ahead log and raft.pid behind.
     for (const id of "ABC")
       expect(readdirSync(join(sandbox.directory, "my state/é", id)).sort()).toEqual(["raft.sqlite", "trace"]);
     await wine.raftLite(sandbox, "verify", "my state\\é").succeeds();
@@ -102,7 +102,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     expect(readdirSync(join(sandbox.directory, "my state"))).toEqual([]);
   });
 
-  test("backup, restore and its printed commands, members and leadership transfer work on Windows", async ({
+  test("`backup`, `restore` and its printed commands, `members` and leadership transfer work on Windows", async ({
     sandbox,
   }) => {
     const old = await singleNode(sandbox);
@@ -140,7 +140,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     await joiner.prints(/Leader N hands over/);
   });
 
-  test("lock runs a batch file with its arguments, and kills the process tree when the lock is lost", async ({
+  test("`lock` runs a batch file with its arguments, and kills the process tree when the lock is lost", async ({
     sandbox,
   }) => {
     const { url } = await singleNode(sandbox);
@@ -161,7 +161,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     await freed(port);
   });
 
-  test("on Windows, certs prints working flags and renews a running node's certificate", async ({
+  test("on Windows, `certs` prints working flags and renews a running node's certificate", async ({
     sandbox,
   }) => {
     const made = await wine.raftLite(sandbox, "certs", "my certs", "--hosts", "127.0.0.1").succeeds();
@@ -177,7 +177,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
       .succeeds();
   });
 
-  test("lab --cmd crashes a program that cmd.exe has started, and leaves none running", async ({
+  test("`lab --cmd` can kill a program started through cmd.exe, and leaves no process running", async ({
     sandbox,
   }) => {
     copyFileSync(join(CHECKOUT, "test/cli/lab/node.js"), join(sandbox.directory, "my node.mjs"));
@@ -192,7 +192,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
       await freed(Number(port));
   });
 
-  test("lab --each gives cmd.exe the name of a folder unchanged", async ({ sandbox }) => {
+  test("`lab --each` gives cmd.exe the name of a folder unchanged", async ({ sandbox }) => {
     const name = "Ng, Zoë & %OS% {id}";
     copyFileSync(join(CHECKOUT, "test/cli/lab/node.js"), join(sandbox.folder(`class/${name}`), "raft.mjs"));
     const template =
@@ -204,7 +204,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     expect(table).toContain(`"${name}",passed`);
   });
 
-  test("startNode works in an application on Windows", async ({ sandbox }) => {
+  test("`startNode` works in an application on Windows", async ({ sandbox }) => {
     const entry = `file:///${onDriveZ(join(CHECKOUT, "exports/node-host.ts"))}`;
     const program = `
       const { startNode } = await import(${JSON.stringify(entry)});

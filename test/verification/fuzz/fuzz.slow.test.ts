@@ -4,8 +4,8 @@ import { fuzz } from "./portable/fuzz.ts";
 import { clusters, simulatedTarget } from "./simulated-target.ts";
 
 /**
- * Random requests on every route, good and bad, against whole clusters in virtual time, checked one by one. Longer, or
- * elsewhere: `FUZZ_RUNS=2000 TEST_SEED=7 npx vitest run test/verification/fuzz/fuzz.slow.test.ts`.
+ * Sends random valid and invalid requests to every route of clusters in virtual time, and checks each one. For a longer run
+ * or another seed: `FUZZ_RUNS=2000 TEST_SEED=7 npx vitest run test/verification/fuzz/fuzz.slow.test.ts`.
  */
 const runs = Number(process.env.FUZZ_RUNS ?? 106);
 const path = process.env.FUZZ_PATH;

@@ -34,7 +34,7 @@ function recorded(calls: readonly StoreCall[], leaderChanges = 1): RecordedHisto
   return { format, seed: 7, leaderChanges, faults: { kill: { leader: 1, follower: 0 } }, calls: timed };
 }
 
-/** 600 operations of two clients that are always under way together; the last reads are given. */
+/** Returns a history of 600 operations by two clients that always overlap, followed by the reads in `last`. */
 function busy(...last: readonly Line[]): StoreCall[] {
   const lines: Line[] = [];
   for (let round = 0; round < 300; round++) {
@@ -107,7 +107,7 @@ test.each([
   expect(stderr).toContain(says);
 });
 
-test("a usage error in histories prints one line and the usage, and exits with 2", async () => {
+test("a usage error in `npm run histories` prints one line and the usage, and exits with 2", async () => {
   const { code, stdout, stderr } = await histories("--count", "0");
   expect([code, stdout]).toEqual([2, ""]);
   expect(stderr).toMatch(

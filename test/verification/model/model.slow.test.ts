@@ -3,7 +3,10 @@ import { Raft } from "../../../shared/raft/raft.ts";
 import { explore } from "./explore.ts";
 import { scopes } from "./scopes.ts";
 
-/** A scope whose bounds keep its change from being committed would show nothing. */
+/**
+ * The voter sets that each scope must reach. A scope would prove nothing if its limits kept the membership change from
+ * committing.
+ */
 const VOTERS: Readonly<Record<string, readonly string[]>> = {
   "an addition": ["ABC", "ABCD"],
   "a promotion": ["ABC", "ABCD"],
@@ -12,7 +15,7 @@ const VOTERS: Readonly<Record<string, readonly string[]>> = {
   "reads among five": ["ABCDE"],
 };
 
-/** The same holds for the commits and reads that a scope of a hibernating cluster is about. */
+/** The commits and reads that each scope of a hibernating cluster must reach, or the scope would prove nothing. */
 const REACHED: Readonly<Record<string, readonly string[]>> = {
   "a resumed leader": ["resumed commits"],
   "a restart among rivals": ["elected commits", "resumed commits"],

@@ -38,7 +38,7 @@ test.concurrent.each([
 
 async function explored(core: string, scope: string): Promise<Report> {
   const args = [join(import.meta.dirname, "run.ts"), "--core", core, "--scope", scope, "--json"];
-  // It exits with 1 when an invariant is violated. Any output but a report is a bug in the checker.
+  // The model checker exits with 1 when an invariant is violated. Any output other than a report is a bug in the checker.
   const { stdout } = await promisify(execFile)(process.execPath, args).catch((error) => {
     if (error.code === 1 && error.stdout) return error;
     throw error;

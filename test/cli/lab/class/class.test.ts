@@ -32,7 +32,7 @@ afterEach(() => {
   rmSync(root, { recursive: true });
 });
 
-/** Empty files below `root`. */
+/** Creates empty files at these paths under `root`. */
 function put(...paths: string[]): void {
   for (const path of paths) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -57,7 +57,7 @@ function resultOf(...submissions: ClassRow[]): ClassResult {
   return { complete: true, program: "", flags: [], date, notes: [], ...totalsOf(submissions), submissions };
 }
 
-describe("{submission}", () => {
+describe("the {submission} placeholder", () => {
   const path = '/class/O\'Neil, "Zoë" $HOME `id` {id} {submission} $& \\ 李;*';
 
   test
@@ -123,7 +123,7 @@ describe("the submissions", () => {
     ]);
   });
 
-  test("a submission's report folder is renamed if it would collide with a class-level file", () => {
+  test("a submission's report folder is renamed if it would collide with a summary file such as class.csv", () => {
     put("in/Index.html/a", "in/class.csv/a", "in/class.csv_/a");
     const { submissions } = findSubmissions(join(root, "in"), join(root, "out"));
     expect(submissions.map(({ reportFolder }) => reportFolder)).toEqual([
@@ -149,7 +149,7 @@ describe("the submissions", () => {
   );
 });
 
-describe("the table", () => {
+describe("the table of results for a class of students", () => {
   const firstCell = (name: string) =>
     classCsv([row(name)])
       .split("\r\n")[1]!
@@ -172,15 +172,15 @@ describe("the table", () => {
     (name) => expect(firstCell(name)).toBe(name),
   );
 
-  test("the class overview lists the most frequent fault first, and escapes names", () => {
+  test("the class overview lists the most often violated rule first, and escapes submission names", () => {
     const html = overviewHtml(resultOf(row('<b> "#1?%', "answers", "serves"), row("b", "serves"), row("c")));
     expect(html).toMatch(/1 of 3 passed, 2 failed.*serves.*2 of 3.*answers.*1 of 3/s);
     expect(html).toContain('<a href="%3Cb%3E%20%22%231%3F%25/report.html"><bdi>&lt;b&gt; "#1?%</bdi>');
   });
 });
 
-describe("the files of a class", () => {
-  test("a new class run deletes the previous run's reports and no other files", () => {
+describe("the report files for a class of students", () => {
+  test("a new run of `lab --each` deletes the previous run's reports and no other files", () => {
     new ClassFiles(root).begin(["left", "marked"], resultOf());
     put("left/report.html", "marked/report.md", "marked/grade.txt", "other/report.html", "new/result.json");
     new ClassFiles(root).begin(["new"], resultOf());

@@ -28,7 +28,7 @@ function start(sandbox: Sandbox, files: Files) {
   return { code: run.status, lines: (run.stdout + run.stderr).replaceAll("\\", "/").trim().split(/\r?\n/) };
 }
 
-test("the checkout has the guide's script, and the help has the guide's command", () => {
+test("the start script in the repository and the example in `lab --help` match the lab guide", () => {
   expect(readFileSync(join(CHECKOUT, START_SCRIPT_PATH), "utf8")).toBe(START_SCRIPT);
   const help: string[] = [];
   labCommand()

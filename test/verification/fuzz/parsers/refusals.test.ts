@@ -11,9 +11,9 @@ import { KEYS, SEGMENTS } from "../../../../shared/store/snapshot/state-copies.t
 import { readSegment } from "../../../../shared/store/tables/change-segment.ts";
 import { seal } from "./backups.ts";
 
-/** Inputs that a short run of the fuzzer may not meet. */
+/** Tests specific inputs that a short fuzzer run may not generate. */
 
-test("the fast lane leaves a request with a repeated header to node:http", () => {
+test("the fast-lane HTTP parser passes a request with a repeated header on to node:http", () => {
   const bytes = Buffer.from("GET /v1/kv/a HTTP/1.1\r\nhost: h\r\naccept: a\r\nAccept: b\r\n\r\n");
   expect(readHead(bytes, new KnownHeaders()).type).toBe("other");
 });
@@ -52,6 +52,6 @@ test.each([
   ["a creation below 0", "010161000100000500"],
   ["a revision above 2^53-1", "ffffffffffffff0f01610000".repeat(2)],
   ["an extra that is not ASCII", "01810861000002c3bc"],
-])("a segment with %s is refused", (_what, hex) => {
+])("`readSegment` rejects a stored segment with %s", (_what, hex) => {
   expect(() => readSegment(Buffer.from(hex, "hex"))).toThrow("has indexes as revisions");
 });
