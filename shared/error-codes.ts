@@ -53,7 +53,7 @@ type ListedCode =
   | "cross-site"
   | "raft-routes-closed"
   | "certificate-refused"
-  // The state does not allow it
+  // The current state does not allow the request
   | "not-leader"
   | "members-fixed"
   | "no-group"

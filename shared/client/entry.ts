@@ -14,7 +14,7 @@ export class Entry {
   readonly flags: number;
   /** Raft index of the write that created the key. */
   readonly createIndex: number;
-  /** Raft index of the newest write to the key: what `cas` compares. No two writes share one. */
+  /** Raft index of the newest write to the key. `cas` is compared with this index. No two writes have the same index. */
   readonly modifyIndex: number;
   /** The session that holds the key's lock; null when none does. */
   readonly session: string | null;

@@ -29,7 +29,7 @@ export function flagDigits(flags: unknown): string | undefined {
   );
 }
 
-/** Turns the strings of `flagDigits` in a batch into numbers. */
+/** Removes the quotes around the `flags` values in a batch's JSON, so that the strings from `flagDigits` are sent as numbers. */
 export function withNumericFlags(json: string): string {
   return json.replace(/,"flags":"(\d+)"/g, ',"flags":$1');
 }

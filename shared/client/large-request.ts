@@ -26,7 +26,8 @@ export async function exchangeWrite(
       await sleep(replyTimeoutMs / 2, open.signal);
       const probed = await exchange(connection, url, PROBE, replyTimeoutMs / 2, open);
       answers = probed.type === "reply" && probed.reply.status < 500;
-      // A node that is shutting down refuses new connections, but may still answer the pending request.
+      // Wait a little longer after a failed probe: a node that is shutting down refuses new connections, but may still
+      // answer the pending request.
       if (!answers && probed.type !== "late") await sleep(replyTimeoutMs / 2, open.signal);
     }
     open.abort();

@@ -7,12 +7,15 @@ import { destroySession } from "./session.ts";
 /** How long a released lock's session is kept for the client's next call. A program may exit this much later. */
 const KEEP_MS = 250;
 
-/** A turn that ended while another client was waiting. A turn is one holding of a lock, from acquisition to release. */
+/**
+ * A record of a lock that this client released while another client was waiting. A "turn" is the time from acquiring a lock
+ * to releasing it.
+ */
 interface LastTurn {
   readonly name: string;
   readonly terms: SessionRequest;
   readonly endedAt: number;
-  /** The turn's session, if it can be reused. That saves the two entries that destroy and create a session. */
+  /** The released lock's session, if it can be reused. Reuse saves the two log entries that destroy and create a session. */
   lease: Lease | null;
 }
 
@@ -28,14 +31,17 @@ export class LockClient {
    * different access token, because a node rejects and logs an attempt to lock with that waiter's session.
    */
   mayHandOver = true;
-  /** Oldest first. */
+  /** The records of recently released locks, oldest first. */
   readonly #turns = new Set<LastTurn>();
 
   constructor(caller: Caller) {
     this.caller = caller;
   }
 
-  /** Remembers a turn that has just ended. Destroys the session of `lease` unless another call reuses it within `KEEP_MS`. */
+  /**
+   * Records that this client has just released the lock `name`. Destroys the session of `lease` unless another call reuses
+   * it within `KEEP_MS`.
+   */
   keepTurn(name: string, terms: SessionRequest, lease: Lease | null): void {
     const turn: LastTurn = { name, terms, endedAt: performance.now(), lease };
     this.#forgetOldTurns();
@@ -43,14 +49,14 @@ export class LockClient {
     if (lease !== null) setTimeout(() => void this.#end(turn), KEEP_MS);
   }
 
-  /** Removes and returns the latest kept turn of this lock, or null. The caller then owns the turn's lease. */
+  /** Removes and returns the record of this lock's latest release, or null. The caller then owns the record's lease. */
   takeLastTurn(name: string, terms: SessionRequest): Pick<LastTurn, "lease"> | null {
     this.#forgetOldTurns();
     const turn = [...this.#turns].findLast((one) => one.name === name && isSameRequest(one.terms, terms));
     return turn === undefined ? null : { lease: this.#take(turn) };
   }
 
-  /** Destroys the kept sessions of a lock. Never rejects. */
+  /** Destroys the sessions that were kept for reuse after releases of the lock `name`. Never rejects. */
   async endTurns(name: string): Promise<void> {
     await Promise.all([...this.#turns].filter((turn) => turn.name === name).map((turn) => this.#end(turn)));
   }
@@ -68,8 +74,8 @@ export class LockClient {
   }
 
   /**
-   * Forgets turns older than `KEEP_MS`. Their timers may never fire, because a Worker drops the timers of a finished
-   * request. The session of such a turn expires by its TTL.
+   * Forgets the records of lock releases older than `KEEP_MS`. Their cleanup timers may never fire, because a Cloudflare
+   * Worker drops the timers of a finished request. The session of a forgotten record expires by its TTL.
    */
   #forgetOldTurns(): void {
     for (const turn of this.#turns) {

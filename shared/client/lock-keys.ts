@@ -6,15 +6,18 @@ import type { TxnOperation } from "./txn.ts";
 export interface LockKeys {
   readonly name: string;
   /**
-   * A second key that the holder locks in addition to `name`. Deleting `name` frees that key before the holder can notice.
-   * The guard key then keeps other clients out until the holder releases it.
+   * A second key that the holder locks in addition to `name`. If another client deletes `name`, that key is free before the
+   * holder can notice. The guard key then keeps other clients out until the holder releases it.
    */
   readonly guard: string;
-  /** The prefix of the waiters' places in the queue; a session's id follows. Their `createIndex` gives the order. */
+  /**
+   * The prefix of the waiters' queue keys ("places"). Each key ends in a session id, and the keys' `createIndex` gives the
+   * queue order.
+   */
   readonly places: string;
   /**
-   * The prefix of the waiters' markers. A marker never changes, so the next waiter can watch it and is woken only by
-   * its deletion.
+   * The prefix of the waiters' marker keys. A marker key is never modified, so the next waiter can watch it and is woken
+   * only by its deletion.
    */
   readonly markers: string;
   /**
@@ -54,7 +57,7 @@ export function lockOperations({ guard, name }: LockKeys, session: string, value
   ];
 }
 
-/** The characters that fit, followed by the FNV-1a hash of all bytes. */
+/** Shortens a long key: returns the leading characters that fit, followed by the FNV-1a hash of the whole key. */
 function shortened(bytes: Uint8Array): string {
   let hash = 0xcbf2_9ce4_8422_2325n;
   for (const byte of bytes) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100_0000_01b3n);

@@ -5,16 +5,19 @@ import { listQueue } from "./lock-queue.ts";
 import type { Caller } from "./perform.ts";
 
 /**
- * Skips the first waiter of a queue if it does not acquire the free lock. Only the waiter's place in the queue is deleted;
+ * Skips the first waiter of a lock's queue if it does not acquire the free lock. The waiter is only removed from the queue;
  * its session and the lock are unchanged.
  */
 
-/** The wait has several rounds, so that an outage of the cluster counts as one round at most. */
+/** The wait for an idle first waiter is split into rounds, so that an outage of the cluster uses up one round at most. */
 const ROUNDS = 3;
 const ROUND_MS = 1_000;
 export const PASS_AFTER_MS = ROUNDS * ROUND_MS;
 
-/** Resolves with true if the first waiter has lost its place, or has left, while the lock stayed free. */
+/**
+ * Removes the first waiter from the queue if it does not acquire the free lock in time. Resolves with true if that waiter
+ * was removed, or left by itself, while the lock stayed free.
+ */
 export async function passIdleWaiter(caller: Caller, own: LockWaiter, signal: AbortSignal): Promise<boolean> {
   const { name, guard, places, markers } = own.keys;
   if (isHeld(await own.read([guard, name], signal)) || !(await canAcquire(own, signal))) return false;

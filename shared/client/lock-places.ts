@@ -6,24 +6,27 @@ import type { Entry } from "./entry.ts";
  * write them too.
  */
 
-/** The value that a waiter writes to its place. */
+/** The value that a waiter writes to its queue key (its "place"). */
 export interface PlaceRequest {
-  /** The value for the lock's keys. */
+  /** The value to store in the lock's keys when this waiter gets the lock. */
   readonly holder: string;
   /** Whether the releasing holder may acquire the lock on behalf of this waiter. */
   readonly takesHandOver: boolean;
-  /** Whether the waiter may be watching its own place instead of its predecessor's marker. */
+  /** Whether the waiter may be watching its own queue key instead of the preceding waiter's marker key. */
   readonly watchesPlace: boolean;
 }
 
-/** A place's `modifyIndex`, and the waiter's `holder` value, or null if the waiter does not accept a hand-over. */
+/**
+ * The `modifyIndex` of a waiter's queue key, and the waiter's `holder` value. `holder` is null if the lock must not be
+ * handed over to this waiter.
+ */
 export type KnownPlace = readonly [index: number, holder: string | null];
 
-/** The value that a release writes to the first waiter's place. */
+/** The value that the holder writes to the first waiter's queue key when it releases the lock. */
 export interface Turn {
   /** The sessions of the next few waiters, in order, so that the new holder can release the lock without listing the queue. */
   readonly upcoming: readonly string[];
-  /** The places of `upcoming`. Release 0.4 omits them. */
+  /** The state of the queue key of each waiter in `upcoming`. Clients of release 0.4 omit this field. */
   readonly known: readonly KnownPlace[];
   /** How often in a row the lock has changed its holder without being free. */
   readonly handOvers: number;
@@ -37,7 +40,8 @@ export function readRequest(place: Entry): PlaceRequest {
 
 export function toKnownPlace(place: Entry): KnownPlace {
   const { holder, takesHandOver, watchesPlace } = readRequest(place);
-  // Release 0.4, which never watches its place, asks for a hand-over even with a TTL of hours.
+  // Requiring `watchesPlace` excludes clients of release 0.4, which never set it. They request a lock hand-over even with a
+  // TTL of hours.
   return [place.modifyIndex, takesHandOver && watchesPlace ? holder : null];
 }
 

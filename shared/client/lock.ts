@@ -39,7 +39,7 @@ export interface LockOptions {
 /** The result of a step that did not get the lock. `waiting`: continue at once. `refused`: back off first. */
 type WaitStep = "waiting" | "refused";
 
-/** With the default lock-delay a holder has this long to stop after `lost`. */
+/** With the default lock-delay, a holder has this long to stop its work after the `lost` signal fires. */
 export const STOP_WITHIN_MS = 3_000;
 const MAX_LOCK_DELAY_MS = 60_000;
 const MAX_HOLDER_LENGTH = 256;
@@ -72,9 +72,9 @@ export class LockAttempts {
   readonly #limit: Limit;
   /** The call's session, and its state in the lock's queue. */
   #own: { lease: Lease; readonly waiter: LockWaiter } | null = null;
-  /** The cluster has answered, and there is another holder or waiter. */
+  /** True once the lock is known to have another holder or waiter. */
   #isTaken = false;
-  /** False if the token has no right to the queue's keys. */
+  /** False if the client's access token does not permit access to the queue's keys. */
   #mayQueue = true;
   /** This client has just passed the same lock to a waiter. */
   #isReturning = false;
@@ -160,7 +160,7 @@ export class LockAttempts {
     }
   }
 
-  /** Takes the lock or a place in its queue, after the earlier calls of this client have done so. */
+  /** Acquires the lock or joins its queue. Waits first until this client's earlier calls for the same lock have done so. */
   async #arrive(): Promise<Lock | WaitStep> {
     const { signal } = this.#limit;
     const isBehind = this.#client.arrivals.has(this.#keys.name);
@@ -188,7 +188,7 @@ export class LockAttempts {
     for (;;) {
       const waiter = await this.#freshWaiter();
       const isWanted = !waiter.mayHold && (await this.#isWanted(check));
-      // The session may have been replaced during a long check.
+      // Start over if the session was replaced while the queue was being checked.
       if (waiter !== this.#own?.waiter) continue;
       // The guard keeps a delayed duplicate of this request from jumping the queue after this call has joined it.
       const guards = this.#mayQueue ? [{ verb: "check-not-exists", key: waiter.place } as const] : [];
@@ -227,7 +227,7 @@ export class LockAttempts {
     }
   }
 
-  /** Waits for a change that concerns this waiter, but not beyond its next renewal. */
+  /** Waits for a change that concerns this waiter, but only until its session is due for renewal. */
   async #advance(): Promise<Lock | WaitStep> {
     const waiter = await this.#freshWaiter();
     if (!waiter.isWaiting) return "waiting";
@@ -254,7 +254,7 @@ export class LockAttempts {
     return holdLock(this.#caller, { ...lease, name: this.#keys.name, token, ttlMs, release }, this.end);
   }
 
-  /** Returns the call's waiter, after renewing or creating its session if needed. A new session has no place in the queue. */
+  /** Returns the call's waiter, after renewing or creating its session if needed. A new session is not in the lock's queue yet. */
   async #freshWaiter(): Promise<LockWaiter> {
     const { signal } = this.#limit;
     const own = this.#own;

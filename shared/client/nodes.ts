@@ -12,11 +12,11 @@ export interface KnownNode {
   plainUntil: number;
   /** When the node last sent anything. */
   heardAt: number;
-  /** When the newest probe (probe.ts) was sent. */
+  /** When the newest liveness probe (probe.ts) was sent to the node. */
   probedAt: number;
   /** When a probe last ended without an answer. */
   silentAt: number;
-  /** The node has asked not to be probed. */
+  /** True if the node has sent the response header that disables liveness probes. */
   refusesProbes: boolean;
 }
 
@@ -43,7 +43,10 @@ export class Nodes {
   #leaderNamedAt = Number.NEGATIVE_INFINITY;
   #searchedAt = Number.NEGATIVE_INFINITY;
   #searchPauseMs = FIRST_SEARCH_PAUSE_MS;
-  /** The log's clock as last reported in a response, with this machine's two clocks at that moment. */
+  /**
+   * The cluster's clock (the log time) as last reported in a response, with this machine's wall and monotonic clocks at that
+   * moment.
+   */
   #logTime: { readonly time: number; readonly wall: number; readonly monotonic: number } | null = null;
   /** The round-robin position. It starts at random, so that clients begin with different nodes. */
   #turn = Math.floor(Math.random() * 1024);
@@ -55,8 +58,9 @@ export class Nodes {
   }
 
   /**
-   * An estimate of the time of the cluster's log. The wall clock may step back, and the monotonic one may pause while
-   * the machine sleeps. So the later of the two counts.
+   * Estimates the cluster's clock (the log time) from its last reported value and the time elapsed since. Uses the larger
+   * elapsed time of two local clocks, because the wall clock may step back and the monotonic clock may pause while the
+   * machine sleeps.
    */
   logTime(): number {
     if (this.#logTime === null) return Date.now();

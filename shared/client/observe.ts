@@ -39,7 +39,7 @@ export interface NodeStatus {
       readonly lag: number | null;
       readonly contactMs: number | null;
     }[];
-    /** Why this node does not take part, in one line; null when it does. */
+    /** Why this node does not participate in the cluster, in one line; null if it participates. */
     readonly problem: string | null;
   };
 }
@@ -51,7 +51,7 @@ export interface Health {
   readonly node: string;
   /** Why the node cannot serve; null when it can. */
   readonly reason: string | null;
-  /** The cluster sends no heartbeats until the next request. */
+  /** True if the cluster is quiet (quiesced): it sends no heartbeats until the next request. */
   readonly quiet: boolean;
 }
 
@@ -135,7 +135,7 @@ export function commandCall(cmd: string): ClientCall<CommandResult> {
       const { ok, result, index, term, leader } = fieldsOf(parseJson(body));
       if (status !== 200 || ok !== true || typeof index !== "number" || typeof leader !== "string")
         return null;
-      // The result of a CAS whose condition did not hold.
+      // A result of false comes from a CAS whose condition did not hold.
       const refused = result === false;
       return { value: { result, index, term, leader } as CommandResult, leader, refused };
     },

@@ -20,7 +20,7 @@ export async function searchLeader(connection: Connection, outer: Limit): Promis
   const ask = async (node: KnownNode): Promise<void> => {
     const message = { method: "GET", target: "/status?log=0" } as const;
     const exchanged = await exchange(connection, node.url, message, MAX_SEARCH_MS, limit);
-    // A leader was found before this node answered, or the call was aborted. That says nothing about the node.
+    // Record no failure if the request was cancelled, because a leader was already found or the call was aborted.
     if (exchanged.type === "over" && limit.reason === "aborted") return;
     const now = performance.now();
     if (exchanged.type !== "reply") return nodes.recordFailure(node, now - startedAt, now);

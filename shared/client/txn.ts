@@ -28,11 +28,11 @@ export type TxnOperation = { readonly key: string } & (
 export interface TxnResult {
   /** false: an operation was refused, and nothing was changed. */
   readonly ok: boolean;
-  /** The keys that were read, checked or stored, in order. Only those of the `get` verbs have their values. */
+  /** The entries that were read, checked or stored, in order. Only entries read by a `get` verb include their value. */
   readonly entries: readonly Entry[];
   /** The refused operations, each with its position from 0. */
   readonly errors: readonly { readonly operation: number; readonly message: string }[];
-  /** The fencing token of the last `lock`. */
+  /** The fencing token from the transaction's last `lock` operation. */
   readonly token?: number;
 }
 

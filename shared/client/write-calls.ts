@@ -7,9 +7,12 @@ import type { RetryVerdict } from "./verdict.ts";
 
 /** The longest lifetime of a call id. With `MARGIN_MS` added, it stays below the limit that a node accepts (MAX_CALL_MS). */
 export const MAX_LIFETIME_MS = 300_000;
-/** Extra lifetime for a call id, in case the client's estimate of the log's clock is behind. */
+/** Extra lifetime for a call id, in case the client's estimate of the cluster's clock is behind. */
 const MARGIN_MS = 5_000;
-/** For this time a node of an earlier release gets writes without a call id. After that it may have been upgraded. */
+/**
+ * How long the client omits call ids from writes to a node of an earlier release. It then tries an id again, because the
+ * node may have been upgraded.
+ */
 const PLAIN_WRITES_MS = 30_000;
 
 /**
@@ -34,11 +37,11 @@ export class WriteCalls {
   readonly #nodes: Nodes;
   #mayRepeat: boolean;
   #call: CallId | null = null;
-  /** When the current call was created, by the monotonic clock. */
+  /** When the current call id was created, by the monotonic clock. */
   #createdAt = 0;
   /**
-   * True if the current call id's expiry is based on this machine's clock, because no response had reported the log's time
-   * yet.
+   * True if the current call id's expiry is based on this machine's clock, because no response had reported the cluster's
+   * clock yet.
    */
   #isDateGuessed = false;
   /**
@@ -46,11 +49,11 @@ export class WriteCalls {
    * to another node first, so only the log can show whether they took effect.
    */
   #unproven: readonly CallId[] = [];
-  /** A request of the current call may have taken effect. */
+  /** True if a request with the current call id may have taken effect. */
   #isCallUnknown = false;
   /** True if a request without a call id, or with an earlier id, may have taken effect. The current id cannot deduplicate it. */
   isOtherUnknown = false;
-  /** True if the cluster's level does not support call ids yet. */
+  /** True if the cluster's feature level does not support call ids yet. */
   #isLevelTooLow = false;
 
   /** `mayRepeat` is true if the write cannot execute twice, or if the caller allows it to. */
@@ -106,7 +109,7 @@ export class WriteCalls {
     this.#call = null;
   }
 
-  /** Learns the log's time from a reply, and returns whether the reply has it. */
+  /** Records the cluster's clock from a response's time header. Returns false if there is no valid header. */
   readTime(exchanged: Exchanged): boolean {
     const text = exchanged.type === "reply" ? exchanged.reply.headers.get(TIME_HEADER) : null;
     if (text === null || !/^\d{1,14}$/.test(text)) return false;
@@ -114,23 +117,23 @@ export class WriteCalls {
     return true;
   }
 
-  /** Records a request that has ended and may have taken effect. `call`: the call that it carried. */
+  /** Records that a finished request may have taken effect. `call` is the call id that the request carried, if any. */
   recordUnknown(call: CallId | null): void {
     if (call === null) this.isOtherUnknown = true;
     else this.#isCallUnknown = true;
   }
 
   /**
-   * Records an error response to the current call id, and returns the next step. `hasTime`: the response includes the log's
-   * time.
+   * Records an error response to the current call id, and returns what to do next. `hasTime`: the response has the header
+   * with the cluster's clock.
    */
   recordError(
     node: KnownNode,
     { code, status, outcome, again, replyStatus }: RetryVerdict,
     hasTime: boolean,
   ): NextStep {
-    // The code alone is not enough, because a program's own errors may use any code. Those errors include the log's time,
-    // and have the outcome `applied` if their status is 5xx.
+    // Check more than the error code, because a custom state machine's errors may use any code. Its errors carry the time
+    // header, and have the outcome `applied` if their status is 5xx.
     if (hasRetryRule(code, "for-result-only") && outcome === "applied" && !hasTime) {
       this.#isCallUnknown = true;
       this.#mayRepeat = false;
@@ -147,7 +150,7 @@ export class WriteCalls {
       return "resend";
     }
     if (hasTime && outcome !== "unknown") {
-      // The error is the call's result, so it holds for all of its requests.
+      // This error is the stored result for the call id, so it also settles every earlier request with that id.
       this.#isCallUnknown = false;
       this.#recordProven();
       this.#leaveCall();

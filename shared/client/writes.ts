@@ -44,7 +44,10 @@ export interface WriteResult {
    * when it is absent.
    */
   readonly modifyIndex: number;
-  /** Why nothing was changed: its own `cas`, or that of another operation of the same atomic batch. */
+  /**
+   * Why nothing was changed. `cas-failed`: this operation's `cas` did not match. `rolled-back`: the `cas` of another
+   * operation in the atomic batch did not match.
+   */
   readonly code?: "cas-failed" | "rolled-back";
 }
 

@@ -22,7 +22,8 @@ export function baseUrl(
   const url = `${scheme ?? "http"}://${rest}`;
   if (!URL.canParse(url)) return { problem: "it is not a URL" };
   if (/[?#]/.test(rest)) return { problem: "a base URL has no ? and no #" };
-  // The URL standard reads `1` and `0x7f.1` as IPv4 addresses, but a user who typed them meant something else.
+  // Reject shorthand such as `1` or `0x7f.1`. The URL standard reads it as an IPv4 address, but the user meant something
+  // else.
   const { hostname, origin, pathname } = new URL(url);
   if (IPV4.test(hostname) && hostname !== hostOf(authority)) {
     return { problem: `"${hostOf(authority)}" is not a host` };

@@ -1,7 +1,10 @@
 import { listItems, wrongItem } from "./lists.ts";
 import { usageError } from "./usage-error.ts";
 
-/** The settings for web pages: which ones may send requests to a node, and which names of the node browsers may use. */
+/**
+ * Parses the browser settings: the origins that may send requests to a node, and the host names under which browsers may
+ * reach it.
+ */
 
 const ORIGIN = /^([a-z][a-z0-9+.-]*):\/\/([\p{L}\p{M}\p{N}._-]+|\[[\da-f:.]+\])(:\d{1,5})?\/?$/iu;
 const NAME = /^[\p{L}\p{M}\p{N}._-]+$/u;
@@ -14,7 +17,8 @@ export function readOrigins(name: string, texts: readonly string[]): string[] {
   return pieces(name, texts, "https://tools.example").map((piece) => {
     if (ORIGIN.test(piece) && URL.canParse(piece)) {
       const { origin } = new URL(piece);
-      // For schemes such as chrome-extension the URL standard has no origins, but browsers send them.
+      // For schemes such as chrome-extension, `URL.origin` is "null" although browsers send a real origin. So the given text
+      // is used.
       return origin === "null" ? piece.toLowerCase().replace(/\/$/, "") : origin;
     }
     const why = /^(\*|null)$/i.test(piece)

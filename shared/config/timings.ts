@@ -18,7 +18,7 @@ interface TimingNames {
   readonly election: string;
 }
 
-/** Timings as typed: `heartbeat` in milliseconds and `electionTimeout` as MIN-MAX. Throws usage errors. */
+/** Parses the timing settings from text: `heartbeat` in milliseconds and `electionTimeout` as MIN-MAX. Throws usage errors. */
 export function parseTimings(
   typed: { readonly heartbeat?: string | undefined; readonly electionTimeout?: string | undefined },
   base: Timings,

@@ -3,8 +3,8 @@ import { RaftLiteError } from "../errors.ts";
 const CODE = "wrong-usage";
 
 /**
- * The error for a wrong command line, which is printed with the usage and ends with exit code 2, and for wrong options
- * of a program that contains a node. `message` is one line.
+ * Creates the error for an invalid command line, or for invalid options of an embedded node. The CLI prints it with the
+ * usage and exits with code 2. `message` is one line.
  */
 export function usageError(message: string): RaftLiteError {
   return new RaftLiteError(CODE, message, { status: 400 });

@@ -15,7 +15,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 export function durationMs(text: string): number | null {
   if (/^\d{1,9}$/.test(text)) return Number(text);
   if (!/^(\d{1,15}(\.\d{1,18})?([nuµm]?s|m|h))+$/.test(text)) return null;
-  // Amounts and units alternate.
+  // The split yields alternating amounts and units, as in ["1", "m", "30", "s"].
   const parts = text.split(/([^\d.]+)/);
   let ms = 0;
   for (let at = 1; at < parts.length; at += 2) ms += Number(parts[at - 1]) * UNIT_MS[parts[at]!]!;

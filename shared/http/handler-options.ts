@@ -17,34 +17,38 @@ export interface HandlerOptions {
   /** Called when a token lacks the rights for a request, with the token's name and a one-line message. */
   readonly onForbidden?: ((token: string, message: string) => void) | undefined;
   /**
-   * The Raft routes refuse every caller (403 `raft-routes-closed`) unless a secret is set: the nodes reach each other
-   * by another transport.
+   * If true, the Raft routes reject every caller (403 `raft-routes-closed`) unless a secret is set. For hosts whose nodes
+   * reach each other by another transport.
    */
   readonly closesRaftRoutes?: boolean | undefined;
   /**
-   * The Raft routes refuse every caller, even with the secret (403 `raft-routes-closed`): a listener for clients alone.
+   * If true, this listener serves clients only. Its Raft routes reject every caller, even with the secret (403
+   * `raft-routes-closed`).
    */
   readonly clientsOnly?: boolean | undefined;
   /**
-   * The web pages that may send requests, besides the members' own. All others get 403 `cross-site`. false: a Worker in
-   * front has checked that.
+   * The web pages that may send requests, besides the members' own pages. All other pages get 403 `cross-site`. Pass false
+   * to skip the check because a Cloudflare Worker in front has made it.
    */
   readonly pages?: PageOptions | false | undefined;
   /** Called before each of the Raft routes, and before the secret is checked. Throws a RaftLiteError to refuse the caller. */
   readonly checkPeer?: ((request: HttpRequest) => void) | undefined;
-  /** When the node's certificate expires, in milliseconds since 1970. /metrics shows it, and /health in the last 14 days. */
+  /**
+   * Returns when the node's certificate expires, in milliseconds since 1970. /metrics always reports the expiry; /health
+   * reports it during the last 14 days.
+   */
   readonly certificateEndsAt?: (() => number) | undefined;
-  /** Called after an RPC with the member that sent it, so that a host can associate the connection with a peer. */
+  /** Called after each RPC, with the sending member as `peer`, so that a host can associate the connection with that peer. */
   readonly onPeerRequest?: ((request: Request, peer: string) => void) | undefined;
   /** Called with every unexpected error. The client gets only a generic error. */
   readonly onError?: ((error: unknown) => void) | undefined;
-  /** This runtime's fast paths. Default: the standard `Request` and `Response`. */
+  /** Faster, runtime-specific ways to read requests and build responses. Default: the standard `Request` and `Response`. */
   readonly host?: HttpHost | undefined;
   /** Turns a text into a command of a custom state machine (`StateMachine.acceptText`). If set, POST /command is served. */
   readonly acceptText?: ((text: string) => Uint8Array) | undefined;
   /** What GET /v1/observe reports about the host. */
   readonly facts?: HostFacts | undefined;
-  /** Routes of the program that the node is a part of. */
+  /** Additional routes of the program that embeds the node. */
   readonly fetch?: OwnRoutes | undefined;
 }
 

@@ -1,17 +1,20 @@
 import type { Pacer } from "./pacer.ts";
 
-/** A piece is about this long, in characters, which keeps the buffers small even for a very long array. */
+/** The approximate length of a streamed chunk, in characters. Chunks keep the buffers small even for a very long array. */
 export const PIECE_LENGTH = 128 * 1024;
 export const PIECE_STEPS = 256;
-/** Producing this many characters takes about as long as a step. */
+/** Producing this many characters counts as one step, the pacer's unit of work. */
 export const CHARACTERS_PER_STEP = 1024;
 
 const encoder = new TextEncoder();
 
-/** Yields the next item as JSON, or null for a step of work without an item. The first step must yield an item. */
+/** Yields each array item as JSON, or null for a unit of work that produced no item. The first value must be an item. */
 export type JsonItems = Iterator<string | null, void>;
 
-/** Returns `count` empty steps, which charge the pacer for work that an item's length does not reflect. */
+/**
+ * Returns `count` nulls to yield as `JsonItems`. Each null charges the pacer one unit of work that the items' length does
+ * not reflect.
+ */
 export function idleSteps(count: number): null[] {
   return new Array(count).fill(null);
 }
@@ -23,8 +26,9 @@ export interface Around {
 }
 
 /**
- * A JSON array as a response body: one text if it is short, and otherwise a stream whose pieces are made as they are
- * sent. Returns null if there are no items and no surrounding text. Call it in a turn of `pacer`; it ends that turn.
+ * Builds a response body from a JSON array: a string if the array is short, and otherwise a stream whose chunks are produced
+ * on demand. Returns null if there are no items and no surrounding text. Await `pacer.turn` first, because this function
+ * calls `pacer.done`.
  */
 export function jsonArrayBody(
   items: JsonItems,
@@ -38,7 +42,7 @@ export function jsonArrayBody(
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
-        // A stream does not call `pull` again if nothing was enqueued.
+        // Loop until there is text, because a stream does not call `pull` again if nothing was enqueued.
         while (text === "") {
           await pacer.turn();
           text = take("");
@@ -55,7 +59,10 @@ export function jsonArrayBody(
     { highWaterMark: 0 },
   );
 
-  /** The next piece, after `opening`. It may be empty; the last one ends the array. Ends the pacer's turn. */
+  /**
+   * Returns the next chunk, prefixed with `opening`, and calls `pacer.done`. A chunk may be empty; the last chunk closes the
+   * array.
+   */
   function take(opening: string): string {
     let piece = opening;
     let steps = 0;

@@ -37,7 +37,7 @@ export function parseArray(text: string, example: string): readonly unknown[] {
   throw malformed(`the request body is ${kindOf(value)}, not an array; send e.g. ${example}`);
 }
 
-/** `a number`, `null`, …: for messages. */
+/** Describes a value's type for error messages, such as `a number` or `null`. */
 export function kindOf(value: unknown): string {
   if (value === null) return "null";
   if (typeof value === "bigint") return "a number";
@@ -56,7 +56,7 @@ function malformed(message: string): Error {
 const OF_DOCUMENTS = /[\u00ab\u00bb\u2018-\u201f]/;
 const BEFORE_QUOTES = /^\s*'?\s*\{\s*\\"/;
 const SINGLE_QUOTES = /^\s*\{\s*'/;
-/** Matches a body that begins with a shell's quote, or whose first name has lost its quotes. */
+/** Matches JSON that a shell has mangled: the body begins with a single quote, or its first field name has no quotes. */
 const CHANGED = /^\s*(?:'|\{\s*[\w-]+\s*:)/;
 
 /**

@@ -3,8 +3,8 @@ import { httpError } from "./http-error.ts";
 import type { HttpRequest } from "./request.ts";
 
 /**
- * The limit for clients' requests. etcd's and Consul's values are below it too, and one entry must fit into a peer
- * exchange.
+ * The body size limit for client requests. Values in etcd and Consul are below this size too, and one log entry must fit
+ * into one RPC between nodes.
  */
 export const CLIENT_BODY_LIMIT_BYTES = 1_048_576;
 /** The limit for the Raft routes, which carry batches of entries. */
@@ -17,7 +17,7 @@ export function bodyTooLarge(limitBytes: number, announcedBytes?: number): RaftL
   return httpError(413, "body-too-large", message, { limitBytes });
 }
 
-/** The sender went away, or its connection broke, before the body was complete. */
+/** Creates the error for a connection that closed or broke before the request body was complete. */
 export function bodyIncomplete(cause: unknown): RaftLiteError {
   return new RaftLiteError("body-incomplete", "the request body broke off", { status: 400, cause });
 }

@@ -14,7 +14,7 @@ export function exchangeRoute(context: RouteContext): RouteHandler {
   return (request) => take(context, request, (body) => node.exchange(body, host.callerOf?.(request)));
 }
 
-/** POST /requestVote and similar routes: one message under the paper's name, for curl and for teaching. */
+/** POST /requestVote and similar routes: each accepts a single RPC under its name in the Raft paper, for curl and for teaching. */
 export function singleRoute(context: RouteContext, type: SingleMessageType): RouteHandler {
   return (request) => take(context, request, (body) => context.node.single(type, body));
 }

@@ -40,7 +40,7 @@ export function problemReply(
   return host.respond(problemText(error), { status: error.status, headers });
 }
 
-/** The answer to a client's request that has failed, with the status that this client understands. */
+/** Builds the error response to a client's request. Clients that retry only after 500 get that status instead of 503. */
 export function errorReply(host: HttpHost, request: HttpRequest, cause: unknown): Response {
   return problemReply(host, withRetryStatus(request, publicError(cause)));
 }
@@ -52,12 +52,15 @@ export function publicError(cause: unknown): RaftLiteError {
   return new RaftLiteError("internal", message, { status: 500, cause });
 }
 
-/** In an error's details: the log's time, for the header `raft-time`. A symbol keeps it out of the body. */
+/**
+ * The key in an error's details that holds the cluster's clock, for the header `raft-time`. As a symbol, it stays out of the
+ * JSON body.
+ */
 const LOG_TIME = Symbol("log time");
 
 /**
- * Attaches the log's time to an error. `time` is the log time of the failed call. If a call id was rejected for its expiry,
- * the time comes from the error's details instead.
+ * Attaches the cluster's clock to an error, for the header `raft-time`. `time` is the log timestamp of the failed call. If a
+ * call id was rejected for its expiry, the time comes from the error's details instead.
  */
 export function withLogTime(error: RaftLiteError, time?: number): RaftLiteError {
   const { code, message, status, details, cause } = error;

@@ -1,4 +1,4 @@
-/** The base URL of the same host, port and path over TLS. */
+/** Converts an http:// base URL to https://, keeping its host, port and path. */
 export function httpsAddress(address: string): string {
   if (!address.startsWith("http://") || !URL.canParse(address)) return address;
   const { hostname, port, pathname } = new URL(address);

@@ -1,13 +1,16 @@
 import type { RaftLiteError } from "../errors.ts";
 
-/** The protocol between the client's `connect` and `watch` and an object's route (docs/internals/objects.md, "Remote calls"). */
+/**
+ * The protocol between the client's `connect` and `watch` and the HTTP route of a `defineObject` state machine
+ * (docs/internals/objects.md, "Remote calls").
+ */
 
 export const OBJECT_PATH = "/v1/object/";
 export const METHOD_PATH: RegExp = /^\/v1\/object\/([^/]+)$/;
 
 /**
- * The content type of bodies that are encoded like an object's state. A request holds the argument, and a response a
- * `MethodAnswer`.
+ * The content type of bodies in the tagged JSON format that `defineObject` uses for its state. A request body is the
+ * method's argument, and a response body is a `MethodAnswer`.
  */
 export const TYPED_VALUE_TYPE = "application/vnd.raft-lite.value+json";
 
@@ -20,7 +23,7 @@ export const DIGEST_HEADER = "raft-digest";
 export const SOCKET_HEADER = "raft-socket";
 
 export const SOCKET_PROTOCOL = "raft-lite";
-/** A second subprotocol begins with this, and continues with the token in hexadecimal digits. */
+/** The prefix of the WebSocket subprotocol that carries the access token. The token follows in hexadecimal. */
 export const TOKEN_PROTOCOL = "raft-lite.token.";
 
 /** How long a node holds a long poll. Many proxies close a silent connection after 60 s. */

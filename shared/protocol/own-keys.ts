@@ -4,7 +4,10 @@
 export const LOCK_KEYS = ".raft-lite/locks/";
 /** Appended to a lock's guard key to form the prefix of its queue's keys. */
 export const QUEUE_KEYS = "/.queue/";
-/** The prefix of the receipts of `update`. A session id, a slash and a number follow. */
+/**
+ * The prefix of the receipt keys, which record whether a write of `Client.update` was executed. A session id, a slash and a
+ * number follow.
+ */
 export const RECEIPT_KEYS = ".raft-lite/receipts/";
 
 export function isQueueKey(key: string): boolean {

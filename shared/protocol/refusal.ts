@@ -6,7 +6,7 @@ import { RaftLiteError } from "../errors.ts";
  * equal on all nodes, and plain data that can be sent as JSON. The command's caller gets it as an error.
  */
 export interface Refusal {
-  /** As a RaftLiteError's `code`. */
+  /** The error code, like `RaftLiteError.code`. */
   readonly refused: ErrorCode;
   readonly message: string;
   /** HTTP status to answer with. */
@@ -44,7 +44,7 @@ export function asResult<Result>(result: Result): Result {
   return result;
 }
 
-/** Whether a copy of this result needs `asResult` again. */
+/** Whether `result` has the fields of a refusal but was marked with `asResult`. A copy of it must be marked again. */
 export function isLookalike(result: unknown): boolean {
   return lookalikes.has(result as object);
 }
@@ -56,9 +56,9 @@ function hasRefusalFields(result: unknown): result is Refusal {
 }
 
 /**
- * The error that the client gets. The command is in the log but will never take effect, so the outcome is `none`. If
- * the state machine failed on it (5xx), part of it may have been done; `applied` then says that it ran and will not run
- * again, so that the client does not repeat it.
+ * Converts a refusal to the error that the client gets. The command is in the log but will never take effect, so the outcome
+ * is `none`. If the state machine failed on the command (5xx), it may be partly executed. `applied` then tells the client
+ * that the command has run and must not be retried.
  */
 export function refusalError({ refused, message, status, details: own }: Refusal): RaftLiteError {
   const details =

@@ -5,11 +5,11 @@ const ATOMIC = /^[\W_]*atomic[\W_]*$/i;
 
 /** A place where a write may have guards (conditions such as `cas`): a query, a JSON object, or the options of a call. */
 export interface GuardPlace {
-  /** The guards that this place supports, in their exact spelling. */
+  /** The names of the supported write conditions, in their exact spelling. */
   readonly reads: readonly string[];
   /** The write has several operations, which are not atomic by themselves. */
   readonly isBatch?: boolean;
-  /** What to write instead, for the error. */
+  /** Advice on the correct syntax, appended to the error message. */
   readonly advice: string;
 }
 
@@ -24,7 +24,8 @@ export function strayGuard(
   for (const name in fields) {
     const value = fields[name];
     if (reads.includes(name) || value === undefined || value === null || value === false) continue;
-    // A second name with the same index is allowed: a row that was read and is written back contains its index twice.
+    // An unsupported index field is tolerated if it equals the supported one, because a row that was read and is written
+    // back contains its index twice.
     const isStray = COMPARE.test(name)
       ? !reads.some((read) => COMPARE.test(read) && fields[read] === value)
       : OTHERS.test(name) || (isBatch && ATOMIC.test(name));

@@ -5,7 +5,7 @@ import type { Payload } from "./entry.ts";
  * rising. A node that applies the entry erases all that came before it, in one transaction (node/state-machine/eraser.ts).
  */
 
-/** Schema number of the deletion. It is far from the numbers that programs choose. */
+/** Schema number of the command that deletes a group. It is large, to avoid the numbers that custom state machines choose. */
 export const DELETION_SCHEMA = 0x3e55_de1e;
 
 export const DELETION: Pick<Payload, "schema" | "bytes"> = {
@@ -13,6 +13,6 @@ export const DELETION: Pick<Payload, "schema" | "bytes"> = {
   bytes: new Uint8Array(0),
 };
 
-/** The deletion's result, and its line in /status. */
+/** The result of the command that deletes a group, and the text that /status shows for it. */
 export const DELETED = { deleted: true } as const;
 export const DELETION_TEXT = "DELETE GROUP";

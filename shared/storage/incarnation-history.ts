@@ -27,7 +27,10 @@ export class IncarnationHistory {
     this.run = run;
   }
 
-  /** Records a new incarnation. The node may send `run` to peers only after a `sync` has resolved. */
+  /**
+   * Records a new incarnation. The node may send `run` to peers only after a `sync` has resolved, because a crash before
+   * then could lose the id.
+   */
   static begin(storage: DurableStorage, boot: number, run: string): IncarnationHistory {
     const { sql } = storage;
     return storage.transactionSync(() => {
@@ -42,7 +45,10 @@ export class IncarnationHistory {
     });
   }
 
-  /** Continues under the id of the last incarnation, and writes nothing. Records `first` if there was none. */
+  /**
+   * Reuses the id of the last incarnation, and writes nothing. If there is no earlier incarnation, records one with the id
+   * `first`.
+   */
   static keep(storage: DurableStorage, boot: number, first: string): IncarnationHistory {
     const { sql } = storage;
     storage.transactionSync(() => sql.exec(TABLE));
@@ -58,7 +64,7 @@ export class IncarnationHistory {
    */
   has(run: string): boolean {
     if (run === this.run || readIncarnations(this.#sql, NEWEST_OF, run).length > 0) return true;
-    // A damaged row may have had this id, so all rows are verified before the answer is no.
+    // Verify all rows before returning false, because a corrupt row may have had this id.
     readIncarnations(this.#sql, "");
     return false;
   }

@@ -8,7 +8,7 @@ import { damaged } from "./entry-row.ts";
 export interface LogStart {
   /** The last compacted index, or 0 if the log was never compacted. */
   readonly index: LogIndex;
-  /** Time of the entry `index`. */
+  /** The timestamp of the entry at `index`. */
   readonly time: number;
   /**
    * The checksum of the entry at `index` (entry-checksum.ts). Valid only if `last.index` equals `index`, because earlier

@@ -32,7 +32,10 @@ export class OldTables {
     this.#names.push(name);
   }
 
-  /** Removes the next rows, in the caller's transaction. */
+  /**
+   * Deletes the next batch of rows from an obsolete table, or drops the table once it is empty. Runs in the caller's
+   * transaction.
+   */
   removeSome(): void {
     const [name] = this.#names;
     if (name === undefined || deleteSome(this.#sql, name)) return;

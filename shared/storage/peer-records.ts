@@ -25,11 +25,11 @@ interface StoredPeers {
   readonly isRemoved?: true;
 }
 
-/** What this node knows of its peers' data directories, and what its peers have found wrong with its own. */
+/** Persistent records of the peers' data directories, and of any problem that peers have detected in this node's own directory. */
 export class PeerRecords {
-  /** By `storeId`. */
+  /** The records of the peers' data directories, keyed by `storeId`. */
   readonly stores: Map<string, KnownStore>;
-  /** What is wrong with this node's data, in words that follow "its data directory". null: nothing. */
+  /** The problem with this node's data, as a phrase that follows "its data directory" in messages; null if there is none. */
   problem: string | null;
   /** Peers that have reported that they do not participate in the cluster. */
   readonly out: Set<NodeId>;

@@ -6,8 +6,9 @@ import type { SqlStorage } from "./port.ts";
 export const SCHEMA_VERSION = 2;
 
 /**
- * The stored version of a log that has reached `level` (level.ts). It never falls, so a release that does not know that
- * level refuses the log instead of misreading it. Tables that an older release could not use need a new level.
+ * Returns the schema version for a log that has reached a feature level (level.ts). The stored version never decreases, so a
+ * release without that level rejects the log instead of misreading it. Tables that an older release could not use need a new
+ * level.
  */
 export function schemaVersionOf(level: number): number {
   return level + 1;

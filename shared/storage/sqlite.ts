@@ -30,7 +30,7 @@ const RESERVED =
   /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|ATTACH|DETACH|VACUUM|PRAGMA(?! defer_foreign_keys = ON$))\b/i;
 const READS = /^(SELECT|VALUES|EXPLAIN|PRAGMA (table_xinfo|index_xinfo|foreign_key_list))\b/i;
 const LEADING_BLANKS = /^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/)+/;
-/** Quoted strings and names, comments, and everything else character by character. */
+/** Splits SQL into tokens. A quoted string, quoted name or comment is one token; every other character is a token of its own. */
 const TOKENS = /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?\*\/|[\s\S]/g;
 
 interface PreparedStatement {
@@ -39,7 +39,7 @@ interface PreparedStatement {
   readonly writes: boolean;
 }
 
-/** The alarm, in one row, so that it outlives the process. The node's host keeps the timer. */
+/** A one-row table that stores the alarm time across restarts. The node's host runs the timer. */
 const ALARM_TABLE =
   "CREATE TABLE host_alarm (id INTEGER PRIMARY KEY CHECK (id = 1), at INTEGER NOT NULL, checksum INTEGER)";
 
@@ -151,7 +151,7 @@ export abstract class SqliteStorage implements DurableStorage {
     if (statement === null && bindings.length > 0)
       throw new Error("several statements at once cannot have bindings");
     const alone = writes && !this.#inTransaction;
-    // Without a transaction around them, an error in one statement would leave the earlier ones written.
+    // Wrap several statements in a transaction, or an error in one of them would leave the earlier ones written.
     if (alone && statement === null) return this.transactionSync(() => this.#exec(query, given));
     if (alone) this.beforeWrite();
     const rows = this.#guard(() => {

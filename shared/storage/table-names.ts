@@ -1,4 +1,4 @@
-/** The node's temporary tables and indexes begin with this (docs/guides/state-machines.md). */
+/** The name prefix of the node's temporary tables and indexes (docs/guides/state-machines.md). */
 export const SCRATCH_PREFIX = "raft_scratch_";
 
 const NODE_TABLES = new Set([
@@ -6,7 +6,7 @@ const NODE_TABLES = new Set([
   ...["raft_peers", "raft_runs", "raft_state", "raft_state_chunks", "raft_sql_state"],
 ]);
 const STORE_TABLES = new Set(["keys", "keys_written", "change_segments", "prefix_deletions", "key_locks"]);
-/** The tables of SQLite, and those of Durable Objects. */
+/** Matches the names of the internal tables of SQLite and of the Durable Objects runtime. */
 const PLATFORM_TABLE = /^(sqlite_|__?cf_|__miniflare_)/i;
 
 /** Whether a table of the node or of the key-value store has this name. */
@@ -20,7 +20,7 @@ export function isReserved(name: string): boolean {
   return NODE_TABLES.has(folded) || folded.startsWith(SCRATCH_PREFIX) || PLATFORM_TABLE.test(name);
 }
 
-/** Whether releases before `SCRATCH_PREFIX` gave this name to a temporary table. */
+/** Whether older releases, which did not use `SCRATCH_PREFIX`, gave this name to a temporary table. */
 export function isLegacyScratch(name: string): boolean {
   return (
     /^old_\d+$/.test(name) || (name.startsWith("incoming_") && isBuiltIn(name.slice("incoming_".length)))

@@ -33,14 +33,14 @@ export function copiedColumns(sql: SqlStorage, table: string): string[] {
   return [...(rowid === null ? [] : [rowid]), ...storedColumns(sql, table)];
 }
 
-/** All rows with tagged values. The table must not change meanwhile. */
+/** Yields all rows of a table in pages, with each value tagged with its SQLite type. The table must not change meanwhile. */
 export function* readPages(sql: SqlStorage, table: string): Generator<TableRows, void> {
   const columns = copiedColumns(sql, table);
   const names = columns.map(quoteName);
   const key = keyOf(sql, table);
   const values = names.map((name, at) => `${tagged(`t.${name}`)} AS c${at}`).join(", ");
   let last: SqlBinding[] = [];
-  // How many rows to measure next. Measuring reads the rows, so the limit stays low while rows are large.
+  // How many rows the next size query covers. That query reads the rows, so the limit stays low while rows are large.
   let limit = 1;
   // Each query reads the next rows whose first `shared` key columns equal those of the last row. -1 before the first row.
   for (let shared = -1; ; ) {
@@ -68,7 +68,10 @@ function collated({ name, collation }: KeyColumn): string {
   return `t.${name} COLLATE ${quoteName(collation)}`;
 }
 
-/** Selects the rows whose key begins with all but the last of these tagged values, and comes after the last one. */
+/**
+ * Builds a WHERE clause for keyset pagination. The leading key columns must equal `values`, except that the column of the
+ * last value must sort after that value.
+ */
 function after(key: readonly KeyColumn[], values: readonly SqlBinding[]): string {
   const terms = values.map((_, at) => {
     const operator = at < values.length - 1 ? "=" : key[at]!.isDescending ? "<" : ">";
@@ -95,13 +98,13 @@ function countWithin(
   return count;
 }
 
-/** A balanced sum, because a Durable Object limits the depth of an expression to 100. */
+/** Builds an SQL sum as a balanced tree, because a Durable Object limits the depth of an expression to 100. */
 function sumOf(terms: readonly string[]): string {
   const half = terms.length >> 1;
   return half === 0 ? terms[0]! : `(${sumOf(terms.slice(0, half))} + ${sumOf(terms.slice(half))})`;
 }
 
-/** Inserts rows into `table`. Untagged rows may be duplicates, which are ignored. */
+/** Inserts rows into `table`. Duplicate rows are ignored unless `isTagged` is set. */
 export function insertRows(sql: SqlStorage, table: string, { columns, rows, isTagged }: TableRows): void {
   const into = `INTO ${quoteName(table)} (${columns.map(quoteName).join(", ")})`;
   const places = `(${columns.map(() => "?").join(", ")})`;

@@ -5,7 +5,10 @@ export interface TableRows {
   readonly table: string;
   readonly columns: readonly string[];
   readonly rows: readonly (readonly SqlBinding[])[];
-  /** Set by the node alone: the values are tagged with their types (table-pages.ts). */
+  /**
+   * True if the values are tagged with their SQLite types (table-pages.ts). Only the node sets this field, never a state
+   * machine.
+   */
   readonly isTagged?: boolean;
 }
 

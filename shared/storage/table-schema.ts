@@ -24,7 +24,7 @@ export type ForeignKey = { id: number; parent: string; column: string; onDelete:
 const OBJECTS =
   'SELECT type, name, tbl_name AS "table", sql FROM sqlite_master WHERE sql IS NOT NULL ORDER BY rowid';
 const ROWID_NAMES = ["rowid", "_rowid_", "oid"];
-/** Names in any kind of quotes, and words. */
+/** Matches the possible identifiers in an SQL statement: names in any kind of quotes, and bare words. */
 const NAMES = /"((?:[^"]|"")*)"|`([^`]*)`|\[([^\]]*)\]|'((?:[^']|'')*)'|([\w$\u0080-\uffff]+)/g;
 
 /** Returns all schema objects in order of creation, which determines the order in which triggers fire. */
@@ -50,7 +50,7 @@ export function hasTable(sql: SqlStorage, name: string): boolean {
   return sql.exec(query, name).toArray().length > 0;
 }
 
-/** These tables and views, the views that read them, and the indexes and triggers of all of them. */
+/** Returns the named tables and views, the views that read them, and the indexes and triggers of all these. */
 export function schemaOf(sql: SqlStorage, names: readonly string[]): SchemaObject[] {
   const all = schemaObjects(sql);
   const chosen = new Set(names.map(foldCase));
@@ -113,7 +113,10 @@ export function rowidName(sql: SqlStorage, table: string): string | null {
   return ROWID_NAMES.find((rowid) => columns.every(({ name }) => foldCase(name) !== rowid)) ?? null;
 }
 
-/** The columns by which SQLite sorts the rows. Empty: the rowid cannot be read. */
+/**
+ * Returns the columns by which SQLite sorts the table's rows. The result is empty if the table has a rowid that cannot be
+ * selected.
+ */
 export function keyOf(sql: SqlStorage, table: string): KeyColumn[] {
   const rowid = rowidName(sql, table);
   if (rowid === null) return clusteredKey(sql, table);

@@ -4,15 +4,15 @@ import { sizeText } from "./size-text.ts";
 export interface DiskStatus {
   /** The size of the node's data. */
   readonly used: number;
-  /** The maximum size of that data. */
+  /** The maximum size of the node's data. */
   readonly quota: number;
   /** How much the data may grow until the quota or the file system leaves no space for new values. */
   readonly left?: number;
   /** This node has no disk space for new values. */
   readonly full?: boolean;
   /**
-   * Whether the cluster rejects new values, because the leader or a majority has no disk space. Reported only by a leader
-   * that is not quiet.
+   * Whether the cluster rejects new values, because the leader or a majority has no disk space. Only the leader reports this
+   * field, and not while it is quiet (quiesced).
    */
   readonly writesRefused?: boolean;
 }

@@ -32,13 +32,13 @@ export function toBase64(bytes: Uint8Array): string {
   return encode(bytes);
 }
 
-/** null when `text` is not base64. */
+/** Decodes base64. Returns null if `text` is invalid. */
 export function fromBase64(text: string): Uint8Array | null {
   if (text.length % 4 !== 0 || !SHAPE.test(text)) return null;
   return decode(text);
 }
 
-/** Like `fromBase64`, and faster, for bytes that are not kept: they may be a view of a larger buffer. */
+/** A faster `fromBase64` for short-lived results. The result may be a view that keeps a larger buffer in memory. */
 export function viewOfBase64(text: string): Uint8Array | null {
   const bytes = (globalThis as unknown as Runtime).Buffer?.from(text, "base64");
   // Node's decoder accepts invalid input, so validate by a round trip: the bytes must encode to the same text.
@@ -84,7 +84,7 @@ function encodeByTable(bytes: Uint8Array): string {
   return ascii.decode(text);
 }
 
-/** The six bits of each character, by its code; 0 for the padding. */
+/** The six-bit value of each base64 character, indexed by character code; 0 for the padding. */
 const SIXES = new Uint8Array(128);
 for (let six = 0; six < 64; six++) SIXES[ALPHABET.charCodeAt(six)] = six;
 
@@ -94,7 +94,7 @@ function decodeByTable(text: string): Uint8Array {
     let group = 0;
     for (let at = from; at < from + 4; at++) group = (group << 6) | SIXES[text.charCodeAt(at)]!;
     bytes[to] = group >> 16;
-    // Writes beyond the end of the array are ignored.
+    // The last group needs no bounds check, because a typed array ignores writes beyond its end.
     bytes[to + 1] = group >> 8;
     bytes[to + 2] = group;
   }

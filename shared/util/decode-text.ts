@@ -5,14 +5,17 @@ const UTF16 = [
   { mark: [0xfe, 0xff], name: "utf-16be" },
 ] as const;
 
-/** Text that a person typed or saved, without its byte-order mark; null when it is neither UTF-8 nor marked UTF-16. */
+/**
+ * Decodes user-supplied text, and strips its byte-order mark. Accepts UTF-8, or UTF-16 with a byte-order mark; returns null
+ * for anything else.
+ */
 export function decodeText(bytes: Uint8Array): string | null {
   // A byte-order mark alone does not count as text.
   const utf16 = bytes.length > 2 && UTF16.find(({ mark }) => mark[0] === bytes[0] && mark[1] === bytes[1]);
   return decode(bytes, utf16 ? decoder(utf16.name) : UTF8);
 }
 
-/** Decodes text that a program has made; null if it is not UTF-8. */
+/** Decodes strict UTF-8, for machine-generated text. Returns null if the bytes are invalid. */
 export function decodeUtf8(bytes: Uint8Array): string | null {
   return decode(bytes, UTF8);
 }

@@ -1,5 +1,5 @@
 const BLANKS = /[ \t\n\r]*/y;
-/** These match the longest prefix of a valid token. */
+/** Each pattern matches as much text as could be the start of a valid JSON token. */
 const NUMBER_START = /-?(?:(?:0|[1-9]\d*)(?:\.(?!\d)|(?:\.\d+)?(?:[eE][+-]?\d*)?))?/y;
 const ESCAPE_START = /\\(?:["\\/bfnrt]|u[\da-fA-F]{0,4})?/y;
 const PLAIN_CHARACTERS = /[ !#-[\]-\uffff]*/y;
@@ -23,7 +23,10 @@ export function jsonFault(text: string): { readonly position: number; readonly m
   return { position, message: `unexpected ${what} at position ${position} (line ${line}, column ${column})` };
 }
 
-/** Each method reads as far as the text is valid, and says whether that was a whole token. */
+/**
+ * A JSON scanner that finds the first syntax error. Its token methods advance as far as the text is valid, and return
+ * whether they read a complete token.
+ */
 class Scanner {
   readonly #text: string;
   #at = 0;

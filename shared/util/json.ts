@@ -1,6 +1,6 @@
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/** undefined for text or bytes that are not JSON. */
+/** Parses JSON from text or bytes. Returns undefined if the input is invalid. */
 export function parseJson(json: string | Uint8Array): unknown {
   try {
     return JSON.parse(typeof json === "string" ? json : decoder.decode(json));
@@ -13,7 +13,7 @@ export function parseJson(json: string | Uint8Array): unknown {
 export function parseWithFlags(json: string | Uint8Array): unknown {
   try {
     const text = typeof json === "string" ? json : decoder.decode(json);
-    // A reviver makes parsing several times as slow.
+    // Use the reviver only if the text has a large `flags` value, because it makes parsing several times as slow.
     return /flags"\s*:\s*\d{16}/i.test(text) ? JSON.parse(text, reviveFlags) : JSON.parse(text);
   } catch {
     return undefined;

@@ -7,7 +7,7 @@ function nativeDatePrototype(prototype: object): object {
 
 export const NativeDate = nativeDatePrototype(Date.prototype).constructor as DateConstructor;
 
-/** As `Object.getPrototypeOf`, but a date of fake timers counts as a native one. */
+/** Like `Object.getPrototypeOf`, but returns the native `Date` prototype for a date created under a test library's fake timers. */
 export function prototypeOf(value: object): object | null {
   const prototype = Object.getPrototypeOf(value);
   if (!(value instanceof NativeDate)) return prototype;

@@ -111,7 +111,7 @@ class StateReader {
       if (value === undefined && (written[name] as StateFields).$undefined === "deleted")
         this.deleted.add(name.startsWith("$$") ? name.slice(2) : name);
       else if (!name.startsWith("$$")) fields[name] = value;
-      // An assignment to `__proto__` would change the prototype.
+      // Use `defineProperty`, because assigning to `__proto__` would change the prototype.
       else
         Object.defineProperty(fields, name.slice(2), {
           value,

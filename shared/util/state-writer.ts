@@ -1,12 +1,12 @@
 import { toBase64 } from "./base64.ts";
 import { NativeDate, prototypeOf } from "./prototype-of.ts";
 
-/** Reading a deeper state could overflow the stack, which is smaller on some machines. */
+/** The nesting limit for a state. Reading a deeper state back could overflow the stack, which is smaller on some machines. */
 const MAX_STATE_DEPTH = 500;
 /** The size of one part of the output. Writing a part takes a few milliseconds. */
 const PART_CHARACTERS = 64 << 10;
 
-/** An object whose content is being written, between `start` and `end`. */
+/** A container that is being serialised. `start` and `end` are its opening and closing text. */
 interface OpenObject {
   readonly start: string;
   readonly end: string;

@@ -64,7 +64,7 @@ class ValueCopier {
   }
 
   #copyObject(value: object): unknown {
-    // Not `value.slice()`, which for a Buffer shares the memory.
+    // Use Uint8Array's `slice`, because a Buffer's own `slice` shares memory instead of copying.
     if (value instanceof Uint8Array) return this.#typed(Uint8Array.prototype.slice.call(value));
     const { toJSON } = value as { readonly toJSON?: unknown };
     if (value instanceof Date && toJSON === Date.prototype.toJSON)
@@ -92,7 +92,7 @@ class ValueCopier {
       if (isCode(field)) continue;
       const copy = this.#copyAt(name, field);
       if (name !== "__proto__") fields[name] = copy;
-      // An assignment would change the prototype.
+      // Use `defineProperty`, because assigning to `__proto__` would change the prototype.
       else
         Object.defineProperty(fields, name, {
           value: copy,

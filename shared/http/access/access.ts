@@ -35,7 +35,7 @@ export class Access {
     if (!this.rights.hasAll) this.refuse('use this route, which needs the right "all"');
   }
 
-  /** The owner that is stored with the sessions which the caller creates. */
+  /** The owner name to store with each session that the caller creates. */
   get owner(): string {
     return this.rights.hasAll ? "" : this.rights.name;
   }
@@ -44,7 +44,10 @@ export class Access {
     return this.rights.hasAll || (owner === this.rights.name && this.rights.write.length > 0);
   }
 
-  /** Hides the commands unless the caller may read all keys, because the log has keys and values of all programs. */
+  /**
+   * Yields the log's lines, with the commands hidden unless the caller may read all keys. Commands contain the keys and
+   * values of all clients.
+   */
   *visible(log: Iterable<LogLine>): Generator<LogLine, void> {
     if (this.may("read", "")) yield* log;
     else for (const { term } of log) yield { term, cmd: "(hidden)" };
@@ -60,5 +63,5 @@ export class Access {
 }
 
 export const FULL_ACCESS: Access = new Access(ALL_RIGHTS);
-/** For routes that ask for no token. */
+/** An access without any rights, used for routes that require no token. */
 export const NO_ACCESS: Access = new Access({ name: "", hasAll: false, read: [], write: [] });

@@ -55,7 +55,7 @@ export function guards(options: AuthOptions): Guards {
   };
 }
 
-/** A refused node logs the response, so its operator sees this hint. */
+/** A hint added to the error for a missing or wrong secret. The rejected node logs the response, so its operator sees the hint. */
 const SECRET_HINT = ": give every node the same one, by --secret-file or RAFT_SECRET";
 
 const NOT_WITHOUT_SECRET =
@@ -107,7 +107,7 @@ function guard(
   };
 }
 
-/** Takes as long for a wrong first character as for a wrong last one. Timing reveals only the length. */
+/** Compares two strings in constant time, so that timing reveals only the length and not where they differ. */
 function equalInConstantTime(left: string, right: string): boolean {
   let difference = left.length ^ right.length;
   for (let i = 0; i < left.length; i++) {

@@ -9,17 +9,17 @@ import type { Guard, Guards } from "./auth.ts";
 export type Right =
   /** No credential. */
   | "public"
-  /** Any valid token. The handler leaves out of its response what the token may not read. */
+  /** Any valid token. The handler omits data that the token may not read. */
   | "any-token"
   /** The right to each key that the request names. The keys are `Unchecked` until checks.ts has checked them. */
   | "named-keys"
-  /** Ownership of the session that the path names. Its id is `Unchecked` in the same way. */
+  /** Ownership of the session named in the path. The session id is `Unchecked` until checks.ts has checked it. */
   | "own-session"
   /** The right to write at least one prefix, which a token needs to create sessions. */
   | "create-sessions"
-  /** `read:*`. */
+  /** A token with the right `read:*`, which allows reading every key. */
   | "read-all"
-  /** `all`. */
+  /** A token with the right `all`. */
   | "all"
   /** The cluster's secret. */
   | "peer";

@@ -2,7 +2,7 @@ import type { HttpHost } from "../host.ts";
 import { PROBLEM_TYPE } from "../reply.ts";
 import type { HttpRequest } from "../request.ts";
 
-/** The cluster's page, or the simulator's. */
+/** Which web page to serve: the cluster's page or the simulator's page. */
 export type PageName = "cluster" | "sim";
 
 /**
@@ -24,7 +24,7 @@ export function pageUnless(reply: Response, host: HttpHost, html: string): Respo
   if (reply.headers.get("content-type") !== PROBLEM_TYPE) return reply;
   const headers = {
     "content-type": "text/html; charset=utf-8",
-    // The rest of the policy is in the page itself, with the hashes of its script and style.
+    // The rest of the Content Security Policy is in the HTML itself, with the hashes of the page's script and style.
     "content-security-policy": "frame-ancestors 'none'",
     "cache-control": "no-cache",
     vary: "accept",

@@ -15,8 +15,8 @@ export interface PageOptions {
 
 export interface PageRules extends PageOptions {
   /**
-   * Base URLs of the cluster's members. Each member's page may send requests to the others. Must not wake a quiet
-   * cluster.
+   * Returns the base URLs of the cluster's members. Each member's web page may send requests to the other members. Must not
+   * wake a quiet (quiesced) cluster.
    */
   readonly members: (request: HttpRequest) => readonly string[];
   /** How this host recognises a browser's request. Default: `isFromBrowser` (browser-request.ts). */
@@ -28,7 +28,7 @@ export interface PageRules extends PageOptions {
 export type SettingText = (setting: "allow-origin" | "host-name", value: string) => string;
 
 export interface PageRefusal {
-  /** Origin of the page; null where the browser does not say it. */
+  /** The origin of the rejected page; null if the browser did not send it. */
   readonly site: string | null;
   /** One line that says what was refused and how to allow it. */
   readonly message: string;
@@ -46,7 +46,7 @@ export function admitPage(request: HttpRequest, rules: PageRules): string | null
   if (!(rules.isFromBrowser ?? isFromBrowser)(headers)) return null;
   const host = parsed(`http://${headers.get("host") ?? parsed(request.url)?.host}`);
   const members = () => rules.members(request).flatMap((address) => parsed(address) ?? []);
-  // Checked first, because after DNS rebinding the browser treats the attacker's page as same-origin.
+  // The host name is checked first, because after DNS rebinding the browser treats the attacker's page as same-origin.
   if (host === null || !isOwnName(host.hostname, rules, members)) {
     throw refused(rules, headers, hostMessage(host, rules));
   }
@@ -57,7 +57,8 @@ export function admitPage(request: HttpRequest, rules: PageRules): string | null
   if (origin === null) {
     if (saysNothing || isFollowedLink(request)) return null;
   } else {
-    // Older browsers do not send `same-origin`. The port is compared too, because another port is another program.
+    // Compare `Origin` with the host, because older browsers do not send `Sec-Fetch-Site: same-origin`. The port must match
+    // too, because another port may belong to another program.
     if (saysNothing && parsed(origin)?.host === host.host) return null;
     if (rules.allowOrigins?.includes(origin) || isMember(origin, host, members())) return origin;
   }
@@ -69,8 +70,8 @@ function isOwnName(name: string, { hostNames = [] }: PageRules, members: () => r
 }
 
 /**
- * Whether the user has followed a link. The browser then shows the response to the user, and not to the site with the
- * link.
+ * Whether the request comes from the user following a link. Such a request is safe, because the browser shows the response
+ * to the user and not to the linking site.
  */
 function isFollowedLink({ method, headers }: HttpRequest): boolean {
   return (
@@ -107,7 +108,10 @@ function parsed(url: string): URL | null {
   return URL.canParse(url) ? new URL(url) : null;
 }
 
-/** Names with shell metacharacters are not echoed, because users paste commands from error messages. */
+/**
+ * Matches the origins that are safe to echo in an error. It excludes shell metacharacters, because users paste commands from
+ * error messages.
+ */
 const PLAIN_SITE = /^[a-z][a-z0-9+.-]*:\/\/[a-z0-9._:[\]-]{1,260}$/i;
 
 function siteOf(headers: HttpRequest["headers"]): string | null {

@@ -19,8 +19,8 @@ type CommandBody = Readonly<Record<string, unknown>>;
 const COMMAND: GuardPlace = { reads: [], advice: "a command's condition is in its text, as in CAS x 5 6" };
 
 /**
- * POST /command, the route that the lab uses. A GET command is a linearizable read and writes no log entry. Every other
- * command is committed before the response.
+ * POST /command, the route for text commands that `raft-lite lab` uses. A GET command is a linearizable read and writes no
+ * log entry. Every other command is committed before the response.
  */
 export function commandRoute(context: HttpContext): RouteHandler {
   const { node, store } = context;

@@ -31,7 +31,10 @@ export class AnyCase {
     return [...this.#fields.keys()];
   }
 
-  /** Throws if a field is a write condition that `place` does not support. The names in `place.reads` must be lower case. */
+  /**
+   * Throws if a field is a write condition, such as `cas`, that is not listed in `place.reads`. The names in `place.reads`
+   * must be lower case.
+   */
   refuseStrayGuards(place: GuardPlace): void {
     const stray = strayGuard(Object.fromEntries(this.#fields), place);
     if (stray !== null) throw badField(`${this.#what}: ${stray.message}`);
@@ -46,7 +49,7 @@ export class AnyCase {
     return value;
   }
 
-  /** A number or a string, as text. */
+  /** Returns a field that is a number or a string as text. */
   digits(name: string): string {
     const value = this.get(name);
     return kindOf(value) === "a number" ? String(value) : this.text(name, 64);

@@ -1,7 +1,10 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { HttpRequest } from "../request.ts";
 
-/** Consul's Go library sends no user agent of its own, so this matches all Go programs with the default one. */
+/**
+ * The user agents that retry after 500 but not after 503. Consul's Go library sets no user agent, so the pattern matches
+ * Go's default.
+ */
 const RETRIES_ONLY_500 = /^(Patroni|Go-http-client)\//;
 
 /**
@@ -12,7 +15,7 @@ export function retryStatusOf({ headers }: Pick<HttpRequest, "headers">, status:
   return status === 503 && RETRIES_ONLY_500.test(headers.get("user-agent") ?? "") ? 500 : status;
 }
 
-/** The error with the status of `retryStatusOf`. */
+/** Returns `error` with status 500 instead of 503 if the client retries only after 500 (see `retryStatusOf`). */
 export function withRetryStatus(request: HttpRequest, error: RaftLiteError): RaftLiteError {
   if (retryStatusOf(request, error.status) === error.status) return error;
   return new RaftLiteError(error.code, error.message, { status: 500, details: error.details });

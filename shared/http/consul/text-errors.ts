@@ -5,7 +5,7 @@ import type { RouteContext, RouteHandler } from "../context.ts";
 import { headersOf } from "../reply.ts";
 import { withRetryStatus } from "./retry-status.ts";
 
-/** The words with which Consul's own errors of the same kind begin. */
+/** The prefix of Consul's error message for each corresponding error code. */
 const CONSUL_WORDS: Readonly<Record<string, string>> = {
   "no-leader": "No cluster leader: ",
   "bad-json": "Request decode failed: ",
@@ -31,7 +31,8 @@ export function withTextErrors({ node, host }: RouteContext, route: RouteHandler
         "raft-code": code,
         "raft-outcome": String(details.outcome ?? "none"),
       };
-      // Consul's clients show the text alone, so it must not read like a write that has certainly failed.
+      // Add a warning if the outcome is unknown. Consul's clients show only the text, which would otherwise suggest that the
+      // write certainly failed.
       const needsWarning = details.outcome === "unknown" && !warnsOfUnknownOutcome(message);
       const text =
         (CONSUL_WORDS[code] ?? "") + message + (needsWarning ? "; the write may have been carried out" : "");

@@ -28,7 +28,7 @@ export interface ReadMoment {
   readonly current: number;
   /** The index of the last change to the key or prefix, or null if the response uses the store's index. */
   readonly changed: number | null;
-  /** One key was asked for, and it is present. */
+  /** True if the read was for a single key and that key exists. */
   readonly isPresent: boolean;
 }
 

@@ -4,8 +4,8 @@ import type { Access } from "../access/access.ts";
 import type { StoreReader } from "../context.ts";
 
 /**
- * The names under `prefix` that the caller may read and that sort after `after`, in the order of their bytes. A name is
- * a key, or its beginning up to the next `separator`. Yields null for a step of work without a name.
+ * Yields the names under `prefix` in byte order, starting after `after`, and omits names that the caller may not read. A
+ * name is a key, or a key's beginning up to the next `separator`. Yields null for a unit of work that found no name.
  */
 export function* readableNames(
   store: StoreReader,

@@ -10,13 +10,16 @@ import { flag, parameter } from "../parameters.ts";
 import { readableNames } from "./key-names.ts";
 import { readMeter } from "./value-reads.ts";
 
-/** The routes through which the web page reads keys from this node's applied state. They do not wake a quiet cluster. */
+/**
+ * The routes through which the web page reads keys from this node's applied state. They do not wake a quiet (quiesced)
+ * cluster.
+ */
 
 /** One request scans this many keys for a substring match. Prefix matches are found among any number of keys. */
 const MAX_SCANNED = 10_000;
 const MAX_SEARCH_VALUE_BYTES = 8192;
 const PREVIEW_BYTES = 1024;
-/** A value may have a megabyte, so the pacer yields after a few values. */
+/** The work charged to the pacer for each value. A value may be a megabyte long, so the pacer must yield after a few values. */
 const STEPS_PER_VALUE = 32;
 /** A search has two passes. Its cursor is one of these pass markers, followed by a key. */
 const PREFIX_PASS = "1";
@@ -25,7 +28,7 @@ const SUBSTRING_PASS = "2";
 interface Scanned {
   readonly name: string;
   readonly kind: "key" | "folder" | "no-match";
-  /** Passed as `after`, it continues the list after this name. */
+  /** The value to pass as `?after` to continue the list after this name. */
   readonly cursor: string;
 }
 
@@ -124,7 +127,7 @@ function* inFolder(
       : { name, kind: name.includes("/", folder.length) ? "folder" : "key", cursor: name };
 }
 
-/** First the keys that begin with `search`, then those that contain it in any letter case. */
+/** Yields the keys that begin with `search`, and then the keys that contain it in any letter case. */
 function* matches(
   store: StoreReader,
   access: Access,

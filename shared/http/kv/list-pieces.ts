@@ -7,7 +7,10 @@ import type { ReadForm } from "./kv-parameters.ts";
 import { rowText } from "./kv-reply.ts";
 import { readMeter } from "./value-reads.ts";
 
-/** The first piece ends early after this many steps, because a client gives up on a response that does not begin. */
+/**
+ * The work limit for a list's first chunk. The chunk is sent early at this limit, because a client times out if the response
+ * does not begin.
+ */
 const FIRST_PIECE_STEPS = 16 * PIECE_STEPS;
 
 const encoder = new TextEncoder();
@@ -15,7 +18,7 @@ const encoder = new TextEncoder();
 /** A part of a list's JSON. */
 export interface Piece {
   readonly bytes: Uint8Array;
-  /** The last key or name so far; null: the list is empty. */
+  /** The last key or name encoded so far; null if the list is empty. */
   readonly last: string | null;
   readonly endsList: boolean;
 }
@@ -27,7 +30,7 @@ export class PieceMaker {
   readonly #items: Generator<StoredKey | string | null, void>;
   #last: string | null;
   #text: string;
-  /** The steps that the first piece of the list may still take. */
+  /** The remaining work budget of the list's first chunk, in pacer steps. */
   #stepsLeft: number;
 
   constructor(store: StoreReader, list: KeyList, form: ReadForm, hasLocks: boolean, after: string | null) {
@@ -40,8 +43,8 @@ export class PieceMaker {
   }
 
   /**
-   * Encodes the next piece for one pacer turn. When a piece is encoded again, `end` is the key or name at which it ended the
-   * first time, or null if it ended the list.
+   * Does one time slice of work on the next chunk. When an evicted chunk is encoded again, `end` is the key or name at which
+   * it ended the first time, or null if it ended the list.
    */
   work(end?: string | null): { readonly piece: Piece | null; readonly steps: number } {
     const stepsRead = readMeter(this.#store);

@@ -16,7 +16,7 @@ const encoder = new TextEncoder();
 
 /** The result of a read at one point in time, shared by all clients that make the same read. */
 interface Answer {
-  /** null if no key was found. A list that fits into one piece is replaced by its bytes. */
+  /** The response body, or null if no key was found. A list that fits into one chunk is stored as plain bytes. */
   body: SharedList | Uint8Array | null;
   /** Set if one key was read and found. */
   readonly modifyIndex: number | undefined;
@@ -26,7 +26,7 @@ interface Answer {
   moment: ReadMoment;
 }
 
-/** A read of one key or prefix in one form. It exists while clients are making that read. */
+/** A distinct read (key or prefix, and response format) with its cached result. It exists while clients are making that read. */
 class Question implements Evictable {
   readonly text: string;
   users = 0;
@@ -41,16 +41,19 @@ class Question implements Evictable {
   }
 }
 
-/** The result of a client's first pacer turn: a complete body, or a reader of a shared list with its first piece, if ready. */
+/**
+ * The result of the first time slice of a client's read: a complete body, or a reader of a shared list with its first chunk,
+ * if ready.
+ */
 type TakenAnswer = { readonly answer: Answer; readonly moment: ReadMoment } & (
   | { readonly reader: null; readonly body: Uint8Array | null }
   | { readonly reader: ListReader; readonly piece: Piece | null }
 );
 
 /**
- * Answers list reads and woken blocking reads, in the pacer's turns. A change wakes all readers of a key or a prefix,
- * and they all ask for the same data. So it is read and encoded once. The bytes do not depend on rights: a client may
- * read all keys under its prefix, or was refused earlier.
+ * Responds to list reads and woken blocking reads, under the pacer's control. A change wakes all readers of a key or prefix,
+ * and they all need the same data, so that data is read and encoded once. Sharing is safe across tokens: a client that gets
+ * here may read all keys under its prefix.
  */
 export class SharedAnswers {
   readonly #context: HttpContext;
@@ -63,7 +66,10 @@ export class SharedAnswers {
     this.#context = context;
   }
 
-  /** Builds the response to `asked` from the store's current or a later state. Call it only after `untilReadable`. */
+  /**
+   * Builds the response to `asked` from the store's current or a later state. Await `untilReadable` first, because this
+   * method does not wait for the node to catch up.
+   */
   async reply(asked: ReadRequest, hasWaited: boolean): Promise<Response> {
     const context = this.#context;
     const { store, pacer } = context;
@@ -90,7 +96,7 @@ export class SharedAnswers {
     }
   }
 
-  /** Reuses the cached answer or computes a new one. Ends the pacer's turn, even if the store throws. */
+  /** Reuses the cached answer or computes a new one. Calls `pacer.done`, even if the store throws. */
   #take(question: Question, asked: ReadRequest, needed: number): TakenAnswer {
     const stepsRead = readMeter(this.#context.store);
     let steps = 0;
@@ -101,7 +107,7 @@ export class SharedAnswers {
       const { body, moment } = answer;
       steps = stepsRead();
       if (!(body instanceof SharedList)) {
-        // Encoding takes about twice as long as sending.
+        // A newly computed answer is charged three times as much, because encoding takes about twice as long as sending.
         steps += stepsToSend(body) * (answer === known ? 1 : 3);
         return { answer, moment, reader: null, body };
       }
@@ -115,8 +121,8 @@ export class SharedAnswers {
   }
 
   /**
-   * Whether the answer includes the change `needed`. It may lack later changes: the client learns of those from the
-   * answer's index.
+   * Whether a cached answer includes the change at index `needed`. The answer may lack later changes, which the client finds
+   * by waiting from the answer's index.
    */
   #serves(answer: Answer, asked: ReadRequest, needed: number): boolean {
     const { store } = this.#context;

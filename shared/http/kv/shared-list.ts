@@ -3,25 +3,28 @@ import type { Pacer } from "../pacer.ts";
 import type { Evictable, KeptBodies } from "./kept-bodies.ts";
 import type { Piece, PieceMaker } from "./list-pieces.ts";
 
-/** Clients can join a list until all its readers have passed this many pieces. */
+/** New clients can share a list that is being streamed until all its readers have consumed this many chunks. */
 const JOINABLE_PIECES = 8;
 
 /** The body of a long list, with what a host needs to account for its memory. */
 export interface ListStream extends ReadableStream<Uint8Array> {
-  /** The client has waited for a change. */
+  /** True if the list is the response to a blocking read that had to wait. */
   readonly hasWaited: boolean;
-  /** The same object for all streams whose next piece is the same. */
+  /**
+   * Returns an identity for the stream's next chunk. Streams that will send the same chunk next return the same JavaScript
+   * object.
+   */
   nextPiece(): object;
 }
 
-/** The pacer's steps for sending bytes that are already encoded. */
+/** Returns the cost of sending already encoded bytes, in steps (the pacer's unit of work). */
 export function stepsToSend(bytes: Uint8Array | null): number {
   return 8 + Math.floor((bytes?.length ?? 0) / 2048);
 }
 
-/** The place of a piece in a list. */
+/** The position of one encoded chunk within a shared list. */
 class ListPosition implements Evictable {
-  /** The last key or name before the piece; null: there is none. */
+  /** The last key or name before this chunk; null for the first chunk. */
   readonly after: string | null;
   /** The number of readers that take this piece next. */
   readers = 0;
@@ -66,18 +69,21 @@ export class SharedList {
     this.#makerAfter = makerAfter;
   }
 
-  /** Adds a reader, and returns its place. */
+  /** Adds a reader, and returns its starting position. */
   join(): ListPosition {
     this.#readers++;
     this.#first.readers++;
     return this.#first;
   }
 
-  /** One turn of a reader's work. Returns the piece at its place, or null if that needs more turns. */
+  /**
+   * Does one time slice of work for a reader. Returns the chunk at the position `place`, or a null chunk if encoding has not
+   * finished.
+   */
   work(place: ListPosition): { readonly piece: Piece | null; readonly steps: number } {
     if (place.piece !== null) return { piece: place.piece, steps: stepsToSend(place.piece.bytes) };
     const maker = place.maker ?? this.#makerAfter(place.after);
-    // If the maker throws, it is not used again.
+    // Detach the encoder first, so that it is not used again if it throws.
     place.maker = null;
     const { piece, steps } = this.#orEnd(() => maker.work(place.next === null ? null : place.next?.after));
     if (piece === null) {
@@ -146,7 +152,7 @@ export class SharedList {
 /** One client of a shared list. */
 export class ListReader {
   readonly #list: SharedList;
-  /** null: the reader has left. */
+  /** The reader's position in the list; null once the reader has finished or was cancelled. */
   #place: ListPosition | null;
 
   constructor(list: SharedList) {
@@ -154,7 +160,10 @@ export class ListReader {
     this.#place = list.join();
   }
 
-  /** Resolves with this reader's next piece, which may take several pacer turns, or with null if the reader has left meanwhile. */
+  /**
+   * Resolves with this reader's next chunk, which may take several time slices. Resolves with null if the reader was
+   * cancelled meanwhile.
+   */
   async piece(pacer: Pacer): Promise<Piece | null> {
     for (;;) {
       await pacer.turn();
@@ -170,7 +179,7 @@ export class ListReader {
     }
   }
 
-  /** See `SharedList.work`. The reader leaves if that throws. */
+  /** Calls `SharedList.work` at this reader's position. Removes the reader from the list if that call throws. */
   work(): ReturnType<SharedList["work"]> {
     try {
       return this.#list.work(this.#place!);
@@ -185,7 +194,7 @@ export class ListReader {
     this.#place = null;
   }
 
-  /** The whole list. `onEnd` is called when the reader has left, perhaps twice. */
+  /** Returns a stream of the whole list. `onEnd` is called when the stream ends or is cancelled, and may be called twice. */
   stream(pacer: Pacer, hasWaited: boolean, onEnd: () => void): ListStream {
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
       try {

@@ -7,7 +7,7 @@ import { getOrAdd } from "../../util/get-or-add.ts";
 import type { WatchMessage } from "./method-answer.ts";
 
 interface LongPoll {
-  /** Equal for polls of the same read and argument. */
+  /** Identifies the read method and its argument. Polls with the same key share one run of the read. */
   readonly key: string;
   /** The digest of the answer that the client has. */
   readonly known: string;
@@ -15,7 +15,10 @@ interface LongPoll {
   readonly read: () => WatchMessage | null;
 }
 
-/** The watches that wait at one node. After a turn that has changed the state, each distinct read runs once. */
+/**
+ * The long polls that wait at one node. After the state has changed, each distinct read is run again once, for all polls
+ * that watch it.
+ */
 export class LongPolls {
   readonly #node: Pick<NodeApi, "wait">;
   readonly #machine: StateMachine;
@@ -30,9 +33,9 @@ export class LongPolls {
     this.#machine = machine;
   }
 
-  /** Resolves with the first answer that differs, or with null if the wait ends before that. */
+  /** Resolves with the read's first result whose digest differs from `poll.known`, or with null if the wait ends before that. */
   async next(poll: LongPoll, signal: AbortSignal | undefined): Promise<WatchMessage | null> {
-    // The state may have changed since the caller's read.
+    // Run the read again before waiting, because the state may have changed since the caller ran it.
     const present = poll.read();
     if (present?.digest !== poll.known) return present;
     let found: WatchMessage | null = null;
@@ -68,7 +71,7 @@ export class LongPolls {
 
   /**
    * Runs the reads of waiting polls again. Each read walks the whole state, so many reads of a large state are spread over
-   * several turns.
+   * several event-loop turns.
    */
   #refresh(): void {
     this.#isRefreshDue = false;
@@ -85,7 +88,7 @@ export class LongPolls {
         const message = getOrAdd(messages, key, read);
         if (message?.digest !== known) end(message);
       } catch {
-        // The state cannot be opened. The client's next request gets that error.
+        // End the poll without a result, because the state cannot be loaded. The client's next request gets the error.
         end(null);
       }
     }

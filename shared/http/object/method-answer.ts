@@ -12,7 +12,7 @@ import type { HttpHost } from "../host.ts";
 import { JSON_TYPE, withLogTime } from "../reply.ts";
 import type { MethodCall } from "./method-call.ts";
 
-/** An answer to a watch, as it is sent. */
+/** A watched read's encoded result, with its digest. */
 export interface WatchMessage {
   readonly text: string;
   readonly digest: string;
@@ -47,14 +47,14 @@ export function answerOfReadRefusal(error: RaftLiteError): MethodAnswer {
       },
     };
   } catch {
-    // As for a command, details that cannot be sent are omitted.
+    // Omit error details that cannot be encoded. The errors of commands are treated the same way.
     return { refusal: { code, message, status, details: {} } };
   }
 }
 
 /**
- * Converts a committed command's refusal to an answer if it comes from the handler. Throws any other refusal, such as an
- * expired call id.
+ * Converts the error of a committed command to a `MethodAnswer` if the command's handler threw it. Throws any other error,
+ * such as an expired call id.
  */
 export function answerOfRefusal(
   { code, message, status, details }: MethodRefusal,
@@ -83,8 +83,8 @@ export function watchReply(host: HttpHost, message: WatchMessage | null): Respon
 }
 
 /**
- * Builds the response to a method call. If the caller sent plain JSON, a refusal is thrown, and so becomes problem details.
- * `time` is the log's time.
+ * Builds the response to a method call. If the caller sent plain JSON, a handler's error is thrown, and so becomes problem
+ * details. `time` is the cluster's clock, for the `raft-time` header.
  */
 export function methodReply(
   host: HttpHost,

@@ -16,7 +16,7 @@ export interface MethodCall {
   readonly method: string;
   readonly isRead: boolean;
   readonly argument: unknown;
-  /** See `TYPED_VALUE_TYPE`. */
+  /** True if the request has the content type `TYPED_VALUE_TYPE` instead of plain JSON. */
   readonly isTyped: boolean;
   /** For a watch: the digest of the answer that the client has, or "" if it has none. */
   readonly known: string | undefined;

@@ -16,7 +16,7 @@ export interface ListedLock {
   /** The session's name. */
   readonly holder: string;
   readonly session: string;
-  /** The session has ended, and its lock-delay has not. */
+  /** True if the holder's session has ended and the key is still in its lock-delay. */
   readonly isDelayed: boolean;
   /** 0: the session does not expire. */
   readonly ttlMs: number;

@@ -13,7 +13,8 @@ export function metricsRoute(
   store: StoreReader | null,
   certificateEndsAt?: () => number,
 ): RouteHandler {
-  // The route needs no token, so concurrent requests share one count to limit the work.
+  // Concurrent requests share one count of the locks. This limits the work that can be caused through a route that needs no
+  // token.
   let counting: Promise<Metric[]> | null = null;
   return async () => {
     const metrics = [...node.metrics(), ...(node.metricFamilies?.() ?? [])];
@@ -45,7 +46,7 @@ async function lockMetrics(store: StoreReader | null, pacer: Pacer): Promise<Met
       gauge("locks", "Keys that a session holds.", locks),
     ];
   } catch (error) {
-    // The store is closed while the node starts from a snapshot.
+    // Omit the lock metrics while the node restarts from a snapshot, because the store is closed then.
     if (error instanceof RaftLiteError && error.code === "starting") return [];
     throw error;
   }

@@ -4,11 +4,11 @@ import type { ChaosAction } from "../../protocol/chaos.ts";
 
 /** The responses of the routes that feed the page (observe-route.ts, seen-locks.ts, key-search-route.ts). */
 
-/** What only the host of a node knows. */
+/** Information for the web page that only the node's host (a Node process or a Durable Object) can supply. */
 export interface HostFacts {
-  /** The faults that users may cause here. */
+  /** The faults that users may inject on this node. */
   readonly chaos?: readonly ChaosAction[];
-  /** The path under which the Worker in front serves all nodes, each under its id. */
+  /** The path under which the routing Cloudflare Worker serves all nodes, each under its id. */
   readonly workerPath?: string;
   /** The release, for web pages older than 0.4. Newer pages read `raft.version`. */
   readonly release?: string;
@@ -34,9 +34,9 @@ export interface SeenLocks {
   readonly waiters?: readonly SeenWaiter[];
 }
 
-/** A session in the queue of a client's lock. */
+/** A session that waits in the queue of a `Client.lock` lock. */
 export interface SeenWaiter {
-  /** A name that is too long for the queue's keys is cut, and ends with a hash. */
+  /** The lock's name. A name that is too long for the queue's keys is truncated, and ends with a hash. */
   readonly lock: string;
   /** The session's name. */
   readonly holder: string;
@@ -48,7 +48,7 @@ export interface SeenLock {
   readonly session: string;
   /** The beginning of the session's name. */
   readonly holder: string;
-  /** The session has ended, and its lock-delay has not. */
+  /** True if the holder's session has ended and the key is still in its lock-delay. */
   readonly isDelayed: boolean;
   /**
    * The time until the session expires or the lock-delay ends. null: the leader is new, or is expiring the session
@@ -67,12 +67,15 @@ export interface SeenSession {
   readonly leftMs: SeenLock["leftMs"];
 }
 
-/** The last item of GET /v1/observe/list, locks and sessions if the list goes on. `next` is the `?after` of the next page. */
+/**
+ * The last item of a page from GET /v1/observe/list, /locks or /sessions if more pages follow. Pass `next` as `?after` to
+ * get the next page.
+ */
 export interface ListEnd {
   readonly next: string;
 }
 
-/** An item of GET /v1/observe/list, beside keys. Its name ends with a slash. */
+/** A folder in the response of GET /v1/observe/list. Its name ends with a slash. */
 export interface SeenFolder {
   readonly folder: string;
 }
@@ -89,7 +92,7 @@ export interface KeyPreview {
   readonly value: string | null;
   readonly bytes: number;
   readonly flags: number;
-  /** In place of `flags` above 2^53-1: their decimal digits. */
+  /** The exact flags as a decimal string, if they are above 2^53-1. Use it instead of `flags` then. */
   readonly exactFlags?: string | undefined;
   readonly modifyIndex: number;
   /** The session that holds the key's lock, and its name. */

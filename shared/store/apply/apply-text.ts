@@ -25,7 +25,7 @@ export function applyText(
   const { key } = command;
   switch (command.verb) {
     case "GET": {
-      // Clients' reads do not go through the log, but an entry may still contain one.
+      // GET is handled because a log entry may contain it, although clients' reads do not go through the log.
       const found = space.read(key);
       return found === null ? null : showValue(found.value);
     }

@@ -15,11 +15,11 @@ export const ALL_KEYS: readonly TouchedKey[] = [{ key: "", isPrefix: true }];
  */
 export interface CommandFormat {
   /**
-   * The lowest cluster level (raft/level.ts) at which the command exists. Must not throw. Its result for given bytes must never
-   * change after a release, or two releases would compute different states from one log.
+   * Returns the lowest feature level (raft/level.ts) that supports the command. Must not throw. The result for given bytes
+   * must never change after a release, or two releases would compute different states from one log.
    */
   readonly levelOf: (bytes: Uint8Array) => number;
-  /** One line for /status and the log lines. */
+  /** Describes the command in one line, for /status and the node's log output. */
   readonly describe: (bytes: Uint8Array) => string;
   /** Whether the command stores no value. Such a command is still accepted when disk space is low. */
   readonly onlyDeletes: (bytes: Uint8Array) => boolean;

@@ -6,7 +6,7 @@ import { checkEncodedKey } from "../keys/keys.ts";
 /** The maximum number of operations in one entry. */
 export const MAX_OPERATIONS = 4096;
 
-/** Flags of the list. */
+/** The bits of a batch's flags byte. */
 export const ATOMIC = 1;
 export const WIDE_FLAGS = 0x40;
 /** The kinds of operations. */
@@ -14,7 +14,7 @@ export const PUT = 1;
 export const DELETE = 2;
 export const DELETE_PREFIX = 0x22;
 export type OperationKind = typeof PUT | typeof DELETE | typeof DELETE_PREFIX;
-/** A bit that may be added to the kind. */
+/** The bit in an operation's kind byte that says that the operation has a `cas`. */
 export const HAS_CAS = 0x10;
 
 export function checkCount(count: number): void {

@@ -47,10 +47,10 @@ export interface Batch<Item = Operation> {
   readonly operations: readonly Item[];
 }
 
-/** A put whose value is the UTF-8 of well-formed text. */
+/** A put whose value is a well-formed string, to be stored as UTF-8. */
 export type TextPut = Omit<PutOperation, "value"> & { readonly value: string };
 
-/** Shared by all calls of `encodeOperations`, which never awaits. */
+/** One writer is shared by all calls of `encodeOperations`. That is safe because the function is synchronous. */
 const writer = new ByteWriter();
 
 /**

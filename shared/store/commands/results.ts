@@ -3,7 +3,7 @@ import { toBase64 } from "../../util/base64.ts";
 /** SET: "OK". DEL: the number of deleted keys. CAS: whether the old value matched. GET: the value, or null. */
 export type CommandResult = "OK" | 0 | 1 | boolean | ShownValue | null;
 
-/** The result of one operation, with the names of POST /v1/kv. */
+/** The result of one operation. The field names are those of the POST /v1/kv response. */
 export interface OperationResult {
   readonly ok: boolean;
   /**

@@ -9,7 +9,7 @@ export interface SessionTerms {
   readonly node: string;
   /** The name of the token that created the session; empty if that token has all rights. */
   readonly owner: string;
-  /** As the client wrote it, e.g. `15s`. */
+  /** The TTL as the client wrote it, e.g. `15s`. */
   readonly ttl: string;
   /** 0 if the session lasts until it is destroyed. */
   readonly ttlMs: number;

@@ -142,7 +142,10 @@ function byteRange(text: string, start: number, end: number): ByteRange {
   return { offset: utf8Length(text, 0, start), length: utf8Length(text, start, end) };
 }
 
-/** Bytes of the UTF-8 of well-formed text between two positions that split no surrogate pair. */
+/**
+ * Returns the UTF-8 length of `text` from `start` to `end`. The text must be well-formed, and neither position may split a
+ * surrogate pair.
+ */
 function utf8Length(text: string, start: number, end: number): number {
   let length = end - start;
   for (let at = start; at < end; at++) {

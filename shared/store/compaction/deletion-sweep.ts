@@ -6,9 +6,15 @@ import type { KeyTables } from "../tables/key-tables.ts";
 import type { RangeTombstones } from "../tables/range-tombstones.ts";
 import type { FreedBytes } from "./freed-bytes.ts";
 
-/** The minimum cost of one search in the table, in rows that could be written in that time. */
+/**
+ * The minimum cost charged for one search of the key table, expressed as the number of rows that could be written in the
+ * same time.
+ */
 const ROWS_PER_SEARCH = 64;
-/** The share of the range tombstones beyond `maxWaiting` that a flush sweeps, so that they cannot pile up. */
+/**
+ * If more than `maxWaiting` range tombstones are pending, each flush sweeps this fraction of the excess, so that they cannot
+ * pile up.
+ */
 const PART_BEYOND = 1 / 8;
 
 /**
@@ -46,7 +52,7 @@ export class DeletionSweep {
     this.#maxWaiting = maxWaiting;
   }
 
-  /** Whether there is a range tombstone to sweep that no open list blocks. */
+  /** Whether a range tombstone is ready to sweep. A list read that began before the deletion blocks the sweep until it ends. */
   get isDue(): boolean {
     const batch = this.#pending.oldest;
     return batch !== undefined && this.#scans.oldest >= (batch.deletions[this.#at]?.[1] ?? 0);
@@ -68,7 +74,7 @@ export class DeletionSweep {
         continue;
       }
       const [prefix, revision] = deletion;
-      // A list that began before the deletion must still read these rows as they are.
+      // Stop while a list read from before the deletion is still running, because it needs these rows unchanged.
       if (this.#scans.oldest < revision) return false;
       left -= Math.max(ROWS_PER_SEARCH, this.#writePage(prefix, revision));
     }
@@ -81,9 +87,9 @@ export class DeletionSweep {
     const page = this.#tables.findPage(this.#from ?? first, end, revision - 1);
     const deleted: KeyRecord[] = [];
     for (const state of page.states) {
-      // Passing `revision` ignores later deletions, because a list that began before them may still read their keys.
+      // Passing `revision` ignores later deletions, because a list read that began before them may still need their keys.
       if (this.#pending.prefixes.of(state, revision) === 0) continue;
-      // The record in memory may already say that the key is deleted, or may have a newer value.
+      // Check the cached record too, because it may already be marked deleted or have a newer value.
       const record = this.#cache.recordOf(state);
       const deletedAt = this.#pending.prefixes.of(record, revision);
       if (deletedAt > 0) {

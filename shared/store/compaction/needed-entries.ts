@@ -10,22 +10,25 @@ import type { KeyTables } from "../tables/key-tables.ts";
 const BITS_PER_ENTRY = 16;
 const MIN_BITS = 1 << 20;
 const MIN_SUMS = 1 << 15;
-/** Two odd numbers that spread indexes over the filter. The golden ratio, and one from MurmurHash3. */
+/** Two odd multipliers for hashing indexes into the filter: the golden ratio constant, and a constant from MurmurHash3. */
 const SPREAD_LOW = 0x9e3779b1;
 const SPREAD_HIGH = 0x85ebca6b;
 /**
- * One search collects at most this many live values of sparse entries (about 10 MB). Each such entry also counts as a few
- * values itself.
+ * One search collects at most this many live values from sparse (mostly obsolete) entries, which takes about 10 MB. Each
+ * such entry also counts as a few values, for its own overhead.
  */
 const MAX_SPARSE_VALUES = 200_000;
 const VALUES_PER_SPARSE_ENTRY = 4;
 
-/** The place of a value, and the length of its key where that is known. */
+/** A value's location in the log, and the length of its key if known. */
 type Value = Pick<KeyState, "revision" | "extra" | "valueOffset" | "valueLength"> & {
   readonly keyLength?: number;
 };
 
-/** Which entries may be trimmed: those up to `upTo` with `minBytes` or more, of which at most `liveShare` is needed. */
+/**
+ * The criteria for trimming a log entry: its index is at most `upTo`, it has at least `minBytes`, and at most the fraction
+ * `liveShare` of it is still needed.
+ */
 export interface Trimming {
   readonly upTo: number;
   readonly minBytes: number;
@@ -51,7 +54,7 @@ export function* findNeededEntries(
   salt: number,
   trimming: Trimming | null = null,
 ): Generator<void, NeededEntries> {
-  // Copies, because records change in place.
+  // Copy the records' fields, because the records are mutated while the search runs.
   const newest = cache
     .dirtyInAnyOrder("")
     .filter((record) => !isAbsent(record))
@@ -74,7 +77,7 @@ export function* findNeededEntries(
   yield* visitValues((entry, { keyLength = 0, valueLength }) => {
     found.add(entry);
     values.add(entry, 1);
-    // A value counts with its key, so that an entry whose values are all needed is never sparse.
+    // Count the key's bytes as live too, so that an entry whose values are all live is never chosen for trimming.
     live.add(entry, keyLength + valueLength + PART_OVERHEAD_BYTES);
   });
   const isNeeded = (index: number) => found.mayHave(index);
@@ -102,7 +105,10 @@ function spread(index: number, salt: number): number {
   return Math.imul((index ^ Math.imul(high + salt, SPREAD_HIGH)) | 0, SPREAD_LOW);
 }
 
-/** A sum for each entry, in a few bytes for each key. Entries may share a sum, so it is an upper bound. */
+/**
+ * Approximate sums per log entry, in a hash table of a few bytes per key. Colliding entries share a counter, so each sum is
+ * an upper bound.
+ */
 class EntrySums {
   readonly #sums: Float32Array;
   readonly #shift: number;

@@ -10,7 +10,7 @@ const ROWS_PER_CHANGE = 4;
 /** Reading and removing this many rows takes about a millisecond. */
 const MIN_ROWS = 512;
 const MAX_ROWS = 2048;
-/** A smaller share of tombstones is not worth a scan of the whole table. */
+/** The smallest fraction of tombstones among the rows that justifies a scan of the whole table. */
 const MIN_SHARE = 1 / 64;
 
 /**
@@ -27,7 +27,7 @@ export class TombstoneGc {
   readonly #log: ChangeLog;
   readonly #cache: KeyCache;
   readonly #scans: OpenScans;
-  /** The key at which the next step continues. */
+  /** The key at which the next `removeSome` call resumes its scan. */
   #from: Uint8Array = new Uint8Array(0);
 
   constructor(tables: KeyTables, log: ChangeLog, cache: KeyCache, scans: OpenScans, upTo: number) {
@@ -45,8 +45,8 @@ export class TombstoneGc {
   removeSome(upTo: number, changes: number): boolean {
     const { deletedRows, blocks } = this.#tables;
     if (this.#from.length === 0 && deletedRows < MIN_SHARE * blocks.rows) return true;
-    // Keep tombstones newer than the oldest open list, which needs their rows to find keys deleted since it began. Later
-    // lists begin after `upTo`.
+    // Keep tombstones newer than the oldest running list read, which needs their rows to find keys deleted since it began.
+    // Future list reads begin after `upTo`.
     this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
     for (let left = Math.min(MAX_ROWS, Math.max(MIN_ROWS, ROWS_PER_CHANGE * changes)); left > 0; ) {
       const { rows, removed, end } = this.#tables.removeDeleted(this.#from, this.upTo);

@@ -4,7 +4,10 @@ import type { RowState } from "../tables/key-row.ts";
 /** A key from memory or from the table. */
 export type FoundKey = KeyRecord | RowState;
 
-/** The lookups per step. A step takes about a millisecond, which is kept short because three nodes may share one thread. */
+/**
+ * The number of lookups per call of `step`. They take about a millisecond; that time is kept short because three nodes may
+ * share one thread.
+ */
 const LOOKUPS_PER_STEP = 50;
 
 /**
@@ -38,7 +41,7 @@ export class DeletionLookups {
     return this.#next === this.#prefixes.length;
   }
 
-  /** null: there is no key under the prefix. undefined: the prefix was not looked up. */
+  /** Returns the first key under `prefix`, null if there is none, or undefined if the prefix was not looked up. */
   get(prefix: string): FoundKey | null | undefined {
     return this.#found.get(prefix);
   }

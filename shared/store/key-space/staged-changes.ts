@@ -41,9 +41,12 @@ export class StagedChanges {
   /** The prefixes that this entry has deleted. Any key still under them was put later in the same entry. */
   #emptied = new PrefixMap<string>();
   #puts = 0;
-  /** The blocks of the key table that were verified for this entry. */
+  /** The key table's checksum blocks (key-blocks.ts) that were already verified while applying this entry. */
   readonly #checked = new Set<unknown>();
-  /** The number of keys that the entry may still delete one by one. null: it has not deleted a prefix yet. */
+  /**
+   * How many more keys the entry may delete one by one before it must use a range tombstone; null until it first deletes a
+   * prefix.
+   */
   #left: number | null = null;
 
   #lookups: DeletionLookups | null = null;
@@ -58,7 +61,10 @@ export class StagedChanges {
     this.#savedFreed.copyFrom(this.#parts.freed);
   }
 
-  /** Applies range tombstones to a record. Creating a range tombstone does not update the records under it. */
+  /**
+   * Marks a record as deleted if a range tombstone covers it. This happens lazily, because creating a range tombstone does
+   * not update the records under it.
+   */
   applyDeletions(record: KeyRecord): KeyRecord {
     const { deletions, scans } = this.#parts;
     const deletedAt = deletions.prefixes.of(record);
@@ -113,7 +119,7 @@ export class StagedChanges {
     return this.#isPresent(record) ? record.snapshot() : null;
   }
 
-  /** Like `present`, without a copy: the result changes with the key. */
+  /** Like `present`, but returns the live record instead of a copy. Later changes to the key mutate the result. */
   presentRecord(key: string): KeyRecord | null {
     const record = this.#parts.cache.find(key);
     this.#parts.tables.values.countRows(record.generation === 0 ? 1 : ROWS_PER_HELD_RECORD);
@@ -127,7 +133,7 @@ export class StagedChanges {
     record.body = NO_VALUE;
   }
 
-  /** The look-ups for entry `revision`; null: there are none. */
+  /** Returns the prefix lookups that `lookUp` has started for the entry at `revision`, or null if there are none. */
   lookupsFor(revision: number): DeletionLookups | null {
     return this.#lookups?.revision === revision ? this.#lookups : null;
   }
@@ -173,7 +179,7 @@ export class StagedChanges {
     return found.length > 0;
   }
 
-  /** Deletes the keys under a prefix that the entry itself has put. */
+  /** Deletes the keys under `prefix` that were put earlier in the current entry. Returns whether there were any. */
   #deletePuts(revision: number, prefix: string): boolean {
     if (this.#puts === 0) return false;
     const found = this.#staged.filter((record) => record.version > 0 && record.key.startsWith(prefix));

@@ -4,7 +4,10 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
 const FIRST_CAPACITY = 4096;
-/** A larger buffer is dropped after use, so that one large batch does not hold the memory permanently. */
+/**
+ * The largest buffer that a writer keeps for reuse. Larger buffers are dropped, so that one large batch does not hold memory
+ * permanently.
+ */
 const MAX_KEPT_BYTES = 256 * 1024;
 
 /**
@@ -41,7 +44,10 @@ export function putVarint(bytes: Uint8Array, at: number, value: number): number 
   return end;
 }
 
-/** Builds byte strings from bytes, LEB128 varints and bytes with their length. Reuses its memory for the next one. */
+/**
+ * Builds byte strings from single bytes, LEB128 varints and length-prefixed data. Reuses its buffer from one string to the
+ * next.
+ */
 export class ByteWriter {
   #bytes = new Uint8Array(FIRST_CAPACITY);
   #length = 0;
@@ -73,19 +79,22 @@ export class ByteWriter {
     this.#length += bytes.length;
   }
 
-  /** Writes the length of the UTF-8 of well-formed text, then that UTF-8. */
+  /** Writes `text` as length-prefixed UTF-8. The text must be well-formed. */
   sizedText(text: string): void {
     this.#reserve(8 + 3 * text.length);
     if (text.length <= MAX_LENGTH_BY_HAND && this.#sizedAscii(text)) return;
     const start = this.#length;
-    // This length is right for ASCII. Other text has more bytes, and its length is corrected afterwards.
+    // Write the length as if the text were ASCII, and correct it below if the UTF-8 is longer.
     this.varint(text.length);
     const { written } = encoder.encodeInto(text, this.#bytes.subarray(this.#length));
     if (written !== text.length) this.#lengthen(start, written);
     this.#length += written;
   }
 
-  /** The fast path of `sizedText`, for a length of one byte. Returns false, and has added nothing, if the text is not ASCII. */
+  /**
+   * The fast path of `sizedText`, for short texts whose length prefix fits into one byte. Returns false, and adds nothing,
+   * if the text is not ASCII.
+   */
   #sizedAscii(text: string): boolean {
     const bytes = this.#bytes;
     let end = this.#length;

@@ -17,7 +17,7 @@ export class KeyHash {
   of(bytes: Uint8Array, offset: number, length: number): number {
     const weights = this.#weights;
     let sum = weights[MAX_KEY_BYTES]!;
-    // `byte + 1`, so that zeros at the end of a key make a difference.
+    // Add 1 to each byte, so that trailing zero bytes affect the hash.
     for (let at = 0; at < length; at++) sum = (sum + Math.imul(bytes[offset + at]! + 1, weights[at]!)) | 0;
     // Mix the bits. Otherwise sequentially numbered keys would have evenly spaced hashes, and long runs of them could
     // overlap.

@@ -15,12 +15,12 @@ export interface KeyState extends KeyHead {
   readonly key: string;
   /** UTF-8 of `key`. */
   readonly keyBytes: Uint8Array;
-  /** The place of the value in the body of its entry (`valueEntry`). */
+  /** The value's byte range within the body of its log entry (`valueEntry`). */
   readonly valueOffset: number;
   readonly valueLength: number;
   /** The client-defined number that is stored with the value. */
   readonly flags: number;
-  /** See key-extra.ts. */
+  /** Rarely used fields, such as the lock's session, as JSON; null if there are none (key-extra.ts). */
   readonly extra: string | null;
 }
 
@@ -29,9 +29,9 @@ export interface KeyValue extends KeyState {
   readonly value: Uint8Array;
 }
 
-/** A state in the change log. */
+/** A key's state as recorded in the change log. */
 export interface KeyChange extends KeyState {
-  /** The revision of the key's state before this entry, a deletion included; 0: there was none. */
+  /** The revision of the key's previous change, which may be a deletion; 0 if there was none. */
   readonly previousRevision: number;
 }
 

@@ -49,7 +49,7 @@ function keyTooLarge(): RaftLiteError {
 /** Sorts after every key, because UTF-8 has no byte FF. */
 export const AFTER_ALL_KEYS = Uint8Array.of(0xff);
 
-/** The first byte string after `key`. */
+/** Returns the smallest byte string that sorts after `key`. */
 export function keyAfter(key: Uint8Array): Uint8Array<ArrayBuffer> {
   const longer = new Uint8Array(key.length + 1);
   longer.set(key);
@@ -66,7 +66,7 @@ export function endOfPrefix(prefix: Uint8Array): Uint8Array<ArrayBuffer> {
 
 /** Where a key's UTF-8 lies within a larger array. */
 export interface KeyPlace {
-  /** May contain other keys too. */
+  /** The array that holds the key's bytes. It may contain other keys too. */
   readonly keys: Uint8Array;
   readonly keyOffset: number;
   readonly keyLength: number;

@@ -7,7 +7,7 @@ import { PrefixMap } from "./prefix-map.ts";
  * deleted by the first range tombstone that covers its key and has a higher revision.
  */
 export class PrefixDeletions {
-  /** The entries that deleted each prefix, in ascending order. */
+  /** For each prefix, the indexes of the entries that deleted it, in ascending order. */
   readonly #revisions = new PrefixMap<number[]>();
 
   get isEmpty(): boolean {
@@ -36,7 +36,7 @@ export class PrefixDeletions {
     return first <= upTo ? first : 0;
   }
 
-  /** The entries that deleted all keys under `prefix`, the newest first. */
+  /** Returns the indexes of the range tombstones that cover all of `prefix`, newest first. */
   covering(prefix: string): number[] {
     if (this.isEmpty) return [];
     const found: number[] = [];

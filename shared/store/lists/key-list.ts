@@ -11,7 +11,10 @@ import type { Scan } from "./scan.ts";
  */
 export interface KeyList {
   rows(after: string | null): Generator<StoredKey | null, void>;
-  /** The distinct names of the keys (`nameOf`). */
+  /**
+   * Yields the distinct names, as in a directory listing: each key is cut after the first separator that follows the prefix
+   * (`nameOf`).
+   */
   names(separator: string, after: string | null): Generator<string | null, void>;
   /** Declares that keys and names up to `key` will not be read again. */
   releaseUpTo(key: string): void;

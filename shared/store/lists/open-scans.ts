@@ -5,16 +5,16 @@ import { compareBytes } from "../keys/keys.ts";
 import type { PrefixDeletions } from "../keys/prefix-deletions.ts";
 import type { KeyRecord } from "../memory/key-record.ts";
 
-/** The maximum number of states that all open lists together may keep: about 60 MB. */
+/** The most old key states that all running list reads together may keep, which is about 60 MB. */
 const MAX_KEPT = 300_000;
 
 /** A key's state without its name. */
 type SavedState = Omit<KeyState, "key" | "keyBytes"> & { readonly value?: Uint8Array };
 
-/** A list that is being read. It shows the keys as they were when it began. */
+/** A list read in progress. It sees the keys as they were when it began. */
 export class OpenScan {
   readonly prefix: string;
-  /** The store's last change when the list began. */
+  /** The revision of the store's last change when the list read began. */
   readonly revision: number;
   /** The first key whose state or value may still be read. */
   from: Uint8Array;
@@ -71,7 +71,7 @@ export class OpenScans {
     if (this.#open.delete(scan)) this.#kept -= scan.before.size;
   }
 
-  /** All states whose values may still be read for a list. */
+  /** Yields the key states that running list reads have saved, and whose values they may still read. */
   *heldStates(): Generator<SavedState, void> {
     for (const { newest, before } of this.#open) {
       yield* newest;
@@ -88,7 +88,7 @@ export class OpenScans {
     return oldest;
   }
 
-  /** Keeps the state of a record that is about to change, for the lists that began before the entry `before`. */
+  /** Saves the state of a record that is about to change, for each list read that began at a revision below `before`. */
   keep(record: KeyRecord, before: number = Number.POSITIVE_INFINITY): void {
     if (isAbsent(record)) return;
     for (const scan of this.#open) {
@@ -97,7 +97,7 @@ export class OpenScans {
       // Skip a state that is newer than the list: the state that the list needs was saved at an earlier change.
       if (record.revision > revision || !record.key.startsWith(prefix)) continue;
       if (compareBytes(record.keyBytes, from) < 0) continue;
-      // The same state is kept again if an entry was rolled back.
+      // Count each key only once. Its state can be saved a second time after an entry was rolled back.
       if (!scan.before.has(record.key)) this.#kept++;
       scan.before.set(record.key, stateOf(record));
     }

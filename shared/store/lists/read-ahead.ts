@@ -9,9 +9,9 @@ import type { Scan } from "./scan.ts";
 const DEFAULT_READ_AHEAD_BYTES = 48 << 20;
 /** One list may use at most this share of the read-ahead memory that is still free. */
 const LIST_SHARE = 2 / 3;
-/** The window size that every list is guaranteed. */
+/** The minimum size of a read-ahead window, which every list read gets even when memory is short. */
 const MIN_WINDOW_BYTES = 64 << 10;
-/** A window is costly if it reads this many times its own size. */
+/** A read-ahead window counts as costly if loading its values reads more than this multiple of its own size from the log. */
 const COSTLY_FACTOR = 4;
 /** The memory that a state takes in addition to its key and value. */
 const STATE_BYTES = 320;
@@ -37,34 +37,41 @@ class Window {
     this.#excessBytes += more;
   }
 
-  /** Whether the window's entries hold data beyond its own keys and values. Later keys of the list may need that data. */
+  /** Whether the log entries behind this read-ahead window also hold other keys' data, which later keys of the list may need. */
   get isWasteful(): boolean {
     return this.#excessBytes > 0;
   }
 }
 
 /**
- * Reads the values of lists. An entry can only be read and verified whole. After an import in the order of ids or hashes,
- * neighbouring keys lie in different large entries, and no cache holds them all. A list of such keys therefore takes a large
- * window of keys, and reads each entry once for the whole window. All other lists take small windows.
+ * Reads the values for list reads, one window (a run of consecutive keys) at a time. A log entry can only be read and
+ * verified whole. If keys were not imported in key order, neighbouring keys lie in different large entries, and no cache
+ * holds them all. A list of such keys therefore uses a large window, and reads each entry once per window. All other lists
+ * use small windows.
  */
 export class ReadAhead {
   readonly #values: EntryValues;
   #freeBytes: number;
 
-  /** `maxBytes`: the memory for all large windows together. */
+  /** `maxBytes` limits the total memory of all large read-ahead windows. */
   constructor(values: EntryValues, maxBytes: number = DEFAULT_READ_AHEAD_BYTES) {
     this.#values = values;
     this.#freeBytes = maxBytes;
   }
 
-  /** The keys of a scan from `from` on, with their values. Yields null between steps. */
+  /**
+   * Yields a scan's keys with their values, starting at `from`. Yields null between units of work, so that the caller can
+   * pause.
+   */
   *rows(scan: Scan, from: Uint8Array): Generator<StoredKey | null, void> {
     const pages = scan.pages(from);
     let page: readonly KeyState[] = [];
     let at = 0;
     let isLarge = false;
-    /** Windows in a row that have read far more than they needed, for example because other lists evict their entries. */
+    /**
+     * The number of consecutive windows that read far more bytes than they needed, for example because other lists evicted
+     * their entries from the cache.
+     */
     let costly = 0;
     for (let isFirst = true; ; isFirst = false) {
       const window = new Window();
@@ -122,7 +129,10 @@ function memoryOf({ keyBytes, valueLength }: KeyState): number {
   return STATE_BYTES + 2 * keyBytes.length + valueLength;
 }
 
-/** Whether these keys, read one by one, would jump into the middle of large entries again and again. */
+/**
+ * Whether the keys' values are scattered over large log entries, so that reading them one by one would load much unrelated
+ * data.
+ */
 function isScattered(states: readonly KeyState[]): boolean {
   let excessBytes = 0;
   let last: number | null = null;

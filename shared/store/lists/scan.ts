@@ -37,7 +37,7 @@ export function* readParts<State extends KeyState>(
   }
 }
 
-/** Reading a page costs as much as finding this many single rows, and one more for every few keys. */
+/** The cost of reading a page, in single-row lookups: `ROWS_PER_PAGE`, plus one for every `KEYS_PER_ROW` keys. */
 const ROWS_PER_PAGE = 16;
 const KEYS_PER_ROW = 4;
 
@@ -88,8 +88,8 @@ export class Scan {
   }
 
   /**
-   * Throws `list-overtaken` if the scan was aborted. Call it before reading a page's values in a later turn, because an
-   * aborted scan no longer protects its entries from compaction.
+   * Throws `list-overtaken` if the scan was aborted. Call it before reading values after any pause, because an aborted scan
+   * no longer protects its log entries from compaction.
    */
   check(): void {
     if (this.#own.isAborted) throw overtakenError();

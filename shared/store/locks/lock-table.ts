@@ -82,7 +82,7 @@ export class LockTable {
     this.#put(SUM, String(this.#sum));
   }
 
-  /** Returns the row's checksum. */
+  /** Writes a row, and returns its checksum. */
   #put(name: string, value: string): number {
     const row: LockRow = [name, value, rowChecksum(name, value)];
     this.#sql.exec(PUT, ...row);

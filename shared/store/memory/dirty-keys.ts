@@ -21,7 +21,10 @@ export class DirtyKeys {
     this.#recent.push(record);
   }
 
-  /** Removes the last `count` added records. The caller must have cleared their `isDirty` first. */
+  /**
+   * Removes the last `count` added records. The caller must clear their `isDirty` first, because that flag identifies them
+   * after a sort.
+   */
   removeLast(count: number): void {
     const sorted = count - this.#recent.length;
     this.#recent.length = Math.max(0, -sorted);
@@ -48,7 +51,8 @@ export class DirtyKeys {
   #sort(): void {
     this.#scanned = 0;
     if (this.#recent.length === 0) return;
-    // The engine's sort recognises the part that is sorted already, and merges the rest into it.
+    // Sorting everything again is cheap, because the engine's sort detects the already sorted part and merges the rest into
+    // it.
     this.#sorted = [...this.#sorted, ...this.#recent].sort((a, b) => (a.key < b.key ? -1 : 1));
     this.#recent = [];
   }

@@ -6,24 +6,27 @@ import { UNKNOWN_ROW } from "../tables/key-row.ts";
 import { sortedUnder } from "./dirty-keys.ts";
 import { KeyRecord } from "./key-record.ts";
 
-/** A mark (see `DroppedKeys`) has the low 12 bits of a segment's id. Its upper bits come from the key's hash. */
+/**
+ * Each evicted key has a 32-bit mark (see `DroppedKeys`). The low 12 bits come from the id of its change log segment, and
+ * the rest from the key's hash.
+ */
 const SEGMENT_IDS = 1 << 12;
 const MAX_PREFIX_LENGTH = 32;
 
 /**
- * The dirty keys that a quiet store has evicted from memory. Their states are in the change log. Only a four-byte *mark* per
- * key stays in memory, with the key's hash and segment. So looking up an evicted key reads one segment, and looking up
- * another key reads none.
+ * The dirty keys that the store evicted from memory while the node was quiet (quiesced). Their states are in the change log.
+ * Only a four-byte *mark* per key stays in memory, with the key's hash and segment. So looking up an evicted key reads one
+ * segment, and looking up another key reads none.
  */
 export class DroppedKeys {
   readonly #log: ChangeLog;
   readonly #hash: KeyHash;
-  /** Sorted. A key that was dropped several times has several marks. */
+  /** The marks (hash and segment id) of the evicted keys, sorted. A key that was evicted several times has several marks. */
   #marks = new Uint32Array(0);
-  /** For each segment, the common prefix of its dropped keys. */
+  /** For each change log segment, the common prefix of its evicted keys. */
   readonly #prefixes = new Map<number, string>();
   #lastSegment = 0;
-  /** A cache of the segments read since the last drop, by id. Its records are never modified. */
+  /** A cache of the change log segments read since the last eviction, by id. Its records are never modified. */
   readonly #read = new Map<number, Map<string, KeyRecord>>();
   /** The newest cached record of each key, sorted; null if the list must be rebuilt. */
   #sorted: KeyRecord[] | null = null;
@@ -51,7 +54,7 @@ export class DroppedKeys {
     this.#sorted = null;
   }
 
-  /** A new record for the key in these bytes. Undefined if the key was not dropped. */
+  /** Rebuilds an evicted key's record from the change log. Returns undefined if the key was not evicted. */
   find(bytes: Uint8Array, offset: number, length: number): KeyRecord | undefined {
     const segments = this.#segmentsOf(this.#hash.of(bytes, offset, length));
     if (segments.length === 0) return undefined;
@@ -63,7 +66,10 @@ export class DroppedKeys {
     return undefined;
   }
 
-  /** The keys that begin with `prefix`, sorted by code units. A caller that changes the records must discard this object. */
+  /**
+   * Returns the evicted keys under `prefix`, sorted by code units. The records are the cached ones, so a caller that
+   * modifies them must discard this `DroppedKeys`.
+   */
   under(prefix: string): KeyRecord[] {
     for (const [segment, common] of this.#prefixes)
       if (common.startsWith(prefix) || prefix.startsWith(common)) this.#recordsIn(segment);

@@ -18,17 +18,20 @@ export interface KeySpaceLimits {
   readonly dirtyKeys: number;
   /** The table is written after this many changes, because startup must read all changes that the table lacks. */
   readonly dirtyChanges: number;
-  /** The table is written after this many segments, for a host that bills each row read at startup. Default: no limit. */
+  /**
+   * The key table is written after this many change log segments. Meant for hosts that bill each row read at startup.
+   * Default: no limit.
+   */
   readonly dirtySegments?: number;
   /** The minimum number of keys that a flush writes to the table. A larger number blocks the event loop for longer. */
   readonly keysPerFlush: number;
-  /** A flush is due when this many changes have no row yet. */
+  /** A flush is due when this many changes have not been written to the key table. */
   readonly changesPerFlush: number;
-  /** One entry deletes at most this many keys under prefixes one by one. For further keys it stores a range tombstone. */
+  /** The most keys that one entry's prefix deletions remove one by one. The remaining keys are deleted by a range tombstone. */
   readonly deletedKeys: number;
   /**
-   * Replaces `deletedKeys` while an older release can still open the data. The first range tombstone locks such a release
-   * out.
+   * The limit used instead of `deletedKeys` while an older release can still open the data. Once a range tombstone is
+   * stored, that release can no longer open it.
    */
   readonly deletedKeysForOlder: number;
   /** If an entry deletes this many prefixes, the keys under them are looked up before it is applied. */
@@ -39,9 +42,12 @@ export interface KeySpaceLimits {
   readonly trimmedBytes?: number;
   /** The size of the cache of values (entry-values.ts). Default: 8 MiB. */
   readonly cachedBytes?: number;
-  /** A quiet store keeps its records in memory up to this number. Default: 128. */
+  /** When the node becomes quiet (quiesced), the store evicts its key records if it has more than this many. Default: 128. */
   readonly quietRecords?: number;
-  /** The memory in which all lists together collect scattered values (read-ahead.ts). Default: 48 MiB. */
+  /**
+   * The total memory that list reads may use to read ahead values scattered over many log entries (read-ahead.ts). Default:
+   * 48 MiB.
+   */
   readonly readAheadBytes?: number;
 }
 
@@ -56,14 +62,14 @@ export const DEFAULT_LIMITS: KeySpaceLimits = {
   deletionsWaiting: 8192,
 };
 
-/** Reading this many changes takes a few milliseconds. */
+/** How many changes startup replays before it yields. Reading them takes a few milliseconds. */
 const CHANGES_PER_STEP = 1024;
 
 /** Scratch arrays for `locate` and `findCached`. They hold no state between function calls, so all caches share them. */
 const locatedHashes = new Int32Array(MAX_OPERATIONS);
 const searchedKey = new Uint8Array(MAX_KEY_BYTES);
 
-/** The places of up to MAX_OPERATIONS keys in one byte string. */
+/** The offsets and lengths of up to MAX_OPERATIONS keys within one byte string. */
 export interface KeyPlaces {
   readonly length: number;
   readonly keyOffsets: Int32Array;
@@ -71,14 +77,14 @@ export interface KeyPlaces {
 }
 
 /**
- * Keys in memory: those whose newest state is not in the key table ("dirty"), and others that were changed lately, so that
- * their next change need not read the table.
+ * A write-back cache of keys. It holds the dirty keys, whose newest state is not in the key table, and other recently
+ * changed keys, so that their next change need not read the table.
  *
- * The table is written in rounds. A round writes the keys that were dirty when it began, some with each flush. So the table may
- * have older states than the change log, and a start reads the changes since the last complete round began.
+ * The table is written in rounds. A round writes the keys that were dirty when it began, some with each flush. So the table
+ * may lag behind the change log, and startup replays the changes since the last complete round began.
  *
- * A quiet store may drop all records (dropped-keys.ts). A record in memory is then newer than a dropped one, and a dropped one
- * is newer than the table.
+ * While the node is quiet (quiesced), all records may be evicted (dropped-keys.ts). A record in memory is then newer than an
+ * evicted one, and an evicted one is newer than the table.
  */
 export class KeyCache {
   /** The newest change log segment whose changes are all in the key table; 0 if there is none. */
@@ -86,26 +92,32 @@ export class KeyCache {
   readonly #tables: KeyTables;
   readonly #log: ChangeLog;
   readonly #limits: KeySpaceLimits;
-  /** The keys that were changed in this generation. */
+  /** The keys that were changed in the cache's current generation. */
   #young = new KeyIndex();
   /** The keys that were changed in the previous generation. Every dirty key is in `#young` or `#old`. */
   #old = new KeyIndex();
   readonly #hash = new KeyHash();
   #generation = 1;
-  /** The keys that were changed since the last round began. */
+  /** The keys that were changed since the last write-back round began. */
   #dirty = new DirtyKeys();
-  /** The number of changes since the last round began. */
+  /** The number of changes since the last write-back round began. */
   #changes = 0;
-  /** The keys of the current round, sorted. Those before `#written` are written. Empty: there is no round. */
+  /**
+   * The keys of the current write-back round, sorted; empty if no round is running. Those before position `#written` are
+   * already in the table.
+   */
   #round: KeyRecord[] = [];
   #written = 0;
-  /** The newest segment when the round began. */
+  /** The id of the newest change log segment when the write-back round began. */
   #roundSegment = 0;
   #dropped: DroppedKeys | null = null;
-  /** The next key of a round whose records were dropped. null: there is no such round. */
+  /** The key at which to resume a write-back round that was interrupted by evicting its records; null if none was interrupted. */
   #roundResumesAt: string | null = null;
 
-  /** `writtenSegment`: from the table `keys_written`. Call `opening` before all other methods. */
+  /**
+   * `writtenSegment` comes from the table `keys_written`. Run `opening` before any other method, because it loads the
+   * changes that the key table lacks.
+   */
   constructor(tables: KeyTables, log: ChangeLog, writtenSegment: number, limits: KeySpaceLimits) {
     this.writtenSegment = writtenSegment;
     this.#tables = tables;
@@ -113,7 +125,10 @@ export class KeyCache {
     this.#limits = limits;
   }
 
-  /** Reads the changes that the table does not have yet, in steps. After a snapshot there may be any number. */
+  /**
+   * Replays the changes that the key table lacks. Yields regularly, because after a snapshot was installed their number is
+   * unbounded.
+   */
   *opening(): Generator<void, void> {
     let segment = this.writtenSegment;
     for (const changes of this.#log.from(segment + 1)) {
@@ -135,8 +150,8 @@ export class KeyCache {
 
   /** Drops all records. Requires that no changes are staged, and that all their values are in the log's table `entries`. */
   dropRecords(): void {
-    // Include the keys that the round has already written, so that an older change of such a key is never mistaken for its
-    // newest.
+    // Include the keys that the current write-back round has already written, so that an older change of such a key is never
+    // mistaken for its newest.
     const dirty = [...this.#dirty.under(""), ...this.#round.filter(({ isDirty }) => !isDirty)];
     this.#dropped ??= new DroppedKeys(this.#log, this.#hash);
     this.#dropped.add(dirty);
@@ -149,14 +164,14 @@ export class KeyCache {
     this.#generation++;
   }
 
-  /** Drops the segments that were read for dropped records. */
+  /** Clears the cache of change log segments that were read to look up evicted records. */
   dropSegments(): void {
     this.#dropped?.dropCache();
   }
 
   /**
-   * Loads the dropped records back into memory for a round, except those that the round has already written. Their rows may
-   * reflect a range tombstone that the change log does not, and the sweep would skip such a row.
+   * Loads the evicted records back into memory for a write-back round. Skips records that the round has already written:
+   * their rows may reflect a range tombstone that the change log does not, and the tombstone sweep would skip such a row.
    */
   #restore(): void {
     const resumesAt = this.#roundResumesAt;
@@ -171,7 +186,7 @@ export class KeyCache {
     this.#roundResumesAt = null;
   }
 
-  /** The dropped keys that begin with `prefix`, except those that have changed since they were dropped. */
+  /** Returns the evicted keys under `prefix`, except those that have changed since their eviction. */
   #droppedUnder(prefix: string): KeyRecord[] {
     const isNewest = ({ keyBytes }: KeyRecord) => this.#inMemory(keyBytes) === undefined;
     return this.#dropped?.under(prefix).filter(isNewest) ?? [];
@@ -189,7 +204,7 @@ export class KeyCache {
     return record;
   }
 
-  /** The record of a key, if it is in memory or was dropped. */
+  /** Returns a key's record from memory, or from the change log if it was evicted. Does not read the key table. */
   findCached(key: string): KeyRecord | undefined {
     const bytes = searchedKey;
     const { length } = key;
@@ -286,15 +301,15 @@ export class KeyCache {
   dirtyInAnyOrder(prefix: string): KeyRecord[] {
     const found = this.#dirty.under(prefix);
     for (const record of sortedUnder(this.#round, prefix, this.#written)) {
-      // A key that has changed again is in `#dirty` too.
+      // Skip a key that has changed again, because it was already found in `#dirty`.
       if (!record.isDirty) found.push(record);
     }
     return this.#dropped === null ? found : found.concat(this.#droppedUnder(prefix));
   }
 
   /**
-   * Writes `rows` keys of the current round, starting a round if one is due. Called in each flush, with the number of
-   * changes since the previous flush. `isForced` starts a round regardless of the limits.
+   * Writes `rows` keys of the current write-back round to the key table, starting a round if one is due. Called in each
+   * flush, with the number of changes since the previous flush. `isForced` starts a round regardless of the limits.
    */
   writeSome(changes: number, rows: number, isForced = false): void {
     this.#changes += changes;

@@ -38,7 +38,7 @@ export class Subscriptions {
   }
 
   /**
-   * Wakes the subscribers that one entry's deletions of prefixes affect. `hasChanged`: whether these deletions have changed the
+   * Wakes the subscribers affected by one entry's prefix deletions. `hasChanged` reports whether the deletions changed the
    * key `name`, or any key under the prefix `name`.
    */
   notifyUnder(deleted: readonly string[], hasChanged: (name: string, isPrefix: boolean) => boolean): void {

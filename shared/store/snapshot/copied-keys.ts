@@ -36,7 +36,7 @@ export class CopiedKeys {
     }
   }
 
-  /** The number of present keys among those that the copy's change log has. */
+  /** The number of keys that appear in the copy's change log and are not deleted. */
   get changed(): number {
     return [...this.#changed.values()].filter((state) => this.#isPresent(state)).length;
   }

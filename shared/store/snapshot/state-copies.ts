@@ -83,7 +83,7 @@ export class StateCopies {
    * when the copy began.
    */
   *#late(segment: number, lastSegment: number, lastDeletion: number): Generator<TableRows, void> {
-    // The newest segment is always included, because it holds the last id.
+    // The newest change log segment is always included, so that the receiver knows the last segment id.
     yield* readTable(this.#sql, SEGMENTS, Math.min(segment, lastSegment - 1), lastSegment);
     yield* readTable(this.#sql, DELETIONS, 0, lastDeletion);
     const forgotten = this.#tombstoneGc.upTo;

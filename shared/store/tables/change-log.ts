@@ -40,7 +40,7 @@ export class ChangeLog {
   #full: Segment[] = [];
   #lastId: number;
   #lastWritten: number;
-  /** No segment has a lower id. */
+  /** A lower bound for the ids of the stored segments. */
   #firstId: number;
 
   /** Creates the table if it is missing, in the caller's transaction. */

@@ -5,7 +5,7 @@ import type { KeyChange } from "../keys/key-state.ts";
 import type { KeyPlace } from "../keys/keys.ts";
 import { MAX_KEY_BYTES } from "../keys/keys.ts";
 
-/** Consecutive changes as bytes. */
+/** A segment of the change log: consecutive key changes, encoded as bytes. */
 export interface Segment {
   /** Revisions of the first and of the last change. */
   readonly first: number;
@@ -18,7 +18,7 @@ const SEGMENT_BYTES = 4096;
 /** The maximum size of a change's nine varints, each up to 2^53-1. */
 const NUMBERS_BYTES = 9 * 8;
 const MAX_CHANGE_BYTES = MAX_KEY_BYTES + MAX_EXTRA_BYTES + NUMBERS_BYTES;
-/** Added to a key's length if the change has an `extra`. It is larger than any key length. */
+/** A marker added to the encoded key length if the change has an `extra` field. It is larger than any real key length. */
 const HAS_EXTRA = 1024;
 const ASCII = /^[ -~]*$/;
 
@@ -43,7 +43,7 @@ export class SegmentWriter {
     return this.#length === 0;
   }
 
-  /** Whether `finish` must come before the next `add`. */
+  /** Whether the segment has reached its size limit. If so, call `finish` before the next `add`. */
   get isFull(): boolean {
     return this.#length >= SEGMENT_BYTES;
   }
@@ -100,7 +100,7 @@ export class SegmentWriter {
   }
 }
 
-/** Returns the position after the key. */
+/** Copies the key's bytes to position `at`, and returns the position after them. */
 function putKey(bytes: Uint8Array, at: number, { keys, keyOffset, keyLength }: KeyPlace): number {
   for (let from = 0; from < keyLength; from++) bytes[at + from] = keys[keyOffset + from]!;
   return at + keyLength;

@@ -2,7 +2,7 @@ import { KeyHash } from "../keys/key-hash.ts";
 import type { KeyPlace } from "../keys/keys.ts";
 
 const BITS_PER_KEY = 16;
-/** How many bits each key sets. */
+/** How many bits each key sets in the Bloom filter. */
 const BITS_SET = 4;
 /**
  * The minimum capacities of the filter's parts. The first is small, because thousands of small stores may share a process.
@@ -45,7 +45,7 @@ export class KeyFilter {
     return this.#parts.some((part) => hasAll(part, hash));
   }
 
-  /** Halves the largest parts of a large filter. That adds false positives. */
+  /** Saves memory by halving the Bloom filter's largest bit arrays until it fits `MAX_SHRUNK_WORDS`. This adds false positives. */
   shrink(): void {
     const parts = this.#parts;
     while (parts.reduce((words, { length }) => words + length, 0) > MAX_SHRUNK_WORDS) {
@@ -72,12 +72,15 @@ function nextHash(hash: number): number {
   return Math.imul(hash ^ (hash >>> 15), 0x85ebca6b);
 }
 
-/** The upper bits of a hash choose the word. The length is a power of two, up to 2^27. */
+/**
+ * Returns the index of a hash's word in `part`, taken from the hash's upper bits. The length of `part` is a power of two, up
+ * to 2^27.
+ */
 function wordOf(part: Int32Array, hash: number): number {
   return hash >>> (Math.clz32(part.length) + 1);
 }
 
-/** The lower bits of the hash, mixed once more, choose the bit. */
+/** Returns the mask of a hash's bit within its word, derived by mixing the hash once more. */
 function bitOf(hash: number): number {
   return 1 << (Math.imul(hash, 0x27d4eb2f) >>> 27);
 }

@@ -17,7 +17,10 @@ const COLUMNS = {
   checksum: "checksum",
 } as const;
 
-/** Returns all keys as one BLOB and each column as a list. To make an object for each row would take three times as long. */
+/**
+ * SQL that returns all keys as one BLOB and each other column as a JSON array. Creating a JavaScript object for each row
+ * would take three times as long.
+ */
 const ALL_COLUMNS = `
   CAST(group_concat(key, '') AS BLOB) AS keys,
   ${Object.entries(COLUMNS).map(([name, column]) => `json_group_array(${column}) AS ${name}`)}`;
@@ -25,7 +28,7 @@ const READ = `
   SELECT ${ALL_COLUMNS}
   FROM (SELECT * FROM keys WHERE key >= ? AND key < ? AND (version > 0 OR revision > ?) ORDER BY key LIMIT ?)`;
 
-/** Each range has two bindings, of which the storage port allows 100 in a statement. */
+/** The most key ranges in one query. Each range needs two bindings, and the storage port allows 100. */
 export const RANGES_AT_ONCE = 50;
 /**
  * Queries for the first live row in each of several ranges, indexed by the number of ranges. One combined query is three
@@ -42,7 +45,10 @@ const READ_FIRST = Array.from(
 
 type PackedKeyPage = { keys: ArrayBuffer | null } & Record<keyof typeof COLUMNS, string>;
 
-/** Values of `deletionsSince`: deleted keys are read if their deletion is newer than that revision. */
+/**
+ * Special values of `deletionsSince`, the revision after which tombstones are included in a read. ALL includes every
+ * tombstone, and NONE includes none.
+ */
 export const ALL = -1;
 export const NONE = Number.MAX_SAFE_INTEGER;
 export const NO_LIMIT = -1;

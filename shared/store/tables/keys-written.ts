@@ -1,7 +1,7 @@
 import { damaged, rowChecksum } from "../../storage/entry-row.ts";
 import type { SqlStorage } from "../../storage/port.ts";
 
-/** Sums over the store's tables, as of the last transaction that wrote to them. */
+/** Row counts and checksums of the store's tables, as of the last transaction that wrote to them. */
 export interface TableSums {
   /** Id of the newest segment of changes; 0: there is none. */
   readonly lastSegment: number;
@@ -91,7 +91,10 @@ export class KeysWritten {
     return { ...written, sums: { lastSegment, keyRows, keySum, deletionRows } as TableSums };
   }
 
-  /** Writes the row if it has changed. Call it in the transaction that changes the tables. */
+  /**
+   * Writes the row if it has changed. Call it in the transaction that changes the store's tables, so that the sums still
+   * match them after a crash.
+   */
   save(written: Written, { lastSegment, keyRows, keySum, deletionRows }: TableSums): void {
     const { segment, forgotten } = written;
     const sums = [lastSegment, keyRows, keySum, deletionRows];

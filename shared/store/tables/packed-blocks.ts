@@ -3,14 +3,14 @@ import { ByteReader, ByteWriter } from "../keys/bytes.ts";
 /** The consecutive rows from the key `first` up to the start of the next block. */
 export interface KeyBlock {
   readonly first: Uint8Array;
-  /** The number of these rows, and the sum of their `rowSum`. */
+  /** The number of rows in the block, and their total `rowSum`. */
   rows: number;
   sum: number;
   /** The checksum of the block's concatenated keys, or null if a key was added since they were last read. */
   keysChecksum: number | null;
   /** The highest revision among the block's rows. */
   newest: number;
-  /** Whether any of these keys is present. null: unknown. */
+  /** Whether the block has any key that is not deleted; null if unknown. */
   hasPresent: boolean | null;
   /**
    * The index of a range tombstone that covers the whole block, or 0. It is the first such tombstone after `newest`, if that
@@ -21,7 +21,7 @@ export interface KeyBlock {
 
 const PRESENCE = [null, false, true] as const;
 
-/** Packs blocks into a sixth of their usual memory, for a quiet store. The bytes are never written to disk. */
+/** Packs blocks into a sixth of their usual memory, for when the node is quiet (quiesced). The bytes are never written to disk. */
 export function packBlocks(blocks: readonly KeyBlock[]): Uint8Array {
   const writer = new ByteWriter();
   let before: Uint8Array = new Uint8Array(0);
@@ -34,7 +34,7 @@ export function packBlocks(blocks: readonly KeyBlock[]): Uint8Array {
     writer.byte(PRESENCE.indexOf(hasPresent));
     before = first;
   }
-  // A view would keep a larger buffer in memory.
+  // Return a copy, because a view would keep a larger buffer in memory.
   return writer.finish().slice();
 }
 

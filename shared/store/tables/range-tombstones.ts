@@ -11,19 +11,25 @@ const READ = "SELECT id, segment, deletions, checksum FROM prefix_deletions ORDE
 const INSERT = "INSERT INTO prefix_deletions (id, segment, deletions, checksum) VALUES (?, ?, ?, ?)";
 const DELETE = "DELETE FROM prefix_deletions WHERE id = ?";
 
-/** The first stored version with this table. An older release would still show the keys under a deleted prefix. */
+/**
+ * The first schema version with range tombstones. An older release must not open such data, because it would still show the
+ * keys under a deleted prefix.
+ */
 const FIRST_VERSION = schemaVersionOf(2);
 
 type RangeTombstoneRow = Record<"id" | "segment" | "checksum", number> & { deletions: string };
 type RangeTombstone = readonly [prefix: string, revision: number];
 
-/** A row in a Durable Object may have 2 MB, and JSON may take six bytes for each byte of a prefix. */
+/**
+ * The most prefix deletions in one row. A Durable Object limits a row to 2 MB, and JSON may take six bytes for each byte of
+ * a prefix.
+ */
 const DELETIONS_PER_ROW = 256;
 
 /** A row of the table: the deletions of one flush, or a part of them. */
 export interface DeletionBatch {
   readonly id: number;
-  /** The newest segment of changes at that flush. */
+  /** The id of the newest change log segment when this row was flushed. */
   readonly segment: number;
   readonly deletions: readonly RangeTombstone[];
 }
@@ -32,7 +38,7 @@ export interface DeletionBatch {
 export class RangeTombstones {
   readonly prefixes = new PrefixDeletions();
   readonly #sql: SqlStorage;
-  /** Oldest first. */
+  /** The table's rows, oldest first. */
   readonly #batches: DeletionBatch[] = [];
   /** The deletions of the entry that is being applied. */
   #staged: RangeTombstone[] = [];
@@ -45,7 +51,7 @@ export class RangeTombstones {
     sql.exec(TABLE);
   }
 
-  /** Reads the table, which must have `rows` rows; null: the number is not known. Throws `storage-damaged`. */
+  /** Loads the table. `rows` is the expected row count, or null if unknown. Throws `storage-damaged`. */
   read(rows: number | null): void {
     const found = readable("prefix_deletions", "all rows", () =>
       this.#sql.exec<RangeTombstoneRow>(READ).toArray(),

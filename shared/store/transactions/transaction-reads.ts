@@ -13,7 +13,7 @@ import { hasValue } from "../tables/entry-values.ts";
 /** The limits of what one transaction reads. It is executed in one turn of the event loop, so it must be short. */
 const MAX_ROWS = 4096;
 const MAX_BYTES = 4 << 20;
-/** About this many rows are read for a page of a list, even if all of their keys are deleted. */
+/** The number of rows charged for each page of a prefix scan. About this many are read even if all their keys are deleted. */
 const ROWS_PER_PAGE = 256;
 
 /**
@@ -22,18 +22,21 @@ const ROWS_PER_PAGE = 256;
  * read-only.
  */
 export class TransactionReads {
-  /** For each step that puts a value, its `sumOfValue`. */
+  /** The checksum (`sumOfValue`) of each operation's value; 0 for operations that store no value. */
   readonly sums: readonly number[];
   readonly #space: KeySpace;
   readonly #steps: readonly TransactionStep[];
-  /** Values of single keys, by their place in the log. */
+  /** The prefetched values of individual keys, by their location in the log. */
   readonly #values = new Map<string, Uint8Array>();
   /**
    * In a read-only transaction, the states of the individually read keys, from the same point in time as the `get-tree`
    * results.
    */
   readonly #single = new Map<string, KeyState | null>();
-  /** The keys of all trees as they were before the transaction, without those under prefixes that it has deleted. */
+  /**
+   * The keys under all `get-tree` prefixes as they were before the transaction, except those that its `delete-tree`
+   * operations have removed.
+   */
   #trees: KeyValue[] = [];
   /** The keys that the transaction has written so far. null if it has no `get-tree`, the only verb that needs them. */
   readonly #written: Set<string> | null;
@@ -47,7 +50,10 @@ export class TransactionReads {
     this.#written = steps.some(({ verb }) => verb === "get-tree") ? new Set() : null;
   }
 
-  /** Prefetches in steps, and changes nothing. Must run to completion before other methods are called. */
+  /**
+   * Prefetches the transaction's data, yielding regularly, and changes no key. Must finish before other methods are called,
+   * because they use that data.
+   */
   *readAhead(): Generator<void, void> {
     yield* this.#readValues();
     if (this.#steps.every(isRead)) this.#keepSingle();
@@ -89,7 +95,7 @@ export class TransactionReads {
       if (record !== null && (isGet(step) || this.mayChangeNothing(position, record)))
         wanted.push({ key: step.key, entry: valueEntry(record) });
     });
-    // In the order of their entries, so that each entry is read once.
+    // Sort the keys by the log entry that holds their value, so that each entry is read once.
     wanted.sort((a, b) => a.entry - b.entry);
     let bytes = 0;
     for (const { key } of wanted) {
@@ -102,7 +108,10 @@ export class TransactionReads {
     }
   }
 
-  /** Whether the put at `position` may have the value and the flags that its key already has. Only then is the old value needed. */
+  /**
+   * Whether the put at `position` may be writing the key's current value and flags again. Only then must the old value be
+   * read for comparison.
+   */
   mayChangeNothing(position: number, record: KeyRecord): boolean {
     const { value, flags } = this.#steps[position]!;
     return record.flags === flags && record.mayHold(value.length, this.sums[position]!);
@@ -112,7 +121,8 @@ export class TransactionReads {
     for (const step of this.#steps.filter((one) => !isOfPrefix(one))) {
       const state = this.present(step.key);
       this.#single.set(step.key, state);
-      // Read the value now. If the key changes, its entry may be compacted away before the trees have been read.
+      // Read the value now. If the key changes, its log entry may be compacted away while the `get-tree` prefixes are being
+      // read.
       if (state !== null && isGet(step) && this.#reserve(state))
         this.#values.set(placeOf(state), this.value(state));
     }
@@ -128,7 +138,7 @@ export class TransactionReads {
     checkSize(this.#rows, this.#bytes);
   }
 
-  /** Called when the transaction reaches a step that writes. */
+  /** Records a write operation, so that later `get-tree` operations of the transaction see it. */
   noteWrite(step: TransactionStep): void {
     if (isOfPrefix(step)) this.#trees = this.#trees.filter(({ key }) => !key.startsWith(step.key));
     else this.#written?.add(step.key);
