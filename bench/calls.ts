@@ -54,7 +54,8 @@ async function takeCounts(): Promise<[name: string, count: number][]> {
     .sort((a, b) => b[1] - a[1]);
 }
 
-// V8 does not count the calls of optimised code, nor of all functions that were loaded before it began to count.
+// Turn optimisation off, and load the cluster only after counting has begun. V8 does not count calls in optimised code, and
+// misses some functions that were loaded earlier.
 setFlagsFromString("--max-optimized-bytecode-size=0");
 setFlagsFromString("--no-maglev");
 const inspector = new Session();

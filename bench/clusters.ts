@@ -21,9 +21,12 @@ import type { System } from "./results.ts";
 import { OURS } from "./results.ts";
 
 export const MEMBERS = [0, 1, 2];
-/** statfs(2): a file system in memory, where a sync costs nothing. */
+/** The type that statfs(2) reports for tmpfs. Benchmarks avoid this in-memory file system, because a sync costs nothing there. */
 const TMPFS = 0x0102_1994;
-/** Longer than two ticks of the clock that counts processor time. */
+/**
+ * The members count as idle if they use no processor time for this long. The value exceeds two ticks of the processor-time
+ * clock.
+ */
 const IDLE_MS = 25;
 const IDLE_WITHIN_MS = 2000;
 
@@ -35,10 +38,10 @@ export interface LockUser {
   end?(): Promise<unknown>;
 }
 
-/** A client of a product's library for Node. */
+/** A client that is created with a product's Node.js client library. */
 export interface Library {
   put(key: string, value: string): Promise<unknown>;
-  /** Linearizable. Resolves with null for an absent key. */
+  /** Reads a key linearizably. Resolves with null if the key does not exist. */
   get(key: string): Promise<unknown>;
   close?(): void;
 }
@@ -47,7 +50,7 @@ export interface Library {
 export abstract class BenchCluster {
   abstract readonly name: System;
   abstract readonly dialect: Dialect;
-  /** The members run on V8 or the JVM, which compile their code under load. */
+  /** Whether the members need a warm-up, because they run on V8 or the JVM, which compile code under load. */
   readonly warmsUp: boolean = false;
   readonly directory: string;
   readonly #processes: ChildProcess[] = [];
@@ -66,10 +69,13 @@ export abstract class BenchCluster {
   /** The present term: it rises with every election. */
   abstract term(): Promise<number>;
 
-  /** A contender for the product's own kind of lock. */
+  /** Creates a client that contends for a lock, using the product's native locking. */
   abstract lockUser(member: number): Promise<LockUser>;
 
-  /** Absent if no library of the product is measured. */
+  /**
+   * Creates a client with the product's Node.js library. The method is absent if the benchmark measures no library for the
+   * product.
+   */
   library?(member: number): Promise<Library>;
 
   /** Whether the product supports the workload's requests. */
@@ -80,7 +86,7 @@ export abstract class BenchCluster {
   /** Creates the keys in advance, for a product whose puts need existing keys. */
   async createKeys(_count: number): Promise<void> {}
 
-  /** One write through a member. Rejects when it was not acknowledged in time. */
+  /** Sends one write to a member. Rejects if the write is not acknowledged within `timeoutMs`. */
   async put(member: number, value: number, timeoutMs: number): Promise<void> {
     await this.call(member, `/v1/kv/${ONE_KEY}`, { method: "PUT", body: String(value) }, timeoutMs);
   }
@@ -110,7 +116,7 @@ export abstract class BenchCluster {
     return sum(MEMBERS.map((member) => cpuUsOf(this.pid(member))));
   }
 
-  /** Waits until the members stop using processor time. Some of their work follows the response. */
+  /** Waits until the members stop using processor time, because they do part of a request's work after responding. */
   async idle(): Promise<void> {
     const endAt = performance.now() + IDLE_WITHIN_MS;
     for (let before = -1; before !== this.cpuUs() && performance.now() < endAt; ) {
@@ -123,14 +129,17 @@ export abstract class BenchCluster {
     return this.#processes[member]!.pid!;
   }
 
-  /** Resolves with the leader. `roundTripMs` is added between the members, and not for clients. */
+  /**
+   * Starts the cluster, and resolves with the leader's number. `roundTripMs` is latency that is added between the members,
+   * but not for clients.
+   */
   async start(roundTripMs = 0): Promise<number> {
     await this.prepare(roundTripMs);
     await this.launch();
     return this.ready();
   }
 
-  /** The part of `start` before any member runs. */
+  /** Reserves the ports and sets up any added latency. `start` calls this method before it launches the members. */
   async prepare(roundTripMs = 0): Promise<void> {
     this.#reserved = await reservePorts(12);
     this.#isDistant = roundTripMs > 0;
@@ -142,7 +151,10 @@ export abstract class BenchCluster {
     await this.relay(MEMBERS.map((of) => ({ from: this.dialedPort(of), to: this.peerPort(of), delayMs })));
   }
 
-  /** Opens relays in a process that ends with the cluster, and resolves with its id. */
+  /**
+   * Opens delaying proxies in a child process, and resolves with the child's pid. The child is killed when the cluster is
+   * disposed.
+   */
   protected async relay(routes: readonly Route[], wrapper: readonly string[] = []): Promise<number> {
     const child = new Child<typeof relays>("relay-child.ts", wrapper);
     this.#relays.push(child);
@@ -257,7 +269,10 @@ export class RaftLiteCluster extends BenchCluster {
     return this.library(member);
   }
 
-  /** The client of the package that the nodes run. Releases before 0.5 have no entry for Node. */
+  /**
+   * Creates a client from the same package that the nodes run. Falls back to `./client`, because releases before 0.5 do not
+   * export `./client/node`.
+   */
   override async library(member: number): Promise<Client> {
     const { exports } = JSON.parse(readFileSync(join(this.checkout, "package.json"), "utf8"));
     const entry: string = (exports["./client/node"] ?? exports["./client"]).default;

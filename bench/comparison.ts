@@ -6,13 +6,13 @@ import { LOCK_CONTENDERS, MEMORY_PUTS, OURS, ROUND_TRIP_MS, WATCHERS } from "./r
 import type { Table } from "./tables.ts";
 import { markdownHead, markdownRow } from "./tables.ts";
 
-/** The results as tables, with a column for each system. */
+/** Formats the benchmark results as tables, with a column for each system. */
 
 export interface Line {
   readonly name: string;
   readonly load: Load;
   readonly figure: keyof Figures;
-  /** The line's name in the plot and in the README, if it appears there. */
+  /** The label of this table row in the plot and in the README. Undefined if the row is not shown there. */
   readonly headline: string | undefined;
 }
 
@@ -106,12 +106,15 @@ export function productsOnly(results: Results): Results {
   };
 }
 
-/** Returns a system's median and range for a line, or undefined if the line was not measured. */
+/** Returns a system's median and range for a table row, or undefined if that row was not measured. */
 export function spreadOf({ loads }: Results, { load, figure }: Line, system: System): Spread | undefined {
   return loads[load]?.[system]?.[figure];
 }
 
-/** Returns the formatter for a line's values. All share one unit: milliseconds replace microseconds if all times are long. */
+/**
+ * Returns the formatter for a table row's values, which share one unit. Times in microseconds are shown as milliseconds if
+ * every time in the row is long.
+ */
 export function formatOf(results: Results, line: Line): (value: number) => string {
   const { figure } = line;
   const isLong = mediansOf(results, line).every((value) => value === undefined || value >= 10_000);
@@ -173,7 +176,7 @@ export function summaryOf(results: Results): string {
   return [head, ...rows.map(markdownRow)].join("\n");
 }
 
-/** What was measured, and where. */
+/** Returns a paragraph that describes the measured systems, the machine and the workload. */
 export function factsOf({ machine, systems, isQuick, problems }: Results): string {
   const others = systems.filter(({ version }) => version !== null).map(titleOf);
   const beside = others.length === 0 ? "" : `, beside ${new Intl.ListFormat("en-GB").format(others)}`;

@@ -13,7 +13,7 @@ export interface Contender {
   readonly name: System;
   /** Set only for products other than Raft Lite. */
   readonly version?: string;
-  /** A fresh cluster that has not started. */
+  /** Creates a new cluster, without starting it. */
   create(): BenchCluster;
 }
 
@@ -34,8 +34,8 @@ const OTHERS: ReadonlyMap<string, Product> = new Map<string, Product>([
 ]);
 
 /**
- * The packages of this checkout and of `--with`, and the products of `--beside` that are installed. Ends the process with
- * `usage` when a name is unknown.
+ * Returns the systems to benchmark: this checkout, the versions in `--with`, and the installed products among those in
+ * `--beside`. Prints `usage` and exits if a name is unknown.
  */
 export function contendersOf(
   flags: { readonly with: string; readonly beside: string },

@@ -7,7 +7,7 @@ import { ROUND_TRIP_MS } from "./results.ts";
 import type { Pace } from "./speed.ts";
 import { fillKeys, measureOnce, warmUpOf, warmUpWith } from "./speed.ts";
 
-/** Latency when the members are a round trip apart, and the clients are next to the member that they call. */
+/** Measures latency with a network delay between the members. There is no delay between a client and its member. */
 
 const PUTS: Scenario = { workload: { ...PUT, keys: FEW_KEYS }, clients: 16, at: "leader" };
 const SCENARIOS: readonly (readonly [Load, Scenario])[] = [
@@ -15,7 +15,7 @@ const SCENARIOS: readonly (readonly [Load, Scenario])[] = [
   ["distant read", { ...PUTS, workload: { ...READ, keys: FEW_KEYS } }],
   ["distant put at a follower", { ...PUTS, at: "follower" }],
 ];
-/** Many clients, so that the code of all members is compiled soon. */
+/** The warm-up uses many clients, so that the JIT compiler of every member optimises its code quickly. */
 const WARM_UP: Scenario = { ...PUTS, clients: 96, at: "all" };
 /** Short rounds are enough, because the time is spent waiting and varies little. */
 const ROUND_MS = 500;

@@ -16,7 +16,7 @@ interface Price {
  * .../workers/platform/pricing.
  */
 const PRICES = {
-  /** Requests that the Worker answers. */
+  /** HTTP requests to the Cloudflare Worker in front of the Durable Objects. */
   workerRequests: { included: 10_000_000, usdPerMillion: 0.3, freeADay: 100_000 },
   /** Requests and RPCs to Durable Objects, and alarms that fire. */
   objectRequests: { included: 1_000_000, usdPerMillion: 0.15, freeADay: 100_000 },
@@ -41,15 +41,15 @@ export type Usage = Readonly<Record<Item, number>>;
 
 /** A monthly bill in USD. */
 interface Bill {
-  /** What an account without other Workers pays. */
+  /** The amount billed to an account that runs no other Cloudflare Workers. */
   readonly billed: number;
   /** The price of all usage, without included amounts or rounding. A large account's bill grows by about this much. */
   readonly listPrice: number;
 }
 
 /**
- * Cloudflare subtracts the included amount from each item of Durable Objects, and rounds the rest up to a whole million. The
- * pricing page of Workers has no such rule.
+ * Computes the bill for a month's usage. For each Durable Objects item, Cloudflare subtracts the included amount, and rounds
+ * the rest up to a whole million. Worker requests are not rounded, because their pricing page has no such rule.
  */
 export function billOf(month: Usage): Bill {
   const total = (millions: (item: Item) => number) =>
@@ -71,7 +71,7 @@ export const ITEM_NAMES: Readonly<Record<Item, string>> = {
   rowsWritten: "rows written",
 };
 
-/** How often a day the free plan allows this usage, and the item that runs out first. */
+/** Returns how many times a day `usage` fits into the free plan, and which billed item reaches its limit first. */
 export function freeTimesADay(usage: Usage): { readonly times: number; readonly limitedBy: string } {
   const limits = items.map((item) => {
     return { times: Math.floor(PRICES[item].freeADay / usage[item]), limitedBy: ITEM_NAMES[item] };
@@ -86,8 +86,8 @@ export function monthOf(usage: Usage, seconds: number): Usage {
 }
 
 /**
- * Returns the usage of a month in which a quiet cluster is woken every `everySeconds`. Throws if the cluster needs longer
- * than that to become quiet again, because such a load was not measured.
+ * Returns the usage of a month in which a quiet (quiesced) cluster is woken every `everySeconds`. Throws if the cluster
+ * needs longer than that interval to quiesce again, because such a load was not measured.
  */
 export function monthOfCycles(cycle: Usage, cycleSeconds: number, everySeconds: number): Usage {
   if (cycleSeconds <= everySeconds) return monthOf(cycle, everySeconds);

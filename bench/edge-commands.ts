@@ -5,7 +5,7 @@ import type { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.t
 
 const value = "x".repeat(256);
 
-/** Sends commands of 256 bytes on a hundred keys. Throws when one is not executed. */
+/** Sends commands with 256-byte values, spread over 100 keys. Throws if a command fails. */
 export class EdgeCommands {
   readonly #url: string;
   readonly #connections: number;
@@ -13,7 +13,7 @@ export class EdgeCommands {
   sent = 0;
 
   constructor(edge: MiniflareEdge, connections: number) {
-    // The timeout is long, because the election after a wake may be slow on a busy machine.
+    // The timeout is long, because a cluster that wakes up may need an election, which can be slow on a busy machine.
     this.#url = `${edge.url}/command?timeout=30s`;
     this.#connections = connections;
     this.#agent = new Agent({ keepAlive: true, maxSockets: connections });

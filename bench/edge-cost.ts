@@ -48,7 +48,7 @@ function progress(line: string): void {
 
 interface Measurements {
   readonly quiet: Measured;
-  /** Idle, with quiescence off. */
+  /** The usage of an idle cluster that has quiescence turned off. */
   readonly restless: Measured;
   readonly cycles: readonly Measured[];
   readonly load: Measured;

@@ -43,7 +43,7 @@ export async function groupsTable(
   add(await roundTrips(groups));
   add(await oldGroup(groups));
   await groups.edge.stop();
-  // These two mostly wait, so they run side by side, each in a runtime of its own.
+  // The watcher and lock measurements mostly wait, so they run concurrently, each in its own runtime.
   const waits = [watcher(sandbox, quick ? 5 : 15), lock(sandbox, quick ? 2 : 6)];
   add((await Promise.all(waits)).flat());
   add(await memoryAndFounding(sandbox));
@@ -60,7 +60,7 @@ function billRow(name: string, month: Usage): Row {
   return [`${name}, a month: billed (list price)`, `$${billed.toFixed(2)} ($${listPrice.toFixed(2)})`];
 }
 
-/** Measures one request to an evicted group, until the group is quiet again. */
+/** Evicts a group's Durable Objects, sends one request, and measures the usage until the group has quiesced again. */
 async function wake(groups: CountedGroups, name: string, request: "put" | "read") {
   const before = await groups.evict([name]);
   const startedAt = performance.now();
@@ -88,7 +88,10 @@ async function roundTrips(groups: CountedGroups): Promise<Row[]> {
   return rows;
 }
 
-/** Measures the bill of a group with a long history. A new group has had no compaction, and reads few rows when it wakes. */
+/**
+ * Measures the bill of a group with a long history. A new group would look too cheap: it has had no compaction, and reads
+ * few rows when it wakes.
+ */
 async function oldGroup(groups: CountedGroups): Promise<Row[]> {
   let puts = 0;
   const fill = async (count: number) => {
@@ -98,14 +101,14 @@ async function oldGroup(groups: CountedGroups): Promise<Row[]> {
     return usageOf(minus(await groups.quiet(), before), 0, 0).rowsWritten;
   };
   await fill(COMPACTION_PUTS + COMPACTION_PUTS / 10);
-  // The log grows between two compactions, and with it the rows that a wake reads.
+  // Take samples across a whole compaction cycle, because a waking group reads more rows as its log grows.
   const samples: Measured[] = [];
   let rowsWritten = 0;
   for (let sample = 0; sample < SAMPLES; sample++) {
     rowsWritten += await fill(COMPACTION_PUTS / SAMPLES);
     samples.push(await wake(groups, "old", "put"));
   }
-  // Each member writes one row for a put's entry.
+  // Upkeep is the rows written per put, minus the one row that each member writes for the put's log entry.
   const upkeep = rowsWritten / COMPACTION_PUTS - MEMBERS.length;
   const mean = (item: keyof Usage) => sum(samples.map((one) => one[item])) / SAMPLES;
   const put: Usage = {

@@ -9,14 +9,17 @@ import { median } from "./figures.ts";
 import { cpuUsOf } from "./process-usage.ts";
 import type { Table } from "./tables.ts";
 
-/** What a command costs with `defineObject`, beside `defineStateMachine`. Both run in one runtime, and take turns. */
+/**
+ * Compares the cost of a command with `defineObject` and with `defineStateMachine`. Both run in one runtime, and are
+ * measured alternately.
+ */
 
-/** The classes of records-worker.ts: that of `defineStateMachine`, and that of `defineObject`. */
+/** The Durable Object classes of records-worker.ts. `Replayed` uses `defineStateMachine`, and `Changed` uses `defineObject`. */
 const CLASSES = ["Replayed", "Changed"] as const;
 const ROUNDS = 5;
 const COMMANDS_PER_ROUND = 60;
 
-/** One group with this many records. */
+/** A Raft group whose state holds a given number of records. */
 class RecordGroup {
   readonly #edge: MiniflareEdge;
   readonly #className: string;
@@ -89,7 +92,7 @@ export async function objectsTable(sandbox: Sandbox, progress: (line: string) =>
   };
   const afterEviction = async (group: RecordGroup) => {
     await group.evict();
-    // Measure until the group is quiet, because the followers finish after the response.
+    // Measure until the group has quiesced, because the followers still work after the response is sent.
     return await cpuMsOf(() => group.visit(1).then(() => group.quiet()));
   };
   const figures = [

@@ -35,7 +35,8 @@ export async function putTable(sandbox: Sandbox, rounds: number): Promise<Table>
       RAFT: { className: "RaftObject", useSQLite: true },
       PLAIN: { className: "PlainObject", useSQLite: true },
     },
-    // Bypass Miniflare's own Worker. It would add the same time to both sides, and make the ratio look better.
+    // Bypass Miniflare's own entry Worker, which would add the same overhead to both measurements, and make their ratio look
+    // better.
     unsafeDirectSockets: [{ host: "127.0.0.1", port: 0 }],
     handleStructuredLogs: () => {},
   });
@@ -57,7 +58,7 @@ export async function putTable(sandbox: Sandbox, rounds: number): Promise<Table>
     return (cpuUsOf(pid) - before) / count;
   };
 
-  // The first put waits for an election.
+  // The first put gets a long timeout and is not measured, because it waits for an election.
   await call(`${origin}/v1/kv/key0?timeout=20s`, { method: "PUT", body: "first" });
   for (const route of ROUTES) await cpuUsOfPuts(route, 4, WARM_UP_PUTS);
   const rows: string[][] = [];

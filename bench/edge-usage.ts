@@ -13,7 +13,7 @@ import type { Usage } from "./edge-bill.ts";
 import { OBJECT_GB } from "./edge-bill.ts";
 import { EdgeCommands } from "./edge-commands.ts";
 
-/** What a cluster of Durable Objects used of the billed items. */
+/** The measured billable usage of a cluster of Durable Objects. */
 export interface Measured extends Usage {
   readonly seconds: number;
   /** How many Durable Objects were constructed, for the first time or after an eviction. */
@@ -28,7 +28,7 @@ export async function measureIdle(edge: MiniflareEdge, seconds: number): Promise
   return measured(before, await countsOf(edge), startedAt, 0);
 }
 
-/** Measures one command to a cluster whose Durable Objects are all evicted, until the cluster is quiet again. */
+/** Evicts all Durable Objects, sends one command, and measures the usage until the cluster has quiesced again. */
 export async function measureCycle(edge: MiniflareEdge): Promise<Measured> {
   const before = await evictAll(edge);
   const startedAt = performance.now();
@@ -45,7 +45,7 @@ export async function measureLoad(
   seconds: number,
 ): Promise<Measured> {
   const client = new EdgeCommands(edge, 64);
-  // Warm up, so that the cluster is awake and the Worker knows the leader.
+  // Warm up, so that the cluster is awake and the routing Worker knows the leader.
   for (let n = 0; n < 10; n++) await client.send();
   const warmUp = client.sent;
   const before = await countsOf(edge);

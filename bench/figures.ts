@@ -39,7 +39,7 @@ export function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, number) => total + number, 0);
 }
 
-/** As in "12 (10 … 15)": the median, and the range. */
+/** Formats a median and its range, as in "12 (10 … 15)". */
 export function rangeText({ median, min, max }: Spread, text: (value: number) => string): string {
   return `${text(median)} (${text(min)} … ${text(max)})`;
 }

@@ -4,8 +4,8 @@ import { parseArgs } from "node:util";
 const FRACTIONS = ["seconds", "scale", "minutes"];
 
 /**
- * The flags of the command line. Each has the type of its default; a number must be above 0. Prints `usage` and ends the
- * process for `--help`, and when a flag is wrong.
+ * Parses the command-line flags. Each flag has the type of its default, and a number must be above 0. Prints `usage` and
+ * exits on `--help` or on an invalid flag.
  */
 export function readFlags<Flags extends Readonly<Record<string, number | string | boolean>>>(
   usage: string,

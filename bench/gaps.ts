@@ -3,19 +3,22 @@ import type { BenchCluster } from "./clusters.ts";
 import type { Recorder } from "./recorder.ts";
 
 /**
- * The longest time without an acknowledged write when the leader is killed (kill -9), or stopped cleanly (SIGTERM).
+ * Measures the longest time without an acknowledged write when the leader is killed (kill -9), or stopped cleanly (SIGTERM).
  *
- * A put is sent every 5 ms, to the members in turn, whether the ones before were answered or not. A put that fails, or has no
- * answer within a second, is sent to the next member, until one acknowledges it.
+ * A put is sent every 5 ms, round-robin to the members, without waiting for earlier puts. If a put fails or times out after
+ * a second, it is retried at the next member, until it is acknowledged.
  */
 
 const PUT_EVERY_MS = 5;
-/** Puts are sent for this long before the leader ends, and again after the first later put is acknowledged. */
+/** How long puts are sent before the leader is stopped, and how long they continue once new puts succeed again. */
 const STEADY_MS = 500;
 const ANSWER_WITHIN_MS = 1000;
-/** The pause between retries doubles. Otherwise the retries of a long gap would take processor time from the election. */
+/**
+ * The pause between retries doubles each time. Otherwise the retries during a long outage would take processor time from the
+ * election.
+ */
 const RETRY_PAUSE_MS = { first: 10, most: 500 };
-/** A put without an acknowledgement by then counts as hanging. */
+/** A put counts as hung if it is not acknowledged within this time. */
 const HANGS_AFTER_MS = 15_000;
 const RECOVER_WITHIN_MS = 30_000;
 

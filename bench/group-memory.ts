@@ -23,15 +23,15 @@ export class WeighedGroups {
     return new WeighedGroups(groups, inspectorPort!);
   }
 
-  /** The isolate's heap and buffers. SQLite's pages lie outside of it. */
+  /** Returns the size of the isolate's heap and buffers. SQLite's pages are outside the isolate, and are not included. */
   async #bytes(): Promise<number> {
     using isolate = await Isolate.attach(this.#inspectorPort);
     return await isolate.liveMemory(() => this.groups.totals());
   }
 
   /**
-   * Returns the bytes that evicting one idle member frees, as the median of three rounds. Before the eviction each group is
-   * used once, by default for a put, and becomes quiet again.
+   * Returns the memory of one idle member, measured as the bytes freed by its eviction (median of three rounds). Before the
+   * eviction, each group gets one request, by default a put, and then quiesces.
    */
   async bytesOfIdleMember(
     names: readonly string[],

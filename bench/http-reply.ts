@@ -26,6 +26,6 @@ export class HttpReplyReader {
 function isComplete(reply: Buffer, head: string): boolean {
   const length = /\r\ncontent-length: (\d+)/i.exec(head)?.[1];
   if (length !== undefined) return reply.length >= head.length + 4 + Number(length);
-  // Chunked: the last chunk is empty.
+  // Without Content-Length the response is chunked, and is complete when it ends with the empty chunk.
   return reply.length > head.length + 8 && reply.toString("latin1", reply.length - 5) === "0\r\n\r\n";
 }

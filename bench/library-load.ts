@@ -8,7 +8,7 @@ import type { Load } from "./results.ts";
 import type { Pace, Sample } from "./speed.ts";
 import { LEAD_IN_MS, sampleOf } from "./speed.ts";
 
-/** Puts and gets as a program on Node makes them: all callers share one client of the product's library. */
+/** Measures puts and gets through each product's Node.js client library. All callers share one client, as in a typical program. */
 
 const SCENARIOS: readonly (readonly [Load, Scenario])[] = [
   ["library put", { workload: PUT, clients: 64, at: "leader" }],
@@ -22,7 +22,7 @@ export async function measureLibraries(
 ): Promise<void> {
   const able = clusters.filter((cluster) => cluster.library !== undefined);
   for (const [name, scenario] of SCENARIOS) {
-    // Every library runs on V8, so each gets the whole warm-up.
+    // Every client library runs on V8 and needs JIT compilation, so every product gets the full warm-up time.
     await recorder.prepare(name, able, (cluster) => measureLibrary(cluster, scenario, 2 * warmUpMs));
     await recorder.measure(name, able, rounds, (cluster) => measureLibrary(cluster, scenario, roundMs));
   }
@@ -61,7 +61,7 @@ export async function measureLibrary(
   }
 }
 
-/** Resolves with the milliseconds of each call. */
+/** Runs `call` repeatedly in `loops` concurrent loops for `forMs`. Resolves with each call's latency in milliseconds. */
 async function callInLoops(call: () => Promise<void>, loops: number, forMs: number): Promise<number[]> {
   const endAt = performance.now() + forMs;
   const latencies: number[] = [];

@@ -21,7 +21,10 @@ export interface Job {
   readonly clients: number;
   readonly warmUpMs: number;
   readonly measureMs: number;
-  /** The clients send only this many requests, and the measurement ends with the last reply. For a job without a warm-up. */
+  /**
+   * If set, the clients send only this many requests, and the measurement ends with the last response. Use it only in a job
+   * without a warm-up.
+   */
   readonly requests?: number;
 }
 
@@ -37,10 +40,13 @@ export interface LoadResult {
   readonly cpuUs: number;
 }
 
-/** One read buffer for all sockets. Its bytes are not needed after each read. */
+/** All sockets can share one read buffer, because the bytes of each read are processed before the next read. */
 const received = Buffer.allocUnsafe(256 << 10);
 
-/** The clients of etcd and ZooKeeper share connections, as in etcd's own benchmark tool. An HTTP/1.1 client has one of its own. */
+/**
+ * This many clients of etcd or ZooKeeper share a connection, as in etcd's own benchmark tool. Each HTTP/1.1 client has its
+ * own connection.
+ */
 const CLIENTS_PER_CONNECTION = 8;
 
 /** A measurement that has had no response is extended until the first response, by at most this time. */
@@ -55,7 +61,7 @@ interface Tally {
 /** The result of the most recent job. */
 let result: Promise<LoadResult>;
 
-/** Resolves after the warm-up, when the measurement begins. */
+/** Starts a load job. Resolves after the warm-up, when the measurement begins. */
 function begin(job: Job): Promise<void> {
   const warm = Promise.withResolvers<void>();
   const done = Promise.withResolvers<LoadResult>();

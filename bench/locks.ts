@@ -6,9 +6,15 @@ import { LOCK_CONTENDERS } from "./results.ts";
 import type { Pace } from "./speed.ts";
 import { warmUpOf } from "./speed.ts";
 
-/** Contenders that take one lock in a loop and release it at once. Each has a session or a lease of its own, at the leader. */
+/**
+ * Measures lock contention: clients repeatedly acquire one lock and release it at once. Each client connects to the leader,
+ * and has its own session or lease.
+ */
 
-/** The minimum number of acquisitions in a round. Each contender's first one may set up a session, and should count for little. */
+/**
+ * The minimum number of lock acquisitions in a round. It is high enough to dilute each contender's first acquisition, which
+ * may include creating a session.
+ */
 const MIN_TURNS = 10 * LOCK_CONTENDERS;
 
 export async function measureLocks(
@@ -21,7 +27,7 @@ export async function measureLocks(
   await recorder.measure("lock", clusters, rounds, (cluster) => contend(cluster, roundMs));
 }
 
-/** Throws if two contenders hold the lock together. */
+/** Measures one round of lock contention. Throws if two contenders hold the lock at the same time. */
 async function contend(cluster: BenchCluster, roundMs: number): Promise<Partial<Figures>> {
   const leader = await cluster.ready();
   const users = await Promise.all(Array.from({ length: LOCK_CONTENDERS }, () => cluster.lockUser(leader)));
@@ -40,7 +46,7 @@ async function contend(cluster: BenchCluster, roundMs: number): Promise<Partial<
           if (isHeld) throw new Error("a lock has two holders");
           isHeld = true;
           turns++;
-          // Consul's lock has no queue, so its holder may take it again.
+          // Count only changes of the holder. Consul's lock has no queue, so the previous holder may acquire it again.
           if (at !== lastHolder) handOvers++;
           lastHolder = at;
           await nextTurn();

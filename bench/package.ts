@@ -38,7 +38,7 @@ const packages = [
 
 interface Start {
   readonly firstWriteMs: number;
-  /** The median of the three nodes. */
+  /** The memory of a node, as the median of the three nodes. */
   readonly nodeMiB: number;
   /** The memory of the `raft-lite start` process itself. */
   readonly startMiB: number;

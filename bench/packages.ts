@@ -13,7 +13,7 @@ export function isSource(source: string): boolean {
   return isCheckout(source) || commitOf(source) !== null;
 }
 
-/** The folder of the installed package of a source. */
+/** Returns the folder of the installed package for `source`, a commit or a path. Builds and installs the package if necessary. */
 export function packageOf(source: string): string {
   if (!isCheckout(source)) return packageOfCommit(commitOf(source)!);
   if (!existsSync(join(source, "cli/main.ts"))) return resolve(source);

@@ -3,7 +3,10 @@ import { formatOf, HEADLINES, spreadOf, titleOf } from "./comparison.ts";
 import type { Results, System } from "./results.ts";
 import { OURS } from "./results.ts";
 
-/** The main figures as an SVG picture: a small chart for each, with the range of the rounds that the tables omit. */
+/**
+ * Draws the main results as an SVG, with a small bar chart for each figure. Unlike the tables, the charts show the range
+ * across rounds.
+ */
 
 const INK = "#222";
 

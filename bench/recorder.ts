@@ -20,7 +20,7 @@ export class Recorder {
   readonly #hanging = new Set<Named>();
   readonly #onChange: (line: string) => void;
 
-  /** `onChange` is called after each load and each failure, with a line about it. */
+  /** `onChange` is called with a one-line progress message after each measured load and after each failure. */
   constructor(onChange: (line: string) => void) {
     this.#onChange = onChange;
   }
@@ -31,7 +31,7 @@ export class Recorder {
     this.#onChange(`FAILED ${problem}`);
   }
 
-  /** Resolves with null when the step fails. */
+  /** Runs one step of the benchmark with a time limit. If the step fails, records the failure and resolves with null. */
   async attempt<Result>(what: string, system: Named, step: () => Promise<Result>): Promise<Result | null> {
     if (this.#hanging.has(system)) return null;
     const startedAt = performance.now();

@@ -2,7 +2,7 @@ import { answerCalls } from "./child.ts";
 import type { Route } from "./relay.ts";
 import { openRelay } from "./relay.ts";
 
-/** Relays in a process of their own, where no other work holds up their timers. */
+/** Runs the delaying proxies in a separate process, so that no other work delays their timers. */
 
 export const relays = {
   /** Paths are relative to `directory`, because a Unix socket's path has about 100 bytes at most. */

@@ -24,7 +24,10 @@ function read(file: string): Results {
   }
 }
 
-/** Writes the figures into the README, the benchmarks' page and its plot. Changes nothing when a page has no place for them. */
+/**
+ * Writes the results into the README, docs/benchmarks.md and the plot. If a document lacks the BEGIN and END markers, throws
+ * before writing any file.
+ */
 function writeDocuments(checkout: string, measured: Results): void {
   const results = productsOnly(measured);
   const filled = (file: string, body: string): [string, string] => {

@@ -11,7 +11,7 @@ export type Dialect = "raft-lite" | "etcd" | "zookeeper";
 export interface Workload {
   readonly isRead?: boolean;
   readonly putsPerWrite: number;
-  /** Several puts go to `/v1/txn`, which Consul has too, and not to Raft Lite's own route for batches. */
+  /** If true, a write of several puts uses `/v1/txn`, which Consul also supports, instead of Raft Lite's own batch route. */
   readonly isTransaction?: boolean;
   /** The number of keys. Defaults to `KEY_COUNT`. */
   readonly keys?: number;
@@ -34,13 +34,16 @@ export const TRANSACTION: Workload = { putsPerWrite: 64, isTransaction: true };
 export const KEY_COUNT = 10_000;
 export const VALUE_BYTES = 256;
 
-/** The key count for loads where writing all keys beforehand would be too slow, or would warm the servers up. */
+/**
+ * A smaller key count. A load uses it if writing all `KEY_COUNT` keys beforehand would be too slow, or would warm the
+ * servers up.
+ */
 export const FEW_KEYS = 640;
 export const KEY_FOLDER = "bench";
-/** The key of single writes outside a workload. */
+/** The key that is used for individual writes that are not part of a workload. */
 export const ONE_KEY = "key";
 
-/** The requests of a workload, as their bytes. Clients send them in turn, again and again. */
+/** Returns a workload's HTTP requests, already encoded as bytes. Clients cycle through this list. */
 export function httpRequestsOf(workload: Workload): Buffer[] {
   return spelled(workload, workload.isTransaction ? { ...HTTP, batch: transaction } : HTTP);
 }
@@ -86,7 +89,7 @@ const HTTP: Spelling<Buffer> = {
     const ops = puts.map(({ key, value }) => ({ put: key, value }));
     return request("POST", "/v1/kv", JSON.stringify({ atomic: true, ops }));
   },
-  // Without the parameter, Consul's leader answers without asking a majority.
+  // `?consistent` is needed, because otherwise Consul's leader responds without confirming its leadership with a majority.
   read: (key) => request("GET", `/v1/kv/${key}?consistent`, null),
 };
 
@@ -108,7 +111,7 @@ function base64(text: string): string {
   return Buffer.from(text).toString("base64");
 }
 
-/** Text that a system can compress by a quarter at most. */
+/** Returns random base64 text, so that compression can save a system at most a quarter of its size. */
 export function randomText(bytes: number): string {
   return randomBytes(bytes).toString("base64url").slice(0, bytes);
 }

@@ -46,13 +46,13 @@ export type Load =
   | "start"
   | "memory";
 
-/** Processor times are the user and system time of all three members. */
+/** The results of one load on one system. Server processor times are user plus system time, summed over the three members. */
 export interface Figures {
-  /** Requests, or hand-overs of a lock. */
+  /** Throughput: requests per second, or for the lock benchmark, changes of the lock's holder per second. */
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Processor time of one request, change or hand-over. */
+  /** The servers' processor time per request, per change of a watched key, or per lock hand-over. */
   readonly serversUs: number;
   /** Processor time of one request in the load generator. */
   readonly clientUs: number;

@@ -76,7 +76,7 @@ export async function fillKeys(cluster: BenchCluster, keys: number): Promise<voi
   await send(cluster, { ...TRANSACTION, keys }, 4, Math.ceil(keys / TRANSACTION.putsPerWrite) + 1);
 }
 
-/** Sends exactly this many requests to the leader. */
+/** Sends a fixed number of requests (`requests`) to the leader. */
 export async function send(
   cluster: BenchCluster,
   workload: Workload,

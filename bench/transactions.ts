@@ -7,13 +7,14 @@ import type { Pace, Sample } from "./speed.ts";
 import { sampleOf, send, warmUpWith } from "./speed.ts";
 
 /**
- * Transactions on keys that single puts wrote. A round writes every key with a put, and then once more in a transaction. A
- * second pass would find the values of a transaction side by side, which is cheaper.
+ * Measures transactions. Each round first writes every key with an individual put, and then overwrites every key once in
+ * transactions. A second pass of transactions would be cheaper, because it would find each transaction's old values stored
+ * side by side.
  */
 
 const CLIENTS = 16;
 const PUT_CLIENTS = 128;
-/** Longer than the 100 ms by which etcd defers the commit to its database. */
+/** A wait that covers etcd's deferred work: etcd commits to its database up to 100 ms after a write. */
 const DEFERRED_MS = 120;
 
 export async function measureTransactions(

@@ -16,7 +16,7 @@ import { ZooKeeperConnection } from "./systems/zookeeper-connection.ts";
  */
 type Watch = (port: number, onAnswer: (error?: Error) => void) => () => void;
 
-/** Connections that are opened at a time: the queue of a listening socket is limited. */
+/** How many connections are opened at a time. The number is limited, because a listening socket's backlog is limited. */
 const OPENED_AT_ONCE = 40;
 
 const WATCHES: Readonly<Record<Dialect, Watch>> = {
@@ -42,7 +42,8 @@ const WATCHES: Readonly<Record<Dialect, Watch>> = {
     connection.stream(ETCD_CALLS.watch(ONE_KEY), (reply) => onAnswer(errorOf(reply)));
     return () => connection.close();
   },
-  // An event has no value, so the watcher reads it, and that sets the next watch.
+  // A ZooKeeper watch event does not carry the value. The watcher therefore reads the key, and the same read sets the next
+  // watch.
   zookeeper(port, onAnswer) {
     const call = ZOOKEEPER_CALLS.readAndWatch(ZOOKEEPER_ONE_KEY);
     const ask = (): void => connection.call(call, (reply) => onAnswer(errorOf(reply)));

@@ -7,7 +7,10 @@ import type { SeenNode } from "./seen-node.ts";
 import type { Watcher } from "./watcher.ts";
 import { shortened } from "./words.ts";
 
-/** The user's actions. None of them rejects. Each resolves with a message for the user, or with null if there is none. */
+/**
+ * The actions that a user can trigger on the page. Their promises never reject: each resolves with a message to show, or
+ * with null.
+ */
 
 interface CommandReply {
   readonly index: number;
@@ -17,7 +20,10 @@ interface CommandReply {
 }
 
 const NO_NODE = "No node answers, so nothing was sent.";
-/** How long a start request is retried. While the first node of a crashed cluster starts, no port responds. */
+/**
+ * How long a request to start a node is retried. Retries are needed, because no port responds while the first node of a
+ * crashed cluster is starting.
+ */
 const START_WAIT_MS = 20_000;
 const START_AGAIN_MS = 300;
 /** The limit of a request's body. */
@@ -36,7 +42,7 @@ export async function sendCommand(node: SeenNode | undefined, cmd: string, timeo
   return `${shown}: ${leader} committed ${shortened(cmd, 40)} at index ${index}, in term ${term}.`;
 }
 
-/** Wakes quiet nodes with a harmless read, because quiet nodes notice no fault. */
+/** Wakes quiet (quiesced) nodes with a harmless read, because they would not notice an injected fault. */
 export async function wake(watcher: Watcher, except?: SeenNode): Promise<void> {
   const sleeping = watcher.reached.filter((node) => node !== except && node.report.raft.quiet);
   await Promise.all(sleeping.map(({ url }) => get(`${url}/v1/kv/lost?timeout=1s`)));
@@ -78,7 +84,8 @@ export async function changeKey(
   if (bytes > MAX_VALUE_BYTES)
     return `${refused}: the value has ${bytes.toLocaleString("en")} bytes, and the limit is ${MAX_VALUE_BYTES.toLocaleString("en")}.`;
   const operation = value === null ? { delete: key, cas } : { put: key, value, flags: exactFlags, cas };
-  // The node expects a JSON number, and a JavaScript number would round 64 bits.
+  // Remove the quotes around `flags` in the JSON text. The node expects a JSON number, but a JavaScript number would round a
+  // 64-bit value.
   const batch = JSON.stringify({ ops: [operation] }).replace(/,"flags":"(\d+)"/, ',"flags":$1');
   // Use a PUT for a large value, because a batch's JSON counts against the size limit. The keys . and .. always need a
   // batch, because a URL path cannot hold them.

@@ -1,6 +1,6 @@
 import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 
-/** The base URL of the node, or the Worker, that has served the page at `href`. */
+/** Returns the base URL of the node or Cloudflare Worker that served the page at `href`. */
 export function homeOf(href: string): string {
   const { origin, pathname } = new URL(href);
   return origin + pathname.replace(/(\/ui)?\/?$/, "");
@@ -19,7 +19,8 @@ export function urlOf(home: string, first: ObserveReply, id: string, address: st
 export function browserUrl(home: string, address: string): string {
   const page = new URL(home);
   const url = new URL(address);
-  // If the nodes list each other by loopback addresses, these mean the nodes' machine and not the browser's.
+  // Replace a loopback host by the page's host, because a node's loopback address means the nodes' machine and not the
+  // browser's.
   if (isLoopback(url) && !isLoopback(page)) url.hostname = page.hostname;
   return url.href.replace(/\/$/, "");
 }

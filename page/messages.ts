@@ -2,17 +2,20 @@ import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import { logEnd } from "./seen-node.ts";
 import { shortened } from "./words.ts";
 
-/** A message to animate. The real one was sent a moment ago, too fast to see. */
+/** A Raft message to animate in slow motion. The real message was sent a moment ago, and travelled too fast to be seen. */
 export interface DrawnMessage {
   readonly from: string;
   readonly to: string;
   readonly word: string;
   readonly term: number;
-  /** A reply starts when the message that it answers has arrived. */
+  /** True for a response. Its animation starts when the request's animation has ended. */
   readonly isReply: boolean;
 }
 
-/** The messages that a node has sent between two of its reports. Of several entries only the newest is drawn. */
+/**
+ * Infers the messages that a node sent between two of its status reports. If the log gained several entries, only the newest
+ * entry gets a message.
+ */
 export function messagesBetween(before: ObserveReply, report: ObserveReply): DrawnMessage[] {
   const { node: from, term, leader, log, raft } = report;
   const toAll = (word: string) =>

@@ -5,18 +5,27 @@ import { get, hasToken } from "./requests.ts";
 import type { SeenNode } from "./seen-node.ts";
 
 const DIRECT_AGAIN_MS = 3000;
-/** A load balancer may pass a poll to a node that is down, is cut off or has not joined. So a failed poll is repeated. */
+/**
+ * The maximum number of attempts for one poll. Polls are retried, because a load balancer may choose a node that is down, is
+ * cut off or has not joined.
+ */
 const MAX_TRIES = 10;
 /** How long `node-unreachable` is retried: three nodes may each wait 1.5 s for a hung member. */
 const UNREACHABLE_RETRY_MS = 4000;
-/** How long a failed poll through a proxy is retried. The proxy may be a load balancer that has shown only one node so far. */
+/**
+ * How long a failed poll through a proxy is retried. A retry may help, because the proxy may be a load balancer that the
+ * page has not detected yet.
+ */
 const PROXY_RETRY_MS = 500;
 
 type Polled = PageResponse<ObserveReply>;
 
 /** Chooses the path of each poll: to the node itself, through another node, or through the page's own address. */
 export class NodePaths {
-  /** Different nodes have answered at the page's address. From then on every poll goes there, and names its node. */
+  /**
+   * True once different nodes have responded at the page's address, which indicates a load balancer. Every later poll goes
+   * to that address, with the target node as a parameter.
+   */
   isBalanced = false;
   readonly #home: string;
   readonly #first: ObserveReply;
@@ -24,7 +33,7 @@ export class NodePaths {
   /** When the page next tries to reach a relayed node directly. */
   readonly #directAt = new WeakMap<SeenNode, number>();
 
-  /** `first`: the first answer at `home`. */
+  /** `home` is the page's base URL, and `first` is the first response from that URL. */
   constructor(home: string, first: ObserveReply) {
     this.#home = home;
     this.#first = first;
@@ -62,7 +71,7 @@ export class NodePaths {
     return this.#isProxied && elapsedMs < PROXY_RETRY_MS;
   }
 
-  /** Tries the path that worked last, and then the other. */
+  /** Polls a node on the path that worked last, either directly or through a relay node. May fall back to the other path. */
   async #tryPaths(node: SeenNode, query: string, relay: string): Promise<Polled> {
     if (this.isOnlyRelayed(node.id)) {
       node.url = this.#home;
@@ -93,7 +102,8 @@ export class NodePaths {
     const answer = await get<ObserveReply>(target + query);
     if (!answer.ok || answer.body?.node === id) return answer;
     if (relay === null && url === this.#home) this.isBalanced = true;
-    // In the browser's network, a member's address may be another program's.
+    // Treat a response that is not from the expected node as no response. In the browser's network, a member's address may
+    // belong to another program.
     return { ok: false, status: 0, problem: {} };
   }
 }

@@ -5,19 +5,22 @@ export interface Problem {
   readonly code?: string;
   readonly detail?: string;
   readonly outcome?: "none" | "unknown";
-  /** From a stopped node or an empty group: the ids of all nodes. */
+  /** The ids of all nodes. Sent by a stopped node, and by a Raft group that has never been written to. */
   readonly nodes?: readonly string[];
-  /** From a stopped node of `npm start`: the base URLs of all nodes. */
+  /** The base URLs of all nodes. Sent only for a stopped node that runs under `npm start`. */
   readonly addresses?: readonly string[];
 }
 
-/** `status` is 0 where no answer came. */
+/** The result of an HTTP request. `status` is 0 if no response arrived. */
 export type PageResponse<Body> =
   | { readonly ok: true; readonly body: Body }
   | { readonly ok: false; readonly status: number; readonly problem: Problem };
 
 const READ_TIMEOUT_MS = 2000;
-/** Longer than a node's own timeout for a command, because the node's error says more. */
+/**
+ * The page waits longer than a node's own command timeout, because the node's error is more informative than a browser
+ * timeout.
+ */
 const WRITE_TIMEOUT_MS = 8000;
 const UPLOAD_TIMEOUT_MS = 60_000;
 const TOKEN_KEY = "raft-lite-token";
@@ -47,7 +50,7 @@ export function get<Body>(url: string, timeoutMs = READ_TIMEOUT_MS): Promise<Pag
   return ask(url, {}, timeoutMs);
 }
 
-/** `body`: a value, or its JSON. */
+/** Sends a POST request. An object `body` is serialised as JSON, and a string must already be JSON. */
 export function post<Body>(url: string, body: object | string = {}): Promise<PageResponse<Body>> {
   return ask(
     url,

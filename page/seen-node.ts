@@ -3,15 +3,21 @@ import type { LogLine, PeerStatus } from "../shared/node/api.ts";
 
 /** A node as the page knows it. */
 export interface SeenNode {
-  /** The node's id, or its address if it is listed but has never joined. */
+  /** The node's id. For a node that is in the peer list but has never joined, its address is used instead. */
   readonly id: string;
   /** The node's base URL for this browser. */
   url: string;
-  /** `crashed`: down because a user asked for it. `empty`: a member of a group that has never been written. */
+  /**
+   * Whether the node responds. `crashed`: a user has stopped the node. `empty`: the node's Raft group has never been written
+   * to.
+   */
   contact: "asking" | "up" | "down" | "crashed" | "empty";
   /** The browser cannot reach this node directly, and polls it through another node. */
   isRelayed: boolean;
-  /** The pending poll is taking much longer than the previous one. A paused process is late before it counts as down. */
+  /**
+   * True if the pending poll is taking much longer than the previous poll. A paused node is first shown as late, and then as
+   * down.
+   */
   isLate: boolean;
   /** The node's last response to GET /v1/observe. It is kept while the node is down. */
   report: ObserveReply | null;
@@ -36,14 +42,14 @@ export function roleOf(node: SeenNode): string {
   return node.report.observed?.learners.includes(node.id) ? "Learner" : node.report.state;
 }
 
-/** Returns the number of voters. Once the cluster is founded, listed nodes that have never joined do not count. */
+/** Returns the number of voters. After the cluster's bootstrap, nodes in the peer list count only if they have joined. */
 export function votersOf({ raft }: ObserveReply): number {
   return raft.clusterSize - (raft.commitIndex > 0 ? raft.peers.filter(({ id }) => id === null).length : 0);
 }
 
 /**
- * Returns a peer's lag, or null if unknown. For a peer that has not responded, a leader before 0.4 reports its own log
- * length as the lag.
+ * Returns a peer's lag, or null if unknown. The lag is ignored until the peer has responded, because a leader before release
+ * 0.4 reports its own log length in that case.
  */
 export function knownLag({ matchIndex, lag }: PeerStatus): number | null {
   return matchIndex ? lag : null;
@@ -54,7 +60,7 @@ export function logEnd({ logStart, log }: ObserveReply): number {
   return logStart + log.length;
 }
 
-/** The lines from index `from` to before `end`, as far as the report has them. */
+/** Returns the log entries that the report contains from index `from` (inclusive) to `end` (exclusive). */
 export function linesOf(
   { log, logStart }: ObserveReply,
   from: number,

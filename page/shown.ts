@@ -1,4 +1,7 @@
-/** The data that the views draw. The live page builds it from the nodes' answers, and the simulator from its cores. */
+/**
+ * The data that the views draw. The live page builds it from the nodes' responses, and the simulator builds it from its Raft
+ * instances.
+ */
 
 export interface ShownNode {
   readonly id: string;
@@ -45,5 +48,5 @@ export interface TimelineEvent {
   readonly node?: string | undefined;
 }
 
-/** The faults, named as in the chaos routes. */
+/** The actions that inject or end a fault, named as in the chaos routes. */
 export type FaultName = "stop" | "start" | "cut" | "reconnect";

@@ -11,13 +11,13 @@ export interface Situation {
   readonly leader: LiveNode | undefined;
   readonly voters: number;
   readonly majority: number;
-  /** The number of voters that take part. */
+  /** The number of voters that are up and connected to the cluster. */
   readonly working: number;
   /** If `node` is set, its name is shown before the title. */
   readonly headline: Headline & { readonly node?: LiveNode };
-  /** How many nodes may fail. */
+  /** The notice that says how many more node failures the cluster can tolerate. */
   readonly margin: Headline;
-  /** null while all nodes have disk space. */
+  /** The notice about disk space, or null while all nodes have enough space. */
   readonly disks: DiskNotice | null;
 }
 
@@ -36,10 +36,12 @@ export function situationOf(nodes: readonly SeenNode[]): Situation | null {
   const voters = votersOf(best);
   const linked = live.filter((node) => voters === 1 || !isCutOff(node));
   const leader = linked.find(({ report }) => report.state === "Leader" && report.term === best.term);
-  // In a real partition, all nodes may respond to the page without reaching each other.
+  // Check each node's own view of its peers, because in a real partition all nodes may respond to the page without reaching
+  // each other.
   const reachesMajority = ({ report }: LiveNode) =>
     report.raft.clusterSize - report.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
-  // The responses are from different moments, so a new leader may be seen before its followers.
+  // The leader's followers are used as the working nodes only if they are a majority. The responses are from different
+  // moments, so the page may see a new leader before its followers.
   const following = linked.filter(({ report }) => report.leader === leader?.id);
   const takesPart = (node: SeenNode) =>
     isLive(node) &&
@@ -165,7 +167,10 @@ export function shownNode(node: SeenNode): ShownNode {
   };
 }
 
-/** Heartbeats come too often to draw each. The ring stays full until this part of the election timeout has passed. */
+/**
+ * A node's timer ring is drawn full until this fraction of the election timeout has passed, because heartbeats reset the
+ * timer too often to draw.
+ */
 const USUAL_SILENCE = 0.25;
 
 function silenceOf({ report: { observed, raft } }: LiveNode): number {

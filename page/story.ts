@@ -8,14 +8,17 @@ import type { Sentence, TimelineEvent } from "./shown.ts";
 import { duration, listed, majorityOf, shortened } from "./words.ts";
 
 const MAX_TIMELINE_EVENTS = 300;
-/** Writes with shorter pauses between them are described in one sentence. */
+/** Writes that are less than this time apart are merged into one sentence of the timeline. */
 const SAME_WRITES_MS = 1500;
-/** Clock differences below this are not corrected, because the travel time of a response would put events out of order. */
+/**
+ * Clock skew below this threshold is not corrected. The estimate includes a response's travel time, so a correction could
+ * put events out of order.
+ */
 const SAME_CLOCK_MS = 1000;
 
-/** A part of one candidacy. */
+/** The role of a timeline event in one candidate's election. */
 interface ElectionStep {
-  /** `effect`: a node follows the winner, or a write is committed. */
+  /** `effect` is a consequence of the victory: a node follows the winner, or a write is committed. */
   readonly kind: "request" | "vote" | "victory" | "effect";
   readonly candidate: string | null;
   /** For a victory: the other nodes that voted for the winner. */
@@ -24,9 +27,12 @@ interface ElectionStep {
 
 type StoryEvent = TimelineEvent & { readonly step?: ElectionStep | undefined };
 
-/** What happened in the cluster, in sentences: from the nodes' events, and from how their logs change. */
+/**
+ * Builds the timeline of sentences that describe what happened in the cluster. Its sources are the nodes' events and the
+ * changes in their logs.
+ */
 export class Story {
-  /** The newest first. */
+  /** The events so far, newest first. */
   timeline: StoryEvent[] = [];
   #count = 0;
   /** The highest commit index that was seen. */
@@ -34,7 +40,7 @@ export class Story {
   #writes: { readonly key: number; readonly count: number } | null = null;
   /** When the leader of a term was lost. */
   #loss: { readonly term: number; readonly time: number } | null = null;
-  /** The newest election whose sentence does not yet say how long the change took. */
+  /** The newest election, as long as the failover time has not been added to its sentence in the timeline. */
   #election: Pick<TimelineEvent, "key" | "term" | "time"> | null = null;
 
   /** Adds the events of a node's report. `before` is the same node's previous report. */
@@ -78,8 +84,8 @@ export class Story {
   }
 
   /**
-   * Records that a node has stopped responding. The event gets the time of `last`, the node's last report, so that it
-   * precedes the election that it caused.
+   * Records that a node has stopped responding. The event gets the time of `last`, the node's last report, so that the
+   * failure appears before the resulting election.
    */
   takeLoss(last: ObserveReply, answeredAt: number, isCrashed: boolean): void {
     const sentAt = last.observed?.time ?? answeredAt;
@@ -152,7 +158,7 @@ function stepOf(event: NumberedEvent, report: ObserveReply): ElectionStep | unde
   return event.type === "vote-granted" ? { kind: "vote", candidate: event.to } : undefined;
 }
 
-/** Returns the node's voters in `term`, or an empty list if the node is already in a later term. */
+/** Returns the nodes that voted for the reporting node in `term`, or an empty list if the report is from a later term. */
 function votersIn(term: number, report: ObserveReply): readonly string[] {
   return term === report.term ? (report.observed?.votes ?? []) : [];
 }
@@ -170,7 +176,7 @@ function causalTime({ time, term, node, step }: StoryEvent, all: readonly StoryE
   if (step.kind === "effect") return victory ? Math.max(time, wonAt + 0.25) : time;
   if (step.kind !== "vote") return step.kind === "request" ? Math.min(time, wonAt - 0.5) : time;
   const voters = victory?.step?.voters ?? [];
-  // A node that was paused may vote long after the others have decided.
+  // Keep the real time of a late vote, because a node that was paused may vote long after the election was decided.
   if (voters.length > 0 && !voters.includes(node!) && time - wonAt > SAME_CLOCK_MS) return time;
   return Math.min(Math.max(time, (find("request")?.time ?? 0) + 0.25), wonAt - 0.25);
 }
@@ -185,7 +191,7 @@ function named(lines: readonly LogLine[], count = lines.length): string {
   return listed(lines.map(({ cmd }) => shortened(cmd, 40)));
 }
 
-/** These events get no sentence, because other sentences say the same. */
+/** These event types are left out of the timeline, because other events already give the same information. */
 const UNTOLD: readonly NumberedEvent["type"][] = [
   "term",
   "vote-received",

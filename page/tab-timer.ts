@@ -1,5 +1,5 @@
 const TICK_MS = 100;
-/** A longer gap between two ticks is a pause of the tab. */
+/** If two timer ticks are further apart than this time, the browser tab counts as having been paused. */
 const MIN_PAUSE_MS = 500;
 
 /**
@@ -12,7 +12,7 @@ export class TabTimer {
   #tickAt = Date.now();
   #timeout: ReturnType<typeof setTimeout> | undefined;
 
-  /** The caller must call `stop`, also after `onDue`. */
+  /** Starts the timer. The caller must always call `stop`, because the timer keeps ticking after `onDue`. */
   constructor(ms: number, onDue: () => void) {
     this.#schedule(ms, onDue);
   }

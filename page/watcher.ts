@@ -14,13 +14,13 @@ import { TabTimer } from "./tab-timer.ts";
 /** The poll interval is short enough to show a change within half a second. */
 const POLL_EVERY_MS = 200;
 const QUIET_EVERY_MS = 350;
-/** An answer is late after this time, plus twice the time that the last one took. */
+/** A poll counts as late after this time plus twice the duration of the previous poll. */
 const LATE_MS = 240;
 /** The duration of the animation of a message and its response (picture.css). */
 const MESSAGE_MS = 1800;
 /**
- * How long a group's Worker tries its members before it reports that all are stopped. It skips an unresponsive member after
- * 2 s.
+ * How long the routing Worker tries a Raft group's members before it reports that all members are stopped. The Worker skips
+ * an unresponsive member after 2 s.
  */
 const FIND_MS = 3000;
 
@@ -30,7 +30,7 @@ export class Watcher {
   story = new Story();
   messages: (DrawnMessage & { readonly sentAt: number })[] = [];
   needsToken = false;
-  /** Why the node that served the page has given no answer yet. */
+  /** The error from the node that served the page, until a request to that node succeeds. */
   homeProblem: Problem | null = null;
   #home: string;
   readonly #onChange: () => void;
@@ -45,7 +45,7 @@ export class Watcher {
     void this.#findCluster();
   }
 
-  /** The nodes that this browser can send requests to, the best first. */
+  /** The nodes that this browser can send requests to. Responsive and up-to-date nodes come first. */
   get reached(): LiveNode[] {
     const delay = (node: LiveNode) => Number(node.isLate || isCutOff(node));
     return byKnowledge(this.nodes)
@@ -53,12 +53,15 @@ export class Watcher {
       .sort((a, b) => delay(a) - delay(b));
   }
 
-  /** The nodes that can accept a write, the best first. In an empty group all can, because the first write creates the group. */
+  /**
+   * The nodes that can accept a write, in order of preference. If the Raft group is still empty, every member can, because
+   * the first write creates the group.
+   */
   get receivers(): SeenNode[] {
     return this.isEmptyGroup ? this.nodes : this.reached;
   }
 
-  /** The page shows a group that has never been written. */
+  /** Whether the page shows a Raft group of Durable Objects that has never been written to. */
   get isEmptyGroup(): boolean {
     return this.homeProblem?.code === "no-group";
   }
@@ -74,7 +77,10 @@ export class Watcher {
     this.#onChange();
   }
 
-  /** The URLs of a node's chaos routes. Under `npm start` other nodes answer for one that is down. */
+  /**
+   * Returns the URLs to try for a node's chaos routes. Under `npm start`, other nodes serve these routes for a node that is
+   * down.
+   */
   chaosUrls(node: SeenNode): string[] {
     const others = this.reached.filter((other) => other !== node && other.report.chaos?.includes("start"));
     const through = others
@@ -107,10 +113,11 @@ export class Watcher {
       this.needsToken = answer.status === 401;
       this.homeProblem = answer.problem;
       const ids = answer.problem.code === "stopped" ? (answer.problem.nodes ?? []) : [];
-      // If the page's own Durable Object is stopped, query the Worker in front of it.
+      // If the Durable Object that served the page is stopped, query the routing Worker instead.
       const own = ids.find((id) => base.endsWith(`/${id}`));
       if (own !== undefined && base === this.#home) base = base.slice(0, -own.length - 1);
-      // The first command goes to `base`, which may be the group's URL or a member's.
+      // In an empty group every node gets the URL `base`, so the first command goes there. `base` may be the URL of the
+      // group or of a member.
       else if (this.isEmptyGroup)
         this.nodes = (answer.problem.nodes ?? []).map((id) => newNode(id, base, "empty"));
       else this.nodes = ids.map((id) => newNode(id, `${base}/${id}`, "crashed"));
@@ -173,7 +180,10 @@ export class Watcher {
     }
   }
 
-  /** Requests the members again. A load balancer may first have chosen a node that has not joined, and so does not know them. */
+  /**
+   * Requests the member list again. A load balancer may have sent the first request to a node that has not joined, and so
+   * does not know the members.
+   */
   async #findMembers(): Promise<void> {
     const answer = await get<ObserveReply>(`${this.#home}/v1/observe`);
     if (answer.ok && answer.body?.raft?.commitIndex > 0) this.#takeMembers(answer.body);
@@ -210,7 +220,8 @@ export class Watcher {
   }
 
   async #takeSilence(node: SeenNode, { code, detail }: Problem): Promise<void> {
-    // These errors come from a healthy node under load, whose log may be compacted while it is read.
+    // Do not mark the node as down for these errors. They come from a healthy node under load, whose log may be compacted
+    // during a read.
     if (code === "log-changed" || code === "overloaded") return;
     const { contact, report } = node;
     node.refusal = code === "node-unreachable" ? null : (detail ?? null);

@@ -19,7 +19,7 @@ export function clockTime(time: number): string {
   });
 }
 
-/** A client's text in at most `length` characters, with its control characters as escapes. */
+/** Shortens a client's text to at most `length` characters, and escapes its control characters. */
 export function shortened(text: string, length: number): string {
   const characters = [...printable(text.slice(0, 2 * length + 1))];
   return (characters.length > length ? [...characters.slice(0, length - 1), "…"] : characters).join("");

@@ -4,17 +4,17 @@ export interface Arguments {
   /** The seeds are `first`, `first + 1`, … */
   readonly first: number;
   readonly count: number;
-  /** `--seed` without `--seeds`: every event is printed. */
+  /** Whether every event is printed. True if `--seed` is given without `--seeds`. */
   readonly trace: boolean;
-  /** Directory for the nodes' recordings; for one seed only. */
+  /** The directory to which the nodes' recordings are written. Allowed only if a single seed is run. */
   readonly traceDirectory: string | undefined;
-  /** Worker processes. */
+  /** The number of worker processes. */
   readonly jobs: number;
-  /** `--objects`: only the runs of `defineObject`, one for each seed. */
+  /** Set by `--objects`: for each seed, only the simulation of a `defineObject` program is run. */
   readonly objects?: true;
 }
 
-/** A mistake in the command line, in one line. */
+/** An error in the command-line arguments. Its message is a single line. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 }
@@ -58,7 +58,7 @@ export function parseArguments(args: readonly string[], processors: number): Arg
   };
 }
 
-/** The values of flags that take a value. Throws UsageError. */
+/** Parses the flags in `names`, each of which takes a value. Throws UsageError for invalid arguments. */
 export function readFlags<Name extends string>(
   args: readonly string[],
   names: readonly Name[],
@@ -67,7 +67,7 @@ export function readFlags<Name extends string>(
   try {
     return parseArgs({ args: [...args], options }).values as Partial<Record<Name, string>>;
   } catch (error) {
-    // Only the first sentence: the rest is advice for programs that take other arguments.
+    // Keep only the first sentence of the `parseArgs` error, because the advice after it does not apply to this program.
     throw new UsageError((error as Error).message.split("\n")[0]?.split(". ")[0] ?? "wrong arguments");
   }
 }

@@ -10,7 +10,10 @@ import { runObject, runSeed } from "./run-seed.ts";
 import { evidenceLine, objectLines, seedLines, totalsTable } from "./summary.ts";
 import type { HistoryFigures } from "./workloads/store/figures.ts";
 
-/** `npm run sim`. The last two lines count the seeds that passed and those that failed. Exit code 1 when one failed. */
+/**
+ * The entry point of `npm run sim`. The last two lines of output count the passed and the failed seeds. Returns exit code 1
+ * if any seed failed.
+ */
 async function main(args: readonly string[]): Promise<number> {
   let parsed: Arguments;
   try {

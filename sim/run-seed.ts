@@ -22,12 +22,12 @@ export interface SeedResult {
   readonly virtualMs: number;
   readonly counts: readonly (readonly [what: string, times: number])[];
   readonly figures: HistoryFigures;
-  /** null: all invariants held. */
+  /** The seed's failure, or null if all invariants held. */
   readonly failure: {
-    /** null: the simulator itself failed. */
+    /** The violated invariant, or null if the simulator itself failed. */
     readonly invariant: InvariantName | null;
     readonly message: string;
-    /** Virtual milliseconds. */
+    /** The virtual time of the failure, in milliseconds. */
     readonly at: number;
   } | null;
 }
@@ -36,7 +36,7 @@ const shareOfMemberChanges = 0.4;
 const shareOfObjects = 0.25;
 /** The share of the seeds with Durable Objects that also simulate a group. */
 const shareOfGroups = 0.6;
-/** One in this many seeds also has a run of `defineObject`, unless the caller chooses the runs by `space`. */
+/** One in this many seeds also simulates a `defineObject` program, unless the caller sets the option `space` explicitly. */
 const seedsPerObjectRun = 5;
 /**
  * Runs with locks often lower the fault rate. Each new leader resets all TTLs, and at the full rate few leaders last long
@@ -44,10 +44,13 @@ const seedsPerObjectRun = 5;
  */
 const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
-/** Small, so that the store writes its table of keys in so short a run, while nodes crash. */
+/** The store's limits are small, so that even a short run flushes the table of keys while nodes are crashing. */
 const storeLimits = { dirtyKeys: 5, dirtyChanges: 30, keysPerFlush: 1, deletedKeys: 1, trimmedBytes: 0 };
 
-/** Looks up keys before any prefix deletion, and yields to other work before an entry is applied. */
+/**
+ * A store that exercises `prepare`: it looks up the keys before every prefix deletion, and yields to other work before it
+ * applies each entry.
+ */
 class PreparingStore extends KeyValueStore {
   #prepared = 0;
 
@@ -92,7 +95,7 @@ export async function runSeed(seed: number, seedOptions: SeedOptions = {}): Prom
 }
 
 /**
- * The run of a group alone. Never rejects.
+ * Runs only the seed's simulation of a Raft group. Never rejects.
  *
  * @internal
  */
@@ -100,13 +103,13 @@ export function runGroup(seed: number, options: SpaceOptions = {}): Promise<Seed
   return resultOfSecond(seed, simulateGroup(seed, options));
 }
 
-/** The run of a `defineObject` program alone. Never rejects. */
+/** Runs only the seed's simulation of a `defineObject` program. Never rejects. */
 export function runObject(seed: number, { trace, watched }: SpaceOptions = {}): Promise<SeedResult> {
   return resultOfSecond(seed, simulateObject(seed, { trace, watched }));
 }
 
 /**
- * The run with a quota alone. Never rejects.
+ * Runs only the seed's simulation of a disk quota. Never rejects.
  *
  * @internal
  */
@@ -167,7 +170,7 @@ function resultOf(
   return { seed, events, virtualMs, figures, counts: counts.entries(), failure };
 }
 
-/** For a seed that gave no result, because the simulator itself failed. */
+/** Builds a failed result for a seed in which the simulator itself failed. */
 export function noResult(seed: number, message: string): SeedResult {
   const failure = { invariant: null, message, at: 0 };
   return { seed, events: 0, virtualMs: 0, figures: figuresOf([], 0), counts: [], failure };

@@ -3,7 +3,7 @@ import type { SeedResult } from "./run-seed.ts";
 import type { HistoryFigures } from "./workloads/store/figures.ts";
 import { describeFigures, isEvidence } from "./workloads/store/figures.ts";
 
-/** One line for a seed. For a failed one, also the violation and the command that replays it. */
+/** Returns a one-line summary of a seed. For a failed seed, adds the violation and the command that replays the seed. */
 export function seedLines({ seed, events, virtualMs, figures, counts, failure }: SeedResult): string {
   const of = (pattern: RegExp) =>
     counts.reduce((sum, [what, times]) => (pattern.test(what) ? sum + times : sum), 0);
@@ -33,7 +33,10 @@ function failureLines(failure: SeedResult["failure"], flags: string): string {
   return `\nFAILED at ${failure.at.toFixed(3)} ms: ${failure.message}\nreplay: npm run sim -- ${flags}`;
 }
 
-/** Returns a line that says how many of the seeds' histories count as evidence, with their totals. */
+/**
+ * Returns a summary line with the totals of all client histories, and the number of histories that are a meaningful test
+ * (`isEvidence`).
+ */
 export function evidenceLine(all: readonly HistoryFigures[]): string {
   const sum = (of: (figures: HistoryFigures) => number) => all.reduce((total, each) => total + of(each), 0);
   const parts = [

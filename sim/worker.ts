@@ -2,7 +2,7 @@ import { runObject, runSeed } from "./run-seed.ts";
 
 const run = process.argv.includes("--objects") ? runObject : runSeed;
 
-/** A process of the pool (pool.ts). It ends with its parent. */
+/** A worker process of pool.ts. It runs each seed that its parent sends, and exits with the parent. */
 process.on("message", (seed: number) => {
   void run(seed).then((result) => process.send?.(result));
 });

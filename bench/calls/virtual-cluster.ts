@@ -58,7 +58,10 @@ export class VirtualCluster {
     await ended;
   }
 
-  /** Opens a connection to the leader's fast lane. The function sends one request, and resolves with the response. */
+  /**
+   * Opens a connection to the leader's HTTP fast path (the fast lane). Returns a function that sends one request and
+   * resolves with the response.
+   */
   connect(): (request: string) => Promise<string> {
     const { node, store } = [...this.#nodes.values()].find((one) => one.node.status(0).state === "Leader")!;
     let response = Promise.withResolvers<string>();
@@ -106,7 +109,7 @@ export class VirtualCluster {
       host,
       recorder: new Recorder({ clock: host.clock, release: RELEASE, onRecord: () => undefined }),
       onEvent: () => undefined,
-      // Under load the log has a summary in place of a line for each entry.
+      // Count the entries instead of printing a log line for each entry, as a real node does under load.
       countEntries: () => true,
       onFatal: fail,
     });

@@ -9,12 +9,15 @@ import type { ProcessNode } from "../../test/support/process/node.ts";
 
 const EVERY_MS = 200;
 const SET_KEYS = 80;
-/** A stall opens many connections. If all stayed open, they would look like a leak of descriptors. */
+/**
+ * Idle connections are limited, because the client opens many while a node stalls. If they all stayed open, they would look
+ * like a descriptor leak.
+ */
 const MAX_IDLE_CONNECTIONS = 2;
 
 /**
- * A background load that exercises the resources that a node could leak. It runs beside the histories, and keeps little live
- * data.
+ * A background load that exercises the resources that a node could leak. It runs alongside the clients of the
+ * linearizability check, and keeps little live data.
  */
 export class Churn implements Disposable {
   readonly #agent = new Agent({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
@@ -41,7 +44,7 @@ export class Churn implements Disposable {
     }, EVERY_MS);
   }
 
-  /** Returns the kinds of request that mostly failed, and which the run therefore has not tested. */
+  /** Returns the kinds of request that failed more often than they succeeded. The run has not really tested these kinds. */
   failingKinds(): string[] {
     return [...this.#balances].flatMap(([kind, balance]) => (balance < 0 ? [kind] : []));
   }
@@ -61,7 +64,7 @@ export class Churn implements Disposable {
     await this.#call(`${url}/v1/kv/expiring/${ID}?acquire=${ID}`, { method: "PUT" });
   }
 
-  /** Waits for a key that never exists, and hangs up long before the wait is over. */
+  /** Starts a blocking read of a key that never exists, and disconnects long before the read times out. */
   async #abandonWatch({ url }: ProcessNode): Promise<void> {
     const key = `${url}/v1/kv/absent/${randomUUID()}`;
     const { status, headers } = await call(key);

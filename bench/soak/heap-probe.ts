@@ -1,4 +1,7 @@
-/** Loaded into a node before its program, with --expose-gc. At SIGUSR2 it prints the bytes of the live heap and its buffers. */
+/**
+ * This module is preloaded into a node that runs with --expose-gc. On SIGUSR2 it prints the size of the live heap and its
+ * buffers, in bytes.
+ */
 process.on("SIGUSR2", () => {
   gc!();
   const { heapUsed, external } = process.memoryUsage();

@@ -13,13 +13,13 @@ import { Recorder } from "../../test/verification/histories/recorder.ts";
 import { readAllAtEveryNode } from "../../test/verification/histories/run-history.ts";
 
 const CLIENTS = 8;
-/** How long a node stays down or paused: two of the longest election timeouts. */
+/** How long a node stays down or paused: twice the maximum election timeout. */
 const AWAY_MS = 2000;
 
 /**
- * Runs one history with one fault, using the clients and the checker of `npm run histories`. Each round uses new keys,
- * because the checker assumes an empty store. The node `steady` is paused instead of restarted. Throws if the history is not
- * linearizable.
+ * Records and checks one client history with one injected fault, using the clients and the checker of `npm run histories`.
+ * Each round uses new keys, because the checker assumes an empty store. The node `steady` is paused instead of restarted.
+ * Throws if the history is not linearizable.
  */
 export async function checkRound(
   cluster: Cluster,

@@ -1,7 +1,7 @@
 import type { GrpcCall } from "./grpc.ts";
 import { bytesField, fieldsOf, numberField } from "./protobuf.ts";
 
-/** Calls of etcd's v3 API. The numbers are those of the fields in its rpc.proto and v3lock.proto. */
+/** Encodes requests of etcd's v3 API. The protobuf field numbers come from etcd's rpc.proto and v3lock.proto. */
 
 interface Put {
   readonly key: string;
@@ -17,7 +17,7 @@ export const ETCD_CALLS = {
   }),
   /** A linearizable read, because `serializable` is not set. */
   read: (key: string): GrpcCall => ({ path: "/etcdserverpb.KV/Range", message: bytesField(1, key) }),
-  /** A stream. Its first reply confirms the `create_request`, and each later one has a change. */
+  /** Opens a watch stream. The first response confirms the `create_request`, and each later response reports a change. */
   watch: (key: string): GrpcCall => ({
     path: "/etcdserverpb.Watch/Watch",
     message: bytesField(1, bytesField(1, key)),
@@ -54,7 +54,7 @@ export interface EtcdStatus {
 
 export function statusOf(response: Buffer): EtcdStatus {
   const fields = fieldsOf(response);
-  // A field with the value 0 is not sent.
+  // A missing field means 0, because protobuf omits fields with that value.
   const numberAt = (number: number, of = fields) => (of.get(number) ?? 0n) as bigint;
   return {
     member: numberAt(2, fieldsOf(fields.get(1) as Buffer)),

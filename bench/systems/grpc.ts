@@ -2,10 +2,11 @@ import type { Socket } from "node:net";
 import { connect } from "node:net";
 
 /**
- * gRPC calls over one HTTP/2 connection (RFC 9113). It writes the frames itself, so that a call costs the load generator
- * about as much as an HTTP/1.1 request: the generator shares its cores with the servers.
+ * A minimal gRPC client over one HTTP/2 connection (RFC 9113). It writes the frames itself, so that a gRPC call costs the
+ * load generator about as much as an HTTP/1.1 request. The cost matters, because the generator shares processors with the
+ * servers.
  *
- * The headers of replies are not decoded. A unary call that fails has no message, and that tells it from one that succeeds.
+ * Response headers are not decoded. A failed unary call is recognised by a response without a message.
  */
 
 export interface GrpcCall {
@@ -33,7 +34,10 @@ const FIRST_WINDOW_BYTES = 65_535;
 const MAX_MESSAGE_BYTES = 32_000;
 /** A message's header holds a compression flag and the length. */
 const MESSAGE_HEAD_BYTES = 5;
-/** RFC 7541: `:method: POST` and `:scheme: http` in the static table, and the first index of the dynamic one. */
+/**
+ * HPACK indexes (RFC 7541): `:method: POST` and `:scheme: http` in the static table. `NEWEST_HEADER` is the first index of
+ * the dynamic table.
+ */
 const POST_OVER_HTTP = [0x83, 0x86];
 const NEWEST_HEADER = 62;
 const NOTHING = Buffer.alloc(0);
@@ -65,7 +69,7 @@ export class GrpcConnection {
     return this.#failure === null;
   }
 
-  /** `onReply` is called once, and never before this returns. A reply may have up to 64 KB. */
+  /** Sends a unary request. `onReply` is called once, and never synchronously. The response may be up to 64 KB long. */
   call(call: GrpcCall, onReply: OnReply): void {
     this.#send(call, { onReply, isStream: false });
   }
@@ -80,7 +84,8 @@ export class GrpcConnection {
       throw new RangeError(`a message may have ${MAX_MESSAGE_BYTES} bytes, not ${call.message.length}`);
     if (this.#failure !== null) return void setImmediate(onReply, this.#failure);
     this.#unsent.push({ call, onReply, isStream });
-    // Requests that are made while one read's responses are handled are batched into one write.
+    // While incoming responses are being processed, defer the flush, so that the requests that they trigger share one socket
+    // write.
     if (!this.#isReading) this.#flush();
   }
 
@@ -180,7 +185,8 @@ export class GrpcConnection {
         if (stream === 0) this.#sendWindow += payload.readUInt32BE(0);
         break;
       case FRAME.goAway:
-        // Pending requests may still get responses. The server closes the connection afterwards.
+        // After GOAWAY, fail only new requests. Pending requests may still get responses before the server closes the
+        // connection.
         this.#failure ??= new Error("the server takes no more calls");
         break;
     }

@@ -1,11 +1,11 @@
-/** As much of Protocol Buffers' encoding as etcd's messages need. */
+/** The subset of the Protocol Buffers encoding that etcd's messages need. */
 
 const VARINT = 0;
 const BYTES = 2;
 /** The length of a fixed-size field, by wire type. */
 const FIXED_BYTES: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
 
-/** A field that holds text, bytes or a message. A message is its fields, one after the other. */
+/** Encodes a field that holds text, bytes or a nested message. A message is the concatenation of its encoded fields. */
 export function bytesField(number: number, value: string | Buffer): Buffer {
   const bytes = typeof value === "string" ? Buffer.from(value) : value;
   return Buffer.concat([Buffer.from([...varint(8 * number + BYTES), ...varint(bytes.length)]), bytes]);
@@ -20,7 +20,10 @@ function varint(value: number): number[] {
   return value < 0x80 ? [value] : [0x80 | (value & 0x7f), ...varint(value >>> 7)];
 }
 
-/** The last value of each field, by its number. Throws for a damaged message. */
+/**
+ * Decodes a message into a map from field number to value. A repeated field keeps its last value. Throws if the message is
+ * malformed.
+ */
 export function fieldsOf(message: Buffer): Map<number, bigint | Buffer> {
   let at = 0;
   const take = (length: number): Buffer => {

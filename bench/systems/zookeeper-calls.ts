@@ -23,13 +23,13 @@ const ANY_VERSION = int(-1);
 const OPEN_ACL = record(int(1), int(31), sized("world"), sized("anyone"));
 const [NO, YES] = [Buffer.of(0), Buffer.of(1)];
 
-/** Single writes go to the root znode, because a put needs an existing znode. */
+/** The key for individual writes outside a workload. It is the root znode, because a put needs a znode that already exists. */
 export const ZOOKEEPER_ONE_KEY = "";
 
-/** Keys are paths without their first slash. */
+/** Builders of ZooKeeper requests. A key is a znode's path without the leading slash. */
 export const ZOOKEEPER_CALLS = {
   put: (put: Put): Buffer => record(int(CODE.setData), setData(put)),
-  /** Each operation has a header: its code, whether the list ends, and an error. */
+  /** Encodes a `multi` request. Each operation has a header with its operation code, an end-of-list flag and an error code. */
   batch: (puts: readonly Put[]): Buffer =>
     record(
       int(CODE.multi),
@@ -40,16 +40,16 @@ export const ZOOKEEPER_CALLS = {
     throw new Error("ZooKeeper has no linearizable read");
   },
   readAndWatch: (key: string): Buffer => record(int(CODE.getData), path(key), YES),
-  /** The reply is the path of the new node. */
+  /** Creates a znode. The response holds the new znode's path. */
   create: (key: string, mode: keyof typeof CREATE_MODE = "persistent"): Buffer =>
     record(int(CODE.create), path(key), sized(""), OPEN_ACL, int(CREATE_MODE[mode])),
   delete: (key: string): Buffer => record(int(CODE.delete), path(key), ANY_VERSION),
-  /** The reply is a list of names. */
+  /** Lists a znode's children. The response holds their names. */
   children: (key: string): Buffer => record(int(CODE.getChildren), path(key), NO),
   closeSession: (): Buffer => int(CODE.closeSession),
 };
 
-/** The first message of a connection. It has no session yet, and has seen no transaction. */
+/** Encodes a connection's first message, which requests a new session. The session id and the last seen zxid are zero. */
 export function connectRequest(timeoutMs: number): Buffer {
   const [version, lastZxid, session, password] = [int(0), Buffer.alloc(8), Buffer.alloc(8), Buffer.alloc(16)];
   return sized(record(version, lastZxid, int(timeoutMs), session, sized(password), NO));

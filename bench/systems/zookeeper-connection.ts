@@ -12,7 +12,7 @@ const SESSION_MS = 40_000;
 /** A reply begins with the request's number, a transaction's id, and an error code. */
 const REPLY_HEAD_BYTES = 16;
 const ERROR_AT = 12;
-/** A watch event has this value where a response has its request's number. */
+/** The request number (xid) that marks an incoming message as a watch event instead of a response. */
 const WATCH_EVENT = -1;
 const MULTI = 14;
 /** The response to a failed transaction has this value instead of an operation code. */
@@ -55,7 +55,7 @@ export class ZooKeeperConnection {
     return this.#failure === null;
   }
 
-  /** `onReply` is called once, and never before this returns. */
+  /** Sends a request. `onReply` is called once, and never synchronously. */
   call(call: Buffer, onReply: OnReply): void {
     if (this.#failure !== null) return void setImmediate(onReply, this.#failure);
     const head = Buffer.allocUnsafe(8);
@@ -63,7 +63,8 @@ export class ZooKeeperConnection {
     head.writeInt32BE(++this.#calls, 4);
     this.#output.push(head, call);
     this.#waiting.push({ call, onReply });
-    // Requests that are made while one read's responses are handled are batched into one write.
+    // While incoming responses are being processed, defer the flush, so that the requests that they trigger share one socket
+    // write.
     if (!this.#isReading) this.#flush();
   }
 
@@ -73,7 +74,7 @@ export class ZooKeeperConnection {
     });
   }
 
-  /** Ends the session too, so that it does not expire during a later measurement. */
+  /** Closes the connection and its session, so that the session does not expire during a later measurement. */
   close(): void {
     this.call(ZOOKEEPER_CALLS.closeSession(), () => this.#socket.destroy());
     this.#failure ??= new Error("the session is closed");

@@ -1,18 +1,21 @@
 import type { KeyPreview } from "../../shared/http/observe/observe-reply.ts";
 import type { Editable } from "./escapes.ts";
 
-/** An unsaved text. It keeps the escapes and line ends of the value that it began with. */
+/** Unsaved text in the key editor. A draft keeps the escaping and line-ending style of the original value. */
 export interface KeyDraft extends Editable {
-  /** The stored key that the text would replace. A new key has none. */
+  /** The stored version of the key that this draft would overwrite. Absent for a new key. */
   readonly read?: KeyPreview;
-  /** The key has changed since the typing began, and `read` is the newer one. */
+  /** True if the stored key has changed since the user began typing. `read` then holds the newer version. */
   readonly hasConflict?: boolean;
 }
 
 /** The drafts, by the id of their text box. Only Cancel or a successful change removes a draft. */
 export const drafts: Map<string, KeyDraft> = new Map();
 
-/** Moves a draft onto the key as it is stored now. A deleted key gets the index 0, so that Save creates it. */
+/**
+ * Updates a draft to refer to the key's current stored version, and marks the conflict. A deleted key gets the index 0, so
+ * that Save creates the key again.
+ */
 export function rebase(box: string, stored: KeyPreview | undefined): void {
   const draft = drafts.get(box);
   if (draft?.read === undefined || draft.read.modifyIndex === stored?.modifyIndex) return;

@@ -1,6 +1,9 @@
 import { printable } from "../../shared/text/printable.ts";
 
-/** Characters that cannot be seen in a key, or that look like a space. Emoji contain some of them. */
+/**
+ * Matches characters that are invisible in a key, or that look like a space. Invisible characters within an emoji are not
+ * matched.
+ */
 const INVISIBLE =
   /^ | $|[^\P{Zs} ]|(?<![\p{Extended_Pictographic}\p{Emoji_Modifier}]\ufe0f?)\p{Default_Ignorable_Code_Point}/gu;
 const ESCAPE = /\\(?:[nrt]|u[\da-fA-F]{4})/;
@@ -19,14 +22,17 @@ function unicodeEscapes(character: string): string {
   return character.replace(/[\s\S]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
-/** A text for a text box, and how to restore what the box would hide or change. A box turns CR and CR LF into LF. */
+/**
+ * A value that is prepared for editing in a text box. A text box hides or changes some characters; for example, it turns CR
+ * and CR LF into LF. The flags record how to restore these characters on saving.
+ */
 export interface Editable {
   readonly text: string;
   /** The value began with a byte order mark. */
   readonly hasMark: boolean;
   /** All lines of the value ended with CR LF. */
   readonly hasCrLf: boolean;
-  /** In `text`, other control characters are escaped, and backslashes are doubled. */
+  /** True if `text` shows control characters as escape sequences. Backslashes are then doubled. */
   readonly hasEscapes: boolean;
 }
 

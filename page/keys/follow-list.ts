@@ -14,9 +14,9 @@ export interface FoundList<Item> {
   readonly items: readonly Item[];
   /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
-  /** False before the first answer, and while a search goes on. */
+  /** False until the first response arrives, and while a search is still running. */
   readonly isComplete: boolean;
-  /** Why the items may be old or missing. */
+  /** The error message if the last read failed, in which case the items may be stale or missing. */
   readonly problem: string | null;
 }
 
@@ -30,13 +30,13 @@ const AGAIN_MS = 1000;
 /** After this many changes, a list is reread only every few seconds, because each read costs a busy node milliseconds. */
 const MANY_CHANGES = 200;
 const BUSY_EVERY_MS = 3000;
-/** A search that took several requests is repeated after this multiple of its duration at the earliest. */
+/** If a search needed several requests, the page waits at least this multiple of the search's duration before repeating it. */
 const SEARCH_PAUSE_FACTOR = 5;
 const MIN_PAGE_ITEMS = 50;
 const LIST_TIMEOUT_MS = 5000;
 const VALUE_TIMEOUT_MS = 30_000;
 
-/** Reads one page of a list, and reads it again when the store has changed. The returned function stops that. */
+/** Reads one page of a list, and reads it again whenever the store changes. Returns a function that stops the updates. */
 export function followList<Item>(
   watcher: Watcher,
   query: ListQuery,
@@ -113,7 +113,10 @@ export function hasListRoutes({ report }: LiveNode): boolean {
   return report.sessionsIndex !== undefined;
 }
 
-/** Chooses the node to query, and returns it with the URL up to the parameters. Only the leader knows expiry times. */
+/**
+ * Chooses the node to query, and returns that node and the URL without parameters. Prefers the leader if `hasTimes` is set,
+ * because only the leader knows expiry times.
+ */
 function sourceOf(
   watcher: Watcher,
   route: ListQuery["route"],

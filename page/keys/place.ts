@@ -1,12 +1,12 @@
-/** What the tab Keys shows. It is kept in the URL's fragment, so every key, folder and page has a link. */
+/** The navigation state of the Keys tab. It is kept in the URL's fragment, so every key, folder and page has a link. */
 export interface Place {
-  /** Empty, or ends with a slash. */
+  /** The key prefix that is shown as a folder. It ends with a slash, or is empty for the root. */
   readonly folder: string;
   /** The search text. Unless it is empty, the list shows matches among all keys instead of the folder. */
   readonly search: string;
   /** The cursor of the list's page; empty for the first page. */
   readonly after: string;
-  /** The key in the editor. Empty: a new key. null: the editor is closed. */
+  /** The key that is open in the editor. An empty string means a new key, and null means that the editor is closed. */
   readonly key: string | null;
 }
 

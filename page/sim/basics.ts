@@ -6,7 +6,7 @@ import type { Script, Simulation } from "./simulation.ts";
 import type { SimScenario } from "./stage.ts";
 import { crash, elect, FORGET_LEADER_MS, found, HALF_WAY_MS, ROUND_TRIP_MS, settle, write } from "./stage.ts";
 
-/** The first four lessons. They show the election of the paper, so their pre-votes take no time and are not drawn. */
+/** The first four lessons. They show elections as the Raft paper describes them, so pre-votes take no time and are not drawn. */
 
 const idsOf = (nodes: readonly SimNode[]): string[] => nodes.map(({ id }) => id);
 

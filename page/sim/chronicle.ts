@@ -25,15 +25,15 @@ const TAMPERINGS = {
 
 /** Describes the events of a simulation, and checks that committed entries are never lost. */
 export class Chronicle {
-  /** The newest first. */
+  /** The events so far, newest first. */
   readonly timeline: TimelineEvent[] = [];
   hidesPreVotes = false;
-  /** The first committed entry that a node has removed. */
+  /** Describes the first committed entry that a node removed from its log. Null if no committed entry was lost. */
   lostWrite: string | null = null;
   readonly #now: () => number;
   readonly #node: (id: string) => SimNode;
   readonly #committed: Entry[] = [];
-  /** The votes of each node's last candidacy. */
+  /** For each node, the nodes that voted for it in its last candidacy. */
   readonly #voters = new Map<string, string[]>();
   #count = 0;
 
@@ -60,7 +60,7 @@ export class Chronicle {
     this.#add(0, groups.length > 1 ? ["The network splits.", sides] : ["The network heals.", ""]);
   }
 
-  /** A scenario may begin with entries that are committed already. */
+  /** Records the committed entries of a starting node, because a scenario may begin with entries that are already committed. */
   restored({ entries, commitIndex }: SimNode): void {
     this.#committed.push(...entries.slice(this.#committed.length, commitIndex));
   }
@@ -151,8 +151,8 @@ export class Chronicle {
       case "appended": {
         const entry = node.entries[trace.last - 1];
         if (entry?.kind !== "command") return null;
-        // Reports only the spread of an old entry. That the followers of a healthy leader store each write is not worth
-        // a line.
+        // A follower's append is reported only if the entry is from an earlier term. Normal replication would clutter the
+        // timeline.
         if (!trace.leader)
           return entry.term < trace.term
             ? [`stores ${entryName(entry)},`, `an entry of the earlier term ${entry.term}.`]

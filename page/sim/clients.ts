@@ -16,13 +16,13 @@ export interface SimClient {
   readonly command: string;
   readonly state: "sending" | "waiting" | "ok" | "refused";
   readonly sinceMs: number;
-  /** The entry that the node has created for its command. */
+  /** The log entry that the node created for this client's command. */
   readonly entry?: Entry;
 }
 
-/** The clients of the last commands. They do not change what the nodes do. */
+/** The clients that sent the most recent commands. They exist only for display, and do not affect the nodes. */
 export class SimClients {
-  /** The newest last. */
+  /** The clients, oldest first. */
   all: SimClient[] = [];
   /** The result of the last command. */
   reply: string | null = null;
@@ -49,7 +49,7 @@ export class SimClients {
     this.reply = `${node.id} ${why}, and did not take ${printable(command)}.`;
   }
 
-  /** Each client whose own node has committed its entry gets OK. */
+  /** Gives OK to each waiting client, if the client's node has committed the client's entry. */
   answer(nodeOf: (id: string) => SimNode, now: number): void {
     this.all = this.all.map((client) => {
       const { node, state, entry, command } = client;

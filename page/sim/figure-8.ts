@@ -63,7 +63,7 @@ function* toMajority(simulation: Simulation): Script {
   yield HALF_WAY_MS;
 }
 
-/** A crashes, and E wins. */
+/** Plays part (d) of Figure 8: node A crashes, and node E wins the election. */
 function* overwrite(simulation: Simulation): Script {
   crash(simulation, "A");
   simulation.act({ type: "start", node: "E" });

@@ -4,23 +4,27 @@ import type { UserChoice } from "./simulation.ts";
 import type { SimScenario } from "./stage.ts";
 
 /**
- * A moment of a simulation, as the part of an address after `#`:
- * `t=2350&seed=7&nodes=3&do=900:send::SET%20x%3D5,1200:stop:A&state=…&sum=…`. `t` comes first and `sum` last, so a link that is
- * cut short is noticed. One without `t`, as `scenario=figure-8` or `seed=7`, needs no sum.
+ * A moment of a simulation, which is encoded in a URL fragment:
+ * `t=2350&seed=7&nodes=3&do=900:send::SET%20x%3D5,1200:stop:A&state=…&sum=…`. The time `t` comes first and the checksum
+ * `sum` last, so a truncated link is detected. A link without `t`, such as `scenario=figure-8` or `seed=7`, needs no
+ * checksum.
  */
 export interface SimMoment {
-  /** null: free play. */
+  /** The scripted lesson, or null for free play without a script. */
   readonly scenario: SimScenario | null;
   readonly seed: number;
   readonly nodes: number;
   readonly choices: readonly UserChoice[];
-  /** null: the beginning. */
+  /** The simulated time to show, or null for the beginning. */
   readonly atMs: number | null;
-  /** The simulation's digest at that moment. Another release of the core may reach a different state. */
+  /**
+   * A digest of the simulation's state at `atMs`. It reveals if another release of the Raft code replays the link to a
+   * different state.
+   */
   readonly state: string | null;
 }
 
-/** Runs and links are limited, because opening a link replays the simulation from the start. */
+/** The simulated time and the link's length are limited, because opening a link replays the simulation from the start. */
 export const MAX_RUN_MS = 600_000;
 export const MAX_LINK = 6000;
 export const MAX_COMMAND = 40;

@@ -3,7 +3,10 @@ import { Player } from "./player.ts";
 import { randomSeed } from "./views/controls.ts";
 import { SimPage } from "./views/sim-page.tsx";
 
-/** Browsers limit how often a page may replace its address. */
+/**
+ * The interval between updates of the address bar. Updates are throttled, because browsers limit the rate of
+ * `history.replaceState`.
+ */
 const ADDRESS_EVERY_MS = 500;
 /** Limits the time of one frame, so that the simulation does not jump ahead after the tab was hidden. */
 const MAX_FRAME_MS = 250;

@@ -6,7 +6,7 @@ export interface Packet {
   readonly message: Message;
   /** Whether this is the response to a message with entries. */
   readonly isReceipt: boolean;
-  /** At `fromMs` the message had travelled the share `fromPart` of its way. */
+  /** At the time `fromMs`, the message had travelled the fraction `fromPart` of its path. */
   fromMs: number;
   fromPart: number;
   arrivesMs: number;
@@ -19,7 +19,7 @@ const JITTER_MS = 10;
 export const DELAY_MS = 300;
 const REPEAT_AFTER_MS = 30;
 
-/** The messages on their way. */
+/** The simulated network, which holds the messages in flight. */
 export class SimNetwork {
   packets: Packet[] = [];
   readonly #random: () => number;

@@ -8,7 +8,7 @@ import { Simulation } from "./simulation.ts";
 /** Free play begins shortly before the first election timeout can run out. */
 const FREE_START_MS = 400;
 
-/** A simulation under the user's control: it plays, steps, goes back, and remembers the choices. */
+/** Lets the user play, single-step and rewind a simulation. Records the user's actions, so that they can be replayed. */
 export class Player {
   simulation!: Simulation;
   isPlaying = false;
@@ -16,12 +16,12 @@ export class Player {
   speed = 0.1;
   /** A message for the user about a link or an action that could not be applied as given. */
   notice: string | null = null;
-  /** The earliest moment that is shown, and the latest that was reached. */
+  /** The range of simulated time that the user can seek in: from the earliest moment shown to the latest moment reached. */
   firstMs = 0;
   lastMs = 0;
   /** The number of scenes in the current scenario. */
   sceneCount = 0;
-  /** The user has asked for the controls of free play in a lesson. */
+  /** True if the user has switched from a lesson's guided view to the manual controls of free play. */
   hasTakenOver = false;
   /** The node whose state is shown. */
   chosenNode: string | null = null;
@@ -30,7 +30,7 @@ export class Player {
   /** The part of a millisecond that has passed since `simulation.now`. */
   #fractionMs = 0;
 
-  /** `link`: the part of the address after `#`. `seed`: for a link that names none, or cannot be read. */
+  /** `link` is the URL fragment after `#`. `seed` is used if the link has no seed or is invalid. */
   constructor(link: string, seed: number) {
     this.open(link, seed);
   }
@@ -46,8 +46,8 @@ export class Player {
   }
 
   /**
-   * Free play and the first lesson start by themselves. Other lessons wait at their first scene, and a linked moment is
-   * paused.
+   * Loads a simulation. Free play and the first lesson start playing at once. Other lessons wait at their first scene, and a
+   * link to a specific time opens paused.
    */
   load(moment: SimMoment): void {
     this.#moment = moment;
@@ -106,7 +106,10 @@ export class Player {
     return SCENARIOS[SCENARIOS.indexOf(this.scenario!) + 1] ?? null;
   }
 
-  /** Plays to the next scene, or skips to it if it is playing already. After the last scene the next lesson begins. */
+  /**
+   * Starts playing towards the next scene. If the simulation is already playing, skips to that scene. At the last scene,
+   * loads the next lesson.
+   */
   goOn(): void {
     if (this.isAtLastScene) this.load(beginning(this.nextLesson, this.#moment.seed));
     else if (this.isPlaying) this.play(Number.POSITIVE_INFINITY);
@@ -172,7 +175,10 @@ export class Player {
     this.goTo(scenes.findLast(({ atMs }) => atMs < now)?.atMs ?? 0);
   }
 
-  /** Jumps to a time. The user's later choices are kept, and are replayed when their time comes. */
+  /**
+   * Jumps to a simulated time. User actions that were recorded after that time are kept, and are replayed when their time
+   * comes.
+   */
   goTo(ms: number): void {
     this.pause();
     this.simulation = this.#begin(this.#moment.choices);
@@ -180,7 +186,7 @@ export class Player {
     this.lastMs = Math.max(this.lastMs, this.simulation.now);
   }
 
-  /** Applies a user's action now, and discards all later choices. */
+  /** Applies a user's action at the current simulated time, and discards the actions that were recorded for later times. */
   choose(action: UserAction): void {
     const { now } = this.simulation;
     const choice = {

@@ -247,7 +247,7 @@ const replacement: SimScenario = {
   },
 };
 
-/** The course. Pre-vote comes directly after the basics, because all later lessons show its messages. */
+/** All lessons, in teaching order. Pre-vote comes directly after the basics, because all later lessons show pre-vote messages. */
 export const SCENARIOS: readonly SimScenario[] = [
   election,
   oneWrite,

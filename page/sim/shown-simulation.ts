@@ -4,7 +4,10 @@ import { entryName } from "./names.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { Simulation } from "./simulation.ts";
 
-/** The most that is drawn of an election timeout that a scenario holds back, so that it does not look expired. */
+/**
+ * While a scenario suspends election timeouts, a timer is drawn as elapsed by at most this fraction, so that it does not
+ * look expired.
+ */
 const HELD_SILENCE = 0.85;
 
 /**

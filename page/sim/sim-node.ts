@@ -11,24 +11,24 @@ import type {
   StepResult,
 } from "../../shared/raft/types.ts";
 
-/** Slower than on a LAN, so that a message can be seen on its way. */
+/** The timings are slower than on a LAN, so that the user can see messages in flight. */
 export const TIMINGS = { heartbeatMs: 150, electionTimeoutMinMs: 450, electionTimeoutMaxMs: 900 } as const;
 
 export interface SimNodeEvents {
   send(message: Message): void;
-  /** `dropped`: the entries that the log has lost in this turn. */
+  /** Called for each trace event of the Raft instance. `dropped` holds the entries that were just truncated from the log. */
   traced(node: SimNode, trace: RaftTrace, dropped: readonly Entry[]): void;
 }
 
 /** A simulated node: the production Raft core with an instant disk. All times are simulated, in whole milliseconds. */
 export class SimNode {
   readonly id: string;
-  /** null while the node is down. */
+  /** The node's Raft instance, or null while the node is down. */
   raft: Raft | null = null;
   isCutOff = false;
   /** The node's side of a partition. */
   group = 0;
-  /** The disk. Entry n is at position n - 1. */
+  /** The log on the simulated disk. The entry with index n is at position n - 1. */
   entries: Entry[] = [];
   hardState: HardState = { term: 0, votedFor: null };
   commitIndex = 0;
@@ -80,7 +80,8 @@ export class SimNode {
 
   /** Makes the node's election timeout expire now. */
   timeOut(now: number): void {
-    // An overdue deadline needs two steps, because a core that wakes late first waits once more for its peers.
+    // An overdue deadline needs two `deadline` events, because a Raft instance whose timer fires late first waits once more
+    // for its peers.
     const steps = now - this.deadline > TIMINGS.heartbeatMs ? 2 : 1;
     for (let step = 0; step < steps; step++) {
       this.#aheadMs += Math.max(0, this.deadline - now);
@@ -88,7 +89,7 @@ export class SimNode {
     }
   }
 
-  /** Passes an event to the core, and performs the resulting work. Returns null if the node is down. */
+  /** Passes an event to the Raft instance, and performs the resulting writes and sends. Returns null if the node is down. */
   step(event: RaftEvent, now: number): StepResult | null {
     const { raft } = this;
     if (raft === null) return null;

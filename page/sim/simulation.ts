@@ -9,14 +9,14 @@ import { SimClients } from "./clients.ts";
 import { SimNetwork } from "./network.ts";
 import { SimNode } from "./sim-node.ts";
 
-/** What the user does, at a time of the simulation. */
+/** A user's action, with the simulated time at which it happens. */
 export type UserChoice = { readonly atMs: number } & UserAction;
 
 export type UserAction =
   | { readonly type: FaultName | "timeout"; readonly node: string }
   /** Each group holds the ids of nodes that reach only each other. An empty list heals the network. */
   | { readonly type: "partition"; readonly groups: readonly string[] }
-  /** `node`: empty for the current leader. */
+  /** Sends a command to `node`, or to the current leader if `node` is empty. */
   | { readonly type: "send"; readonly node: string; readonly command: string }
   | { readonly type: "delay" | "drop" | "repeat"; readonly packet: number };
 
@@ -50,7 +50,7 @@ interface SceneOptions {
    * them.
    */
   readonly lastsMs?: number;
-  /** The player does not stop at this scene, so the next scene shows its text too. */
+  /** If true, playback does not pause at this scene, and this scene's text is also shown with the next scene. */
   readonly playsOn?: boolean;
   /** Until the next scene, time runs faster than usual by this factor. */
   readonly pace?: number;
@@ -75,15 +75,15 @@ export class Simulation {
   /** Every time at which something has happened. */
   readonly eventTimes: number[] = [0];
   readonly founders: Configuration;
-  /** A user's choice has aborted the script. */
+  /** True if a user's action has aborted the lesson's script. */
   isScriptCut = false;
-  /** For scripts: no election timeout runs out by itself. */
+  /** A lesson's script sets this flag to keep election timeouts from expiring by themselves. */
   holdsTimeouts = false;
-  /** For scripts: the messages that the network loses. */
+  /** A filter that a lesson's script can set. The network drops each message for which the filter returns true. */
   loses: ((message: Message) => boolean) | null = null;
   /**
-   * Enables the bug of the paper's Figure 8: a leader commits any entry that a majority has, even one of an earlier term.
-   * The core never does that, so the simulation bypasses the core.
+   * Enables the bug of the Raft paper's Figure 8: a leader commits any entry that a majority has, even an entry of an
+   * earlier term. The real Raft class never commits that way, so the simulation bypasses it.
    */
   commitsByCount = false;
   readonly #choices: readonly UserChoice[];
@@ -97,7 +97,7 @@ export class Simulation {
   /** Hidden pre-votes, which arrive in the millisecond in which they are sent. */
   readonly #instant: Message[] = [];
 
-  /** `choices`: in the order of their times. */
+  /** `choices` are the user's actions to replay, sorted by time. */
   constructor({ seed, nodes, script, hidesPreVotes = false }: SimSetup, choices: readonly UserChoice[] = []) {
     // Hash the seed, because xorshift starts with small numbers after a small seed.
     this.#randomState = seedRandom(hashText(String(seed)) % 2 ** 32);
@@ -169,7 +169,7 @@ export class Simulation {
     return options.lastsMs ?? 20;
   }
 
-  /** When something happens next. Infinity: never. */
+  /** The time of the next event, or Infinity if no event is scheduled. */
   get nextMs(): number {
     const timers = this.nodes.filter((node) => this.#hasTimer(node)).map(({ deadline }) => deadline);
     const next = Math.min(
@@ -275,7 +275,7 @@ export class Simulation {
   }
 
   #partition(groups: readonly string[]): void {
-    // Nodes that no group names stay together.
+    // Nodes that appear in none of the `groups` are put into group 0.
     for (const node of this.nodes)
       node.group = Math.max(
         0,
@@ -351,7 +351,10 @@ export class Simulation {
   }
 }
 
-/** The last index that a leader knows a majority to have. 0 at other nodes. */
+/**
+ * Returns the highest index that is stored on a majority, according to the leader's match indexes. Returns 0 if the node is
+ * not a leader.
+ */
 export function countedIndex({ id, raft }: SimNode): number {
   if (raft?.role !== "Leader") return 0;
   const { configuration, peers, lastIndex } = raft.view();

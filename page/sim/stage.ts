@@ -2,7 +2,7 @@ import type { Message } from "../../shared/raft/types.ts";
 import { TIMINGS } from "./sim-node.ts";
 import type { Script, Simulation } from "./simulation.ts";
 
-/** The steps of which scenarios are made. They only do what a network, a clock or a user could do. */
+/** Building blocks for scenario scripts. They do only what a network, a clock or a user could do. */
 
 export interface SimScenario {
   /** The scenario's name in a link. */
@@ -12,7 +12,7 @@ export interface SimScenario {
   readonly lookFor: string;
   readonly section: string;
   readonly nodes: number;
-  /** Default: 1. */
+  /** The random seed. Defaults to 1. */
   readonly seed?: number;
   readonly hidesPreVotes?: boolean;
   /** Hides nextIndex and matchIndex. */
@@ -24,13 +24,16 @@ export interface SimScenario {
 
 /** The time until the followers of a lost leader no longer count it as alive, and would vote for another node. */
 export const FORGET_LEADER_MS = TIMINGS.electionTimeoutMinMs;
-/** A request and its response take less than this. */
+/** An upper bound on the time for a request and its response. */
 export const ROUND_TRIP_MS = 100;
 
 /** A wait that lets new messages spread out, because at first they overlap in the picture. */
 export const HALF_WAY_MS = 20;
 
-/** Starts all nodes, and has A found the cluster. From then on only the script lets timeouts run out. */
+/**
+ * Starts all nodes, and bootstraps the cluster with node A as leader. Afterwards, election timeouts expire only when the
+ * script triggers them.
+ */
 export function* found(simulation: Simulation): Script {
   simulation.holdsTimeouts = true;
   simulation.startAll();
@@ -38,7 +41,10 @@ export function* found(simulation: Simulation): Script {
   yield* settle(simulation);
 }
 
-/** Expires a node's election timeout repeatedly until the node is leader. It may first have to learn the newest term. */
+/**
+ * Expires a node's election timeout until the node is leader. Several attempts may be needed, because the node may first
+ * have to learn the newest term.
+ */
 export function* elect(simulation: Simulation, id: string): Script {
   const node = simulation.node(id);
   while (node.raft?.role !== "Leader") {

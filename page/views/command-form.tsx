@@ -7,12 +7,12 @@ interface CommandFormProps {
   readonly receivers: readonly { readonly id: string; readonly isDisabled?: boolean }[];
   readonly reply: string;
   readonly maxLength?: number;
-  /** `receiver`: empty if none is chosen. */
+  /** Called when the user submits a command. `receiver` is the chosen node's id, or empty for any node. */
   readonly onSend: (command: string, receiver: string) => void;
   readonly children?: ComponentChildren;
 }
 
-/** The typed command stays while another tab or the token's form replaces this form. */
+/** The typed command is kept outside the component, so that it survives while another tab or the token form is shown. */
 let lastCommand = "";
 
 export function CommandForm({

@@ -9,7 +9,10 @@ interface FaultButtonProps {
   readonly onFault: (fault: FaultName) => void;
 }
 
-/** A button that causes or ends a fault. It remains the same element when it switches between the two, and so keeps the focus. */
+/**
+ * A button that injects or ends a fault, such as a crash. One DOM element serves both actions, so the button keeps the focus
+ * when its action changes.
+ */
 export function FaultButton({ fault, id, onFault }: FaultButtonProps): VNode {
   return (
     <button type="button" class="small" onClick={() => onFault(fault)}>

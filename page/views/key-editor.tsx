@@ -12,7 +12,10 @@ import { shortened } from "../words.ts";
 import { ListNote } from "./list-end.tsx";
 import { useList } from "./use-list.ts";
 
-/** Closes the editor. `outcome` is a message for the user. `to` is what the list shows next, if that changes. */
+/**
+ * Closes the editor. `outcome` is a message for the user. `to` optionally navigates the key list to another folder, search
+ * or page.
+ */
 type Close = (outcome?: string, to?: Partial<Place>) => void;
 
 interface KeyEditorProps {
@@ -31,7 +34,10 @@ interface OpenKeyProps extends KeyEditorProps {
   readonly reading: VNode | null;
 }
 
-/** Reads a key once, and again at the user's request. Every change is guarded by the index of the last read. */
+/**
+ * The editor for one key. It reads the key once, and again at the user's request. Every write is a compare-and-set on the
+ * index of the last read.
+ */
 export function KeyEditor(props: KeyEditorProps): VNode {
   const { watcher, name, openings, close } = props;
   const box = `edit ${name}`;
@@ -189,7 +195,7 @@ interface FormEndProps extends Pick<ChangeControls, "note" | "leave"> {
   readonly children: ComponentChildren;
 }
 
-/** The buttons of an editor, and the state of its change. */
+/** Shows an editor's Save and Cancel buttons, and a note with the status of the write. */
 function FormEnd({ canSave, note, leave, children }: FormEndProps): VNode {
   return (
     <>
@@ -272,7 +278,7 @@ function useChange(boxes: readonly string[], close: Close): ChangeControls {
   }, []);
   const leave: Close = (...closing) => {
     for (const box of boxes) drafts.delete(box);
-    // The user may have gone elsewhere during the write.
+    // Close the editor only if it is still mounted, because the user may have navigated away during the write.
     if (form.current !== null) close(...closing);
   };
   const send: ChangeControls["send"] = (change, ...closing) => {

@@ -44,9 +44,9 @@ function KeyBrowser({ watcher, place }: TabProps): VNode {
     route: "list",
     parameters: { folder, search, after },
   });
-  // The outcome of a change is shown only with the list that followed it.
+  // The result message of a save or delete is stored with a URL, so that it disappears when the user navigates elsewhere.
   const [outcome, setOutcome] = useState({ text: "", href: "" });
-  // A key that is opened again is read again.
+  // This counter is incremented when the user reopens the open key, which makes the editor read the key again.
   const [openings, setOpenings] = useState(0);
   const reopen = () => setOpenings(openings + 1);
   const href = hrefOf(place);
@@ -130,7 +130,7 @@ function emptyText({ folder, search, after }: Place): string {
   return folder === "" ? "No keys yet." : "This folder has no keys.";
 }
 
-/** Within a folder, a name is shown without the folder. */
+/** A link to a key or subfolder. Within a folder, the name is shown without the folder's prefix. */
 function NameLink({
   name,
   place: { folder, search },
@@ -147,7 +147,7 @@ function NameLink({
   );
 }
 
-/** Links to the folder and to those that contain it. */
+/** Breadcrumb links to the current folder and its parent folders. */
 function Folders({ folder }: { readonly folder: string }): VNode {
   const parts = folder.match(/[^/]*\/|[^/]+$/g) ?? [];
   return (

@@ -3,7 +3,7 @@ import { useRef } from "preact/hooks";
 import { printable } from "../../shared/text/printable.ts";
 import type { FoundList } from "../keys/follow-list.ts";
 
-/** Says why a list is not whole, or that it is empty. */
+/** Shows a note if a list failed to load, is still loading, or is empty. */
 export function ListNote({
   list: { items, isComplete, problem },
   empty,
@@ -36,7 +36,7 @@ export function Pager({ noun, after, next, onTurn }: PagerProps): VNode | null {
       if (section.getBoundingClientRect().top < 0) section.scrollIntoView();
       onTurn(to);
     };
-    // With `disabled` the button would lose the focus while the next page is read.
+    // Use `aria-disabled`, because with `disabled` the button would lose the focus while the next page loads.
     return (
       <button type="button" class="small" aria-disabled={to === null} onClick={turn}>
         {name} {noun}

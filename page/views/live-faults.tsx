@@ -7,7 +7,7 @@ import type { FaultName } from "../shown.ts";
 import type { Watcher } from "../watcher.ts";
 import { FaultButton } from "./fault-button.tsx";
 
-/** The faults that a node's host allows. */
+/** Shows a node's fault-injection buttons, for the faults that the node's host allows. */
 export function LiveFaults({ node, watcher }: { readonly node: SeenNode; readonly watcher: Watcher }): VNode {
   const [refusal, setRefusal] = useState<string | null>(null);
   const onFault = async (fault: FaultName) => setRefusal(await causeFault(watcher, node, fault));

@@ -5,7 +5,7 @@ import type { WayOf } from "./picture.tsx";
 import { LetterBox } from "./picture.tsx";
 import { termClass } from "./term-class.ts";
 
-/** Heartbeats and the messages of a moment ago, which picture.css moves in slow motion. */
+/** Draws heartbeats and recently sent messages. picture.css animates them in slow motion. */
 export function LiveMessages({
   watcher: { nodes, messages },
   wayOf,
@@ -13,7 +13,7 @@ export function LiveMessages({
   readonly watcher: Watcher;
   readonly wayOf: WayOf;
 }): VNode {
-  /** A message that cannot arrive stops on its way. */
+  /** Returns the CSS variables for a message's animated path. The path ends early if the message cannot be delivered. */
   const styleOf = (from: string, to: string) => {
     const [sender, receiver] = [from, to].map((id) => nodes.find((node) => node.id === id));
     if (sender === undefined || receiver === undefined) return null;

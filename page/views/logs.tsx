@@ -14,9 +14,12 @@ interface LogsProps {
   /** The elements to highlight: a node `A`, an entry `A#2`, an index `#2`, or the leader's `indexes`. */
   readonly marks?: ReadonlySet<string>;
   readonly onChoose?: (id: string) => void;
-  /** 1: the logs have Raft's own entries and indexes. 0: commands alone, as in /status. */
+  /**
+   * The index of the first entry: 1 if the logs include Raft's internal entries and use Raft indexes, 0 if they hold only
+   * commands, as in /status.
+   */
   readonly firstIndex?: 0 | 1;
-  /** Cells show little more than their terms. */
+  /** Draws narrow cells, which show little more than each entry's term. */
   readonly isDense?: boolean;
   /** Further parts of the legend. */
   readonly children?: ComponentChildren;

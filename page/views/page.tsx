@@ -24,7 +24,7 @@ import { Tabs } from "./tabs.tsx";
 import { TopLine } from "./top-line.tsx";
 
 export function Page({ watcher }: { readonly watcher: Watcher }): VNode {
-  // A program's own state machine has no keys.
+  // Hide the Keys tab if the cluster runs a custom state machine, which has no keys.
   const reports = watcher.nodes.flatMap(({ report }) => report ?? []);
   const hasKeys = reports.length === 0 || reports.some(({ keysIndex }) => keysIndex !== undefined);
   const place = hasKeys ? placeOf(location.hash) : null;

@@ -18,15 +18,15 @@ export interface PictureGeometry {
   placeOf(id: string): Point;
 }
 
-/** The CSS transform of a message that has come `part` of its way, from 0 to 1. */
+/** Returns a message's CSS transform when the message has travelled the fraction `part` (0 to 1) of its path. */
 export type WayOf = (from: string, to: string) => (part: number) => string;
 
 const WIDTH = 440;
 export const RADIUS = 24;
-/** The simulator has clients above the ring, and a third line in each label. */
+/** Extra space in the simulator's picture, which has clients above the ring of nodes, and a third line in each label. */
 const SIMULATED = { above: 18, below: 14, taller: 30 };
 const WALL_RADIUS = RADIUS + 12;
-/** Messages keep to their right, so that two in opposite directions do not cover each other. */
+/** Each message is offset to the right of its path by this distance, so that messages in opposite directions do not overlap. */
 const LANE = 8;
 
 interface PictureProps {
@@ -41,7 +41,7 @@ interface PictureProps {
   readonly children: (wayOf: WayOf, geometry: PictureGeometry) => VNode;
 }
 
-/** The nodes on a ring, with the messages between them. The logs below say the same as text. */
+/** Draws the nodes on a ring, with the messages between them. The logs below the picture give the same information as text. */
 export function Picture({
   nodes,
   legend,

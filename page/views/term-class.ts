@@ -1,4 +1,4 @@
-/** The number of terms in the paper's Figure 7. */
+/** The number of term colours: enough for the eight terms in the Raft paper's Figure 7. */
 const COLOURS = 8;
 
 /** Returns the CSS class for a term's colour. The colours repeat cyclically; term 0 has none. */

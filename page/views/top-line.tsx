@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
-/** `children`: the links between the pages. */
+/** The page's header. `children` are the navigation links. */
 export function TopLine({ children }: { readonly children: ComponentChildren }): VNode {
   const [isStill, toggleMotion] = usePreference("(prefers-reduced-motion: reduce)", "still");
   const [isDark, toggleTheme] = usePreference("(prefers-color-scheme: dark)", "dark");
@@ -19,7 +19,10 @@ export function TopLine({ children }: { readonly children: ComponentChildren }):
   );
 }
 
-/** A setting of the system, which the user may overrule. While it is on, the document has the class `name`. */
+/**
+ * Tracks a system preference (a media query) that the user can override. While the preference is on, the document has the
+ * CSS class `name`.
+ */
 function usePreference(query: string, name: string): [isOn: boolean, toggle: () => void] {
   const [isOn, set] = useState(() => matchMedia(query).matches);
   useEffect(() => matchMedia(query).addEventListener("change", ({ matches }) => set(matches)), [query]);

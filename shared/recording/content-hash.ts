@@ -4,14 +4,14 @@ import type { LogEntry } from "../storage/entry.ts";
 import { bodyOf } from "../storage/entry-row.ts";
 
 /**
- * Hashes of the log's content, of 32 bits. The log is cut into blocks of `BLOCK_ENTRIES`. The hash at an index is a
- * CRC-32C over the entries of its block up to that index, each with its index and term. So two logs can be compared at
- * every index where both hashes are known, and a node that starts has to read one block at most.
+ * 32-bit hashes of the log's content. The log is divided into blocks of `BLOCK_ENTRIES` entries. The hash at an index is a
+ * CRC-32C over the entries from the start of the block to that index, including their indexes and terms. So two logs can be
+ * compared at every index for which both hashes are known, and a starting node reads at most one block.
  */
 
 export const BLOCK_ENTRIES = 64;
 
-/** Hashes are kept for this many of the newest entries: a log is hardly ever truncated before them. */
+/** Hashes are kept only for this many of the newest entries, because a truncation hardly ever reaches further back. */
 const kept = 4096;
 
 const kindNumbers: Readonly<Record<EntryKind, number>> = { noop: 1, configuration: 2, command: 3 };

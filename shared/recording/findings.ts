@@ -27,7 +27,7 @@ export type Rule =
 /** A file number and a line number, packed into one number. */
 export type Where = number & { readonly flavor?: "where" };
 
-/** More lines than a node writes into a file. */
+/** The multiplier for the file number in a `Where`. It exceeds the number of lines that a node writes into one file. */
 const linesPerFile = 2 ** 28;
 
 export function whereOf(file: number, line: number): Where {
@@ -39,7 +39,7 @@ export function placeOfWhere(where: Where): { readonly file: number; readonly li
   return { file: Math.floor(where / linesPerFile), line: where % linesPerFile };
 }
 
-/** A rule that does not hold, and the records that show it. */
+/** A violation of a rule, with the records that prove the violation. */
 interface RawFinding {
   readonly rule: Rule;
   readonly message: string;

@@ -5,7 +5,7 @@ import { isBlockEnd } from "./content-hash.ts";
 import type { ProgressRecord, RecordedConfiguration, RecordedRun } from "./records.ts";
 import { recordedConfiguration } from "./records.ts";
 
-/** A record names at most this many blocks: readers keep a whole record in memory. */
+/** The maximum number of block hashes in one record. The size is limited, because readers keep a whole record in memory. */
 const maxBlocks = 1024;
 
 /** The added entries, with the fields of `ProgressRecord`. */
@@ -17,7 +17,7 @@ interface AddedEntries {
   readonly configurations: RecordedConfiguration[];
 }
 
-/** Batches the progress of many turns into one record. */
+/** Batches the log's progress over many turns of the node's loop into one record. */
 export class PendingProgress {
   readonly #hash: ContentHash;
   #entries: AddedEntries | null = null;
@@ -54,7 +54,7 @@ export class PendingProgress {
     this.#indexes.readIndex = Math.max(this.#indexes.readIndex ?? 0, readIndex);
   }
 
-  /** Returns the batch as a record, and starts a new one. null when there is nothing. */
+  /** Returns the batched progress as a record, and starts a new batch. Returns null if the batch is empty. */
   take(): ProgressRecord | null {
     const [added, indexes] = [this.#entries, this.#indexes];
     if (added === null && Object.keys(indexes).length === 0) return null;

@@ -15,14 +15,14 @@ export function promiseOf(message: OutgoingMessage): Promised | null {
 interface PendingWrite {
   readonly number: number;
   readonly hardState: HardState | undefined;
-  /** The range of its entries; 0 when it has none. */
+  /** The first and last index of the entries in this write. Both are 0 if the write has no entries. */
   readonly first: LogIndex;
   readonly last: LogIndex;
   readonly votes: { readonly term: Term; readonly to: NodeId }[];
   acknowledged: LogIndex;
 }
 
-/** The writes that the core asked for and that are not durable yet, in order. */
+/** The Raft instance's disk writes that are not durable yet, oldest first. */
 export class PendingWrites {
   #writes: PendingWrite[] = [];
 
@@ -45,8 +45,8 @@ export class PendingWrites {
   }
 
   /**
-   * The entries from `from` on are replaced. Pending acknowledgements are capped below that index, because they were
-   * for the old entries.
+   * Handles a truncation of the log from index `from`. Pending acknowledgements are capped below that index, because they
+   * were for the removed entries.
    */
   truncate(from: LogIndex): void {
     for (const write of this.#writes) write.acknowledged = Math.min(write.acknowledged, from - 1);
@@ -59,7 +59,7 @@ export class PendingWrites {
     return done;
   }
 
-  /** The last index that no pending write overwrites, or Infinity if no pending write has entries. */
+  /** Returns the index just before the first entry of any pending write, or Infinity if no pending write has entries. */
   get untouched(): LogIndex {
     let untouched = Number.POSITIVE_INFINITY;
     for (const { first } of this.#writes) if (first > 0) untouched = Math.min(untouched, first - 1);

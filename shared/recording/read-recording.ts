@@ -12,13 +12,13 @@ import { shortStore } from "./segment-name.ts";
 
 /** A file of a recording, on any kind of storage. */
 export interface RecordingFile extends SegmentName {
-  /** For messages. */
+  /** The path that is shown in error messages and findings. */
   readonly path: string;
   /** Reads the file from the beginning, on every call. */
   read(): AsyncIterable<Uint8Array>;
 }
 
-/** A file, and its number among all that are checked. */
+/** A file, with its position in the list of all files that are being verified. */
 export type NumberedFile = readonly [number: number, file: RecordingFile];
 
 /**
@@ -82,7 +82,10 @@ export async function readRecording(
     return true;
   }
 
-  /** Why a valid record is in the wrong place; null if it is in the right one. */
+  /**
+   * Checks a valid record's position in the recording. Returns a description of the problem, or null if the position is
+   * correct.
+   */
   function misplaced(file: RecordingFile, line: number, record: FlightRecord): string | null {
     if (isOpener(record) !== (line === 1)) return "a file begins with its opener, and has no other";
     if (last !== null && record.seq !== last.seq + 1) {

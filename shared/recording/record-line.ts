@@ -4,28 +4,31 @@ import { hashText } from "./content-hash.ts";
 import type { Unnumbered } from "./records.ts";
 
 /**
- * A record as a line. Each line ends with a checksum over itself and the checksum of the line before, so a line that was
- * changed, removed, added or moved is found. The chain begins again with each file, whose first line names the last
- * checksum of the file before.
+ * Encodes records as lines of text. Each line ends with a checksum over the line and the previous line's checksum, so a
+ * changed, removed, added or moved line is detected. The chain restarts in each file, and a file's first line holds the
+ * previous file's last checksum.
  */
 
-/** `,"crc":"01234567"}` at the end of each line. */
+/** The length of the checksum suffix `,"crc":"01234567"}` that ends each line. */
 const sealBytes = 18;
 
 const utf8 = new TextEncoder();
 
-/** Where the next record goes. */
+/** The position in a recording at which the next record is written. */
 export interface Position {
-  /** Number of the newest file, 0 when there is none. A writer's first record is an opener, which begins the next file. */
+  /**
+   * The number of the newest file, or 0 if there is no file. A new writer starts the next file, because its first record is
+   * a file header (`Opener`).
+   */
   readonly segment: number;
   readonly seq: number;
-  /** Checksum of the last line; null before the very first. */
+  /** The checksum of the last line, or null if no line has been written yet. */
   readonly crc: string | null;
 }
 
-/** Numbers records and chains them. */
+/** Serialises records as lines, and gives each line a sequence number and a chained checksum. */
 export class LineWriter {
-  /** Number of the file that the last opener began. */
+  /** The number of the current file. Each file header record (`Opener`) increments it. */
   segment: number;
   #seq: number;
   #crc: string | null;
@@ -36,7 +39,7 @@ export class LineWriter {
     this.#crc = crc;
   }
 
-  /** The records' lines, each with its line end. */
+  /** Returns the records as text, with one newline-terminated line for each record. */
   write(records: readonly Unnumbered[]): string {
     return records.map((record) => this.#line(record)).join("");
   }
@@ -58,7 +61,7 @@ export class LineWriter {
 
 /** A line whose checksum proves that it follows the line before. */
 interface ReadLine {
-  /** Parsed JSON; records.ts says whether it is a record. */
+  /** The line's parsed JSON, which is not validated yet. `recordProblem` in records.ts validates it. */
   readonly value: unknown;
   readonly crc: string;
 }

@@ -10,7 +10,7 @@ export interface RecordedCluster {
   readonly clusterId: string;
   readonly log: RecordedLog;
   readonly elections: RecordedElections;
-  /** The store ids of each node id, over all configurations that the cluster ever had. */
+  /** For each node id, the store ids (data directory ids) that the node had in any configuration of the cluster. */
   readonly members: Map<NodeId, Set<string>>;
 }
 
@@ -56,7 +56,7 @@ export class RecordedClusters {
     for (const [one, other] of pairsSharingStore(this.all)) this.#checkRivals(one, other);
   }
 
-  /** Two clusters with a data directory in common: at most one of them may have committed anything. */
+  /** Checks two clusters that share a member's data directory. At most one of the two may have committed entries. */
   #checkRivals(one: RecordedCluster, other: RecordedCluster): void {
     const mine = one.log.lastClaim;
     const theirs = other.log.lastClaim;
@@ -64,7 +64,8 @@ export class RecordedClusters {
       const message = `clusters ${one.clusterId} and ${other.clusterId} have a member in common, and both have committed`;
       this.#findings.add("one-cluster", message, mine, theirs);
     }
-    // A voter that lost its disk before anything was committed comes back with a new store, and can vote again.
+    // Skip the leader check if a node id has different data directories in the two clusters. A voter that lost its disk
+    // before the first commit restarts with a new directory, and may vote again.
     if (shareIdOnly(one, other)) return;
     for (const [term, leader] of one.elections.leaders) {
       const rival = other.elections.leaders.get(term);

@@ -7,7 +7,10 @@ import { nameOf, quorumOf } from "./records.ts";
 
 interface Leadership extends LeaderLog {
   readonly store: string;
-  /** The voters of the election. Empty if it is not recorded, because the file begins when the node already leads. */
+  /**
+   * The voters in the election. Empty if the election was not recorded, because the node was already leader when the file
+   * began.
+   */
   readonly voters: readonly RecordedVoter[];
 }
 
@@ -25,7 +28,7 @@ export interface RecordedElectorate {
   knows(term: Term): boolean;
 }
 
-/** All votes, of all clusters: a data directory has one vote in a term. */
+/** Collects the votes across all clusters, and checks that each data directory votes for at most one candidate per term. */
 export class RecordedVotes {
   readonly #findings: Findings;
   readonly #votes = new Map<string, Map<Term, { readonly to: NodeId; readonly where: Where }>>();
@@ -96,8 +99,8 @@ export class RecordedElections {
   }
 
   /**
-   * Checks that a majority elected the leader. Reports a finding only if enough recordings cover the whole term and have no
-   * vote for it.
+   * Checks that a majority elected the leader. A voter counts against the leader only if its recording covers the whole term
+   * and has no vote for the leader, or if it is an unclaimed voter slot.
    */
   #checkMajority(
     leadership: Leadership,

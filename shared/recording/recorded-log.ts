@@ -11,11 +11,11 @@ interface CommitClaim {
   readonly from: LogIndex;
   readonly index: LogIndex;
   readonly runs: TermRuns;
-  /** The node's term: the entries were committed in this one or an earlier one. */
+  /** The node's current term. The entries were committed in this term or in an earlier term. */
   readonly term: Term;
   /** The voters of the node's newest configuration. */
   readonly voters: readonly RecordedVoter[];
-  /** Index of the configuration that is in force at `from`; 0: not known. */
+  /** The index of the configuration that is in force at `from`, or 0 if unknown. */
   readonly since: LogIndex;
   readonly node: NodeId;
   readonly where: Where;
@@ -68,9 +68,9 @@ export interface LeaderLog {
 export class RecordedLog {
   readonly #findings: Findings;
   readonly #hashes = new Map<Term, HashTable>();
-  /** Where the entries of a term begin, and the term of the entry before; undefined: not known. */
+  /** For each term, the index of its first entry, and the term of the preceding entry (undefined if unknown). */
   readonly #beginnings = new Map<Term, { first: LogIndex; before: Term | undefined; where: Where }>();
-  /** In the order of the log, without overlaps. */
+  /** The committed ranges, in log order and without overlaps. */
   readonly #committed: Committed[] = [];
   /** For each term, the highest commit index that a node had in it. */
   readonly #commits = new Map<Term, CommitClaim>();
@@ -166,7 +166,7 @@ export class RecordedLog {
     return continues ? at : at + 1;
   }
 
-  /** Position of the first part that ends at `index` or after it. */
+  /** Returns the position in `#committed` of the first range that ends at or after `index`. */
   #firstAtOrAfter(index: LogIndex): number {
     let low = 0;
     let high = this.#committed.length;
@@ -192,7 +192,8 @@ export class RecordedLog {
         if (part.first > last) break;
         if (part.term !== term) continue;
         const index = Math.max(first, part.first);
-        // A leader may replace an entry that a still later leader commits (paper, Figure 8).
+        // The removal is legal if the entry was not committed yet: a leader may overwrite an entry that a later leader
+        // commits (Raft paper, Figure 8).
         if (inTerm > term && !this.#isCommittedBy(inTerm, index)) continue;
         const message = `${node} lost entry ${index} of term ${term}, which ${part.node} calls committed`;
         this.#findings.add("committed-never-changes", message, part.where, where);
@@ -218,7 +219,10 @@ export class RecordedLog {
     }
   }
 
-  /** Checks only the entry `due`. If it matches, all entries before it match too (log matching). */
+  /**
+   * Checks that the leader has the committed entry `due`. One entry is enough, because by log matching all earlier entries
+   * then match too.
+   */
   #checkLeader({ term, node, runs, where }: LeaderLog, due: CommitClaim): void {
     if (due.index < runs.first) return;
     const committed = this.#committed[this.#firstAtOrAfter(due.index)];
@@ -235,8 +239,8 @@ export class RecordedLog {
    */
   #checkMajority(part: Committed): void {
     const { voters, term, first, last } = part;
-    // A leader computes its quorum from its newest configuration, which is either in force at the entry or was appended
-    // later.
+    // Accept a majority of any configuration from the entry's own onwards. A leader computes its quorum from its newest
+    // configuration, which may have been appended after the entry.
     const possible = [...this.#electorates.values()].filter(({ index }) => index >= part.since);
     const ends = this.holdings.flatMap(({ held }) => held.get(term)?.last ?? []);
     for (const index of [first, ...ends.map((end) => end + 1)]) {
@@ -275,7 +279,10 @@ class HashTable {
   readonly #hashes: number[] = [];
   readonly #places: Where[] = [];
 
-  /** Returns the record that named another hash for `index`; null when there is none. */
+  /**
+   * Stores the hash for `index`. If an earlier record has a different hash for that index, returns that record's position.
+   * Otherwise returns null.
+   */
   note(index: LogIndex, hash: number, where: Where): Where | null {
     const known = this.#slots.get(index);
     if (known !== undefined) return this.#hashes[known] === hash ? null : this.#places[known]!;

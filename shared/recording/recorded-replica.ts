@@ -20,14 +20,14 @@ export class RecordedReplica implements RecordedElectorate {
   readonly #log: ReplicaLog;
   #records = 0;
   #to = 0;
-  /** 0 before the first record. */
+  /** The node's restart counter, or 0 before the first record is read. */
   #boot = 0;
   #ended: RecordingSummary["ended"] = null;
   #elections = 0;
   #durableTerm: Term = 0;
   #vote: NodeId | null = null;
   readonly #followings: { readonly term: Term; readonly leader: NodeId; readonly where: Where }[] = [];
-  /** Terms of which votes may be missing; both ends included. */
+  /** The inclusive ranges of terms for which the recording may lack votes. */
   readonly #unknownTerms: { readonly first: Term; readonly last: Term }[] = [];
 
   /** The handler of each event. Events without a handler affect no rule. */
@@ -122,7 +122,7 @@ export class RecordedReplica implements RecordedElectorate {
     follow?.(record);
   }
 
-  // ---- starts and gaps ----
+  // ---- node starts, and gaps in the recording ----
 
   #open(opener: Opener, before: Where): void {
     const node = this.#node;

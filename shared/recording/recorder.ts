@@ -22,13 +22,16 @@ import { TermRuns } from "./term-runs.ts";
 interface RecorderOptions {
   readonly clock: Clock;
   readonly release: string;
-  /** Called when records are queued. `urgent`: they include more than progress, which may be batched for a while. */
+  /**
+   * Called when records are queued. `urgent` is false if there are only progress records, which the writer may batch for a
+   * while.
+   */
   readonly onRecord: (urgent: boolean) => void;
 }
 
-/** A start reads at most this much of the stored log, to compute the hash of its last block. */
+/** At startup, at most this many bytes of the stored log are read to compute the hash of the log's last block. */
 const openingBytes = 4 << 20;
-/** The state at the front of a file lists this many of the newest term runs. */
+/** A file's header lists at most this many of the newest term runs (ranges of entries with the same term). */
 const recordedRuns = 64;
 /** The most records in the queue. When the file writer is that far behind, the recorder pauses. */
 const maxWaiting = 8192;
@@ -37,8 +40,8 @@ const maxWaiting = 8192;
  * Turns a node's activity into records, which the file writer collects periodically in the background. Records contain only
  * hashes of clients' data, never the data itself.
  *
- * Order within a turn: events, then removed entries, added entries, and the commit index. So no record depends on a later
- * one.
+ * Within one turn of the node's loop, the order is: events, removed entries, added entries, commit index. So no record
+ * depends on a later record.
  */
 export class Recorder implements NodeRecorder {
   readonly #options: RecorderOptions;
@@ -64,7 +67,7 @@ export class Recorder implements NodeRecorder {
     this.#options = options;
   }
 
-  // ---- for the writer of the files ----
+  // ---- methods that the file writer calls ----
 
   /** Removes and returns the queued records in order, up to the start of the next file. */
   take(): Unnumbered[] {
@@ -80,7 +83,7 @@ export class Recorder implements NodeRecorder {
     return this.#waiting[0] !== undefined && "format" in this.#waiting[0];
   }
 
-  /** Later records go into another file. To be called right after `take`. */
+  /** Starts a new file. Call it right after `take`, so that all records made after `take` go into the new file. */
   rotate(): void {
     this.#open("rotated");
   }
@@ -96,7 +99,7 @@ export class Recorder implements NodeRecorder {
     this.isPaused = true;
   }
 
-  /** Begins another file, whose first record says how many were dropped before it. */
+  /** Resumes recording in a new file. The file's first record holds the number of dropped records. */
   resume(): void {
     this.#flush();
     this.isPaused = false;
@@ -168,7 +171,7 @@ export class Recorder implements NodeRecorder {
     if (news !== null) this.#options.onRecord(news === "urgent");
   }
 
-  // ---- for the node ----
+  // ---- methods that the node calls ----
 
   opened(opening: Opening): void {
     const { id, storeId, boot, hardState, lastIndex, runs, applied, configurations } = opening;
@@ -203,7 +206,7 @@ export class Recorder implements NodeRecorder {
     if (lastIndex === 0) return;
     const first = blockStart(lastIndex);
     if (first <= start.index) {
-      // The log was compacted, so the beginning of the block may be gone.
+      // Leave the hash unknown, because compaction may have removed the first entries of the log's last block.
       this.#hash.skipTo(lastIndex);
       return;
     }
@@ -222,7 +225,8 @@ export class Recorder implements NodeRecorder {
       else this.#recordTrace(event, entries);
     }
     for (const message of send) this.#recordPromise(promiseOf(message));
-    // Entries that were added and removed within one turn never reached the recorder, so their truncation is not recorded.
+    // Record a truncation only if it removes recorded entries. Entries that were added and removed within one loop turn
+    // never reached the recorder.
     if (truncated <= this.#runs.last) this.#truncate(truncated);
     if (entries.length > 0) this.#append(entries);
     if (persist !== null) this.#writes.add(persist.number, persist.hardState, entries);
@@ -236,17 +240,17 @@ export class Recorder implements NodeRecorder {
 
   #recordTrace(trace: RaftTrace, entries: readonly LogEntry[]): void {
     switch (trace.type) {
-      // These events are recorded later, from the log as it is at the end of the turn.
+      // Skip these events here. They are recorded later, from the log's state at the end of the loop turn.
       case "appended":
       case "configuration":
       case "committed":
       case "truncated":
         return;
-      // Only Durable Objects have this event, and they make no recording.
+      // Ignore this event, because it occurs only in Durable Objects, which have no recorder.
       case "gave-up":
         return;
       case "vote-granted":
-        // A vote is recorded when it is sent.
+        // Only pre-votes are recorded here. A real vote is recorded later, when its response is sent.
         if (!trace.preVote) return;
         break;
       case "leader":
@@ -306,8 +310,8 @@ export class Recorder implements NodeRecorder {
     } else if (promised > this.#acknowledged) {
       this.#acknowledged = promised;
       this.#progress.set("acknowledged", promised);
-      // An acknowledgement beyond the durable index gets its own record. A later durable index in the same record would hide
-      // that it came too early.
+      // An acknowledgement beyond the durable index gets its own record. Otherwise a later durable index in the same record
+      // would hide that the acknowledgement was premature.
       if (promised > this.#state.durable) this.#flush();
       this.#progressed();
     }
@@ -359,7 +363,7 @@ export class Recorder implements NodeRecorder {
   }
 
   failed(error: unknown): void {
-    // A write that was pending when the node stopped may still fail.
+    // Ignore a failure after the node has stopped. It can come from a write that was still pending.
     if (this.#hasStopped) return;
     this.#record({ event: "failed", code: codeOf(error) });
     this.#notify();

@@ -26,10 +26,10 @@ import {
 export const RECORDING_FORMAT = "raft-lite-recording";
 export const RECORDING_VERSION = 1;
 
-/** Entries of one term, from `first` up to the next run or the end of the log. */
+/** A run of consecutive entries with the same term. It extends from `first` to the next run or to the end of the log. */
 export type RecordedRun = readonly [first: LogIndex, term: number];
 
-/** Index and term rise from run to run. */
+/** Validates a list of term runs: both the first index and the term must increase from each run to the next. */
 const runs = listOf(pairOf(index, index), (all) => {
   return all.every(([first, term], at) => {
     const before = all[at - 1];
@@ -40,7 +40,7 @@ const runs = listOf(pairOf(index, index), (all) => {
 /** A limit above any real cluster's size. It bounds the cost of checking every commit against every voter. */
 const maxVoters = 1024;
 
-/** A member's id and store id, or null for an open slot. */
+/** A member's node id and store id, or null for an unclaimed voter slot. */
 export type RecordedVoter = readonly [id: string, storeId: string] | null;
 const voters = listOf(orNull(pairOf(text, text)), (all) => all.length <= maxVoters);
 
@@ -59,7 +59,7 @@ const state = {
   last: count,
   /** The hash of the entries from the start of the last block on (content-hash.ts); null: not known. */
   hash: orNull(hash),
-  /** The newest runs, oldest first. Entries before the first run are not described. */
+  /** The newest term runs (ranges of entries with the same term), oldest first. The terms of earlier entries are not recorded. */
   runs,
   durable: count,
   commit: count,
@@ -73,33 +73,36 @@ export type RecordedState = Shaped<typeof state>;
 const opener = {
   format: only(RECORDING_FORMAT),
   version: only(RECORDING_VERSION),
-  /** Version of the software that writes. */
+  /** The Raft Lite version that wrote the file. */
   release: text,
   node: text,
   store: text,
   boot: index,
   /** Number of this file, from 1. */
   segment: index,
-  /** Checksum of the last whole record of the file before; null when there was none. */
+  /** The checksum of the previous file's last complete record, or null if there is no such record. */
   after: orNull(hash),
   /** How many records were lost since the record before. */
   dropped: count,
   state: object(state),
 };
 export interface Opener extends Shaped<typeof opener> {
-  /** `started`: a new incarnation of the node. `rotated`: the file before was full. `resumed`: records were lost in between. */
+  /**
+   * Why the file was begun. `started`: the node started. `rotated`: the previous file was full. `resumed`: recording resumed
+   * after records were lost.
+   */
   readonly event: "started" | "rotated" | "resumed";
 }
 
-/** An opener whose file number and previous checksum are not assigned yet. */
+/** A file's header record, before its file number and the previous file's checksum are filled in. */
 export type UnplacedOpener = Omit<Opener, "segment" | "after">;
 
 /**
- * What has changed since the record before; unchanged fields are omitted. In this order: entries were added, became
- * durable, were acknowledged, committed and applied, and reads were answered.
+ * A progress record holds the changes since the previous record, and omits unchanged fields. The changes apply in this
+ * order: entries were added, became durable, were acknowledged, committed and applied, and reads were answered.
  */
 const progress = {
-  /** The added entries. */
+  /** The first and last index of the added entries. */
   first: optional(index),
   last: optional(index),
   /** The terms of the added entries. */
@@ -111,7 +114,7 @@ const progress = {
   /** The configurations among the added entries. */
   configurations: optional(listOf(object(configuration))),
   durable: optional(count),
-  /** The index up to which the node acknowledged to a leader that its log is durable and matches. */
+  /** The highest index that the node has acknowledged to a leader as durable and matching the leader's log. */
   acknowledged: optional(count),
   commit: optional(index),
   applied: optional(index),
@@ -208,7 +211,10 @@ function entriesAreWhole({ first, last, runs: terms }: ProgressRecord): boolean 
   return last !== undefined && last >= first && terms?.[0]?.[0] === first;
 }
 
-/** The version of an opener that this release cannot read; null for all other lines. */
+/**
+ * If `value` is a file header with a format version that this release cannot read, returns that version. Otherwise returns
+ * null.
+ */
 export function foreignVersion(value: unknown): number | null {
   const { format, version } = fieldsOf(value);
   const isForeign = format === RECORDING_FORMAT && version !== RECORDING_VERSION;
@@ -237,7 +243,7 @@ export function recordedConfiguration(
   return { index: at, clusterId, voters: all };
 }
 
-/** Returns the size of a majority. Open slots count only while the cluster is being founded. */
+/** Returns the size of a majority. Unclaimed voter slots (null) count only during the cluster's bootstrap. */
 export function quorumOf(voters: readonly RecordedVoter[], isFounding: boolean): number {
   return Math.floor(voters.filter((voter) => isFounding || voter !== null).length / 2) + 1;
 }

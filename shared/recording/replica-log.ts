@@ -23,7 +23,10 @@ export class RecordedNode {
     this.evidence = evidence;
   }
 
-  /** Reports that the current record breaks a rule, together with the `earlier` records. `what`: what the node did. */
+  /**
+   * Reports that the current record breaks `rule`. `what` describes what the node did, and `earlier` lists other records
+   * that are part of the proof.
+   */
   refuse(rule: Rule, what: string, ...earlier: Where[]): void {
     this.evidence.findings.add(rule, `${this.id} ${what}`, ...earlier, this.where);
   }
@@ -69,7 +72,7 @@ export class ReplicaLog {
     return this.#configurations.at(-1)?.clusterId ?? null;
   }
 
-  /** null while the log is empty. */
+  /** The combined log of the node's cluster, or null while the node's own log is empty. */
   get #log(): RecordedLog | null {
     const clusterId = this.#clusterId;
     return clusterId === null ? null : this.#node.evidence.clusters.of(clusterId).log;
@@ -81,7 +84,7 @@ export class ReplicaLog {
     this.#node.evidence.clusters.configured(configuration);
   }
 
-  // ---- after a start or a gap ----
+  // ---- checks after a node start or a gap in the recording ----
 
   /**
    * Checks that durable or acknowledged entries still exist. During a gap in the recording a later leader may have replaced
@@ -113,7 +116,7 @@ export class ReplicaLog {
     return firstDifference(this.runs, new TermRuns(runs, last), due);
   }
 
-  /** Adopts the state at the front of a file. */
+  /** Replaces the replayed log state with the state in a file's header. */
   adopt(state: RecordedState): void {
     const { where } = this.#node;
     const runs = new TermRuns(state.runs, state.last);
@@ -137,7 +140,7 @@ export class ReplicaLog {
     if (state.applied > 0) this.#setApplied(state.applied);
   }
 
-  // ---- from record to record ----
+  // ---- replay of individual records ----
 
   truncate(from: LogIndex, last: LogIndex): void {
     const { id: node, term, leads, where } = this.#node;
@@ -293,7 +296,10 @@ export class ReplicaLog {
   }
 }
 
-/** The first entry up to `last` that `before` has and `after` lacks, as far as both are known; null when there is none. */
+/**
+ * Returns the index of the first entry that is in the log `before` but not in the log `after`, or null. Compares only up to
+ * `last`, and only entries whose terms are known in both logs.
+ */
 function firstDifference(before: TermRuns, after: TermRuns, last: LogIndex): LogIndex | null {
   for (const stretch of before.stretches(after.first, last)) {
     let next = stretch.first;

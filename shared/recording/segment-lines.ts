@@ -12,7 +12,10 @@ export interface SegmentLine {
   readonly end: "whole" | "cut" | "too long";
 }
 
-/** Bytes; far more than a record takes. A longer line was not written by a node, and may never end. */
+/**
+ * The maximum line length, far above any record's size. Reading stops at a longer line, because no node wrote it and it may
+ * be endless.
+ */
 export const maxLineBytes = 1 << 23;
 
 const newline = 0x0a;

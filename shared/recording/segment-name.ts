@@ -13,7 +13,7 @@ export function segmentFileName(node: string, store: string, segment: number): s
   return `${node}-${shortStore(store)}-${String(segment).padStart(6, "0")}.ndjson`;
 }
 
-/** null when the file does not belong to a recording. */
+/** Parses a recording's file name. Returns null if the file does not belong to a recording. */
 export function parseSegmentFileName(name: string): SegmentName | null {
   const [, node, store, segment] =
     /^([A-Za-z0-9_-]{1,32})-([A-Za-z0-9]{1,8})-(\d{6,12})\.ndjson$/.exec(name) ?? [];

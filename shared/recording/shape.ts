@@ -1,6 +1,6 @@
 import { fieldsOf, isCount } from "../util/json.ts";
 
-/** Descriptions of JSON objects. They give the objects' types, and are used to validate them. */
+/** Schemas for JSON objects. A schema provides both a TypeScript type and runtime validation. */
 
 /** Validates one field of a JSON object. An absent field is passed as `undefined`. */
 type FieldCheck<Value> = (value: unknown) => value is Value;

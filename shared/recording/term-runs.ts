@@ -9,12 +9,11 @@ export interface Stretch {
 }
 
 /**
- * A run of entries of one term, linked to the run before it. Runs are immutable, so copies of a log share them. `jump`
- * leads to an earlier run, so that every run is found in logarithmically many steps (Myers, "An applicative random-access
- * stack", 1983).
+ * A run of entries of one term, linked to the previous run. Runs are immutable, so copies of a log share them. `jump` points
+ * to an earlier run, so that any run is found in logarithmic time (Myers, "An applicative random-access stack", 1983).
  *
- * A class has a shape of its own in V8. A literal shares its shape with other literals, which can make V8 replace it. The code
- * that reads a long-lived run of the old shape would then be deoptimised again and again.
+ * This is a class so that it has its own hidden class in V8. Object literals share their hidden class, and V8 may replace
+ * it. Code that reads a long-lived run with the old hidden class would then be deoptimised repeatedly.
  */
 class LinkedTermRun {
   readonly first: LogIndex;
@@ -36,7 +35,7 @@ class LinkedTermRun {
   }
 }
 
-/** The terms of a log, as far as they are known: from `first` to `last`. */
+/** The terms of the log entries from index `first` to `last`, stored as runs of entries with the same term. */
 export class TermRuns {
   #newest: LinkedTermRun | null = null;
   /** The first entry whose term is known. */

@@ -32,7 +32,7 @@ export interface RecordingSummary {
   readonly store: string;
   readonly files: number;
   readonly records: number;
-  /** Number of the first and of the last start in the recording. */
+  /** The node's restart counter at the first and at the last start in the recording. */
   readonly firstBoot: number;
   readonly lastBoot: number;
   /** Time of the first and of the last record: milliseconds since the epoch, by the node's own clock. */
@@ -43,7 +43,7 @@ export interface RecordingSummary {
   readonly commit: LogIndex;
   /** How often the node was a candidate. */
   readonly elections: number;
-  /** How the last incarnation ended; null: the recording does not say it. */
+  /** How the node's last incarnation ended, or null if the recording does not show it. */
   readonly ended: "stopped" | "removed" | "failed" | null;
 }
 
@@ -60,7 +60,7 @@ export interface Verdict {
   readonly recordings: readonly RecordingSummary[];
   readonly clusters: readonly ClusterSummary[];
   readonly gaps: readonly Gap[];
-  /** The first findings. */
+  /** The first rule violations that were found. The list is capped, and `findingCount` has the total. */
   readonly findings: readonly Finding[];
   /** How many findings there are in all. */
   readonly findingCount: number;

@@ -10,7 +10,7 @@ import type { FlightRecord, Opener } from "./records.ts";
 import { segmentLines } from "./segment-lines.ts";
 import type { ClusterSummary, RecordingSummary, Verdict } from "./verdict.ts";
 
-/** Longer than any record that a node writes. The rest of a longer line is not shown. */
+/** At most this many bytes of a line are shown with a finding. Every record that a node writes is shorter. */
 const maxBytes = 1 << 16;
 
 /**
@@ -27,7 +27,7 @@ export async function verifyRecordings(files: readonly RecordingFile[]): Promise
   for (const recording of groupFiles(files)) {
     let replica: RecordedReplica | undefined;
     const isWhole = await readRecording(recording, evidence, (record, where) => {
-      // The reader has checked that the first record is an opener.
+      // The cast is safe, because `readRecording` has checked that the first record is a file header (`Opener`).
       replica ??= new RecordedReplica(record as FlightRecord & Opener, evidence);
       replica.take(record, where);
     });
@@ -61,7 +61,7 @@ export async function verifyRecordings(files: readonly RecordingFile[]): Promise
   };
 }
 
-/** The files of each recording, in order. */
+/** Groups the files by recording, and sorts each recording's files by number. */
 function groupFiles(files: readonly RecordingFile[]): readonly NumberedFile[][] {
   const recordings = Map.groupBy(files.entries(), ([, { node, store }]) => `${node} ${store}`);
   for (const list of recordings.values()) {
@@ -106,7 +106,10 @@ function givenTwice(one: RecordingFile, other: RecordingFile): RaftLiteError {
   );
 }
 
-/** The texts of these lines, to be shown with findings. Read again, because the checker keeps no texts. */
+/**
+ * Returns the text of the lines at `places`, to be shown with findings. The files are read again, because the checker does
+ * not keep the text.
+ */
 async function readTexts(
   files: readonly RecordingFile[],
   places: readonly Where[],

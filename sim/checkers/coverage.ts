@@ -10,11 +10,14 @@ import { isEvidence } from "../workloads/store/figures.ts";
 /** A run of at least this many seeds must have all events of `mustOccur`. */
 const seedsForCoverage = 100;
 
-/** The share of a run's histories that must count as evidence. */
+/**
+ * The minimum fraction of a run's client histories that must pass `isEvidence`, so that the linearizability check is
+ * meaningful.
+ */
 const shareOfEvidence = 0.6;
 
 /**
- * Events that must happen in a long run. Otherwise it proves nothing about them.
+ * Events that must occur in a run of many seeds. If an event never occurs, the run has not tested it.
  *
  * @internal
  */

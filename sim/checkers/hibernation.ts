@@ -6,14 +6,20 @@ import type { Random } from "../random.ts";
 import type { Recovery } from "./recovery.ts";
 import { members, stuck } from "./recovery.ts";
 
-/** Checks the liveness of a cluster of Durable Objects: it becomes quiet, and its alarms do the work that no request triggers. */
+/**
+ * Checks the liveness of a cluster of Durable Objects: the cluster must quiesce, and its alarms must finish pending work
+ * without any client request.
+ */
 
 /**
- * Virtual time limit for becoming quiet. It covers twice the longest timers plus the time until a member with a slow clock
- * gives up.
+ * The cluster must quiesce within this much virtual time. The limit covers twice the longest timers, plus the time until a
+ * member with a slow clock gives up.
  */
 const restWithinMs = 60_000;
-/** How long the cluster must stay quiet. Longer than any RPC takes, so that none is in flight afterwards. */
+/**
+ * How long the cluster must stay quiet (quiesced). The time exceeds the duration of any RPC, so that no RPC is in flight
+ * afterwards.
+ */
 const staysQuietMs = 1500;
 const answerMs = 6000;
 const maxRequests = 30;

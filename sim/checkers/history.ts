@@ -18,7 +18,7 @@ export type Operation<Machine extends StateMachine> =
       readonly name: string;
       /** Called when the node has applied everything that was committed before the read began. */
       readonly read: (machine: Machine) => unknown;
-      /** Replaces the step before `read`. Default: `node.read(options)`, which makes the read linearizable. */
+      /** Overrides the wait that precedes `read`. The default is `node.read(options)`, which makes the read linearizable. */
       readonly settle?: (node: ReadingNode, machine: Machine, options: RequestOptions) => Promise<unknown>;
       /** `settle` may take this many virtual milliseconds longer than the timeout in `options`. */
       readonly waitMs?: number;
@@ -35,7 +35,10 @@ export type Outcome =
   /** The operation may have been executed, or may be executed later. */
   | { readonly type: "unknown" };
 
-/** One operation, as its client saw it. Positions are in one order of all invocations and endings. */
+/**
+ * One operation, as its client saw it. `invokedAt` and `endedAt` are not times, but positions in the global sequence of all
+ * operations' starts and ends.
+ */
 export interface HistoryRecord<Op> {
   readonly client: number;
   readonly node: string;
@@ -46,14 +49,14 @@ export interface HistoryRecord<Op> {
   outcome: Outcome;
   /** The incarnation of the node that accepted the operation, counted from 1. 0 if no node accepted it. */
   run: number;
-  /** For an answered read, in virtual time: since when the node knew that its state was current, and when it answered. */
+  /** For a successful read, the interval of virtual time from when the node knew that its state was current until it responded. */
   held: { readonly fromMs: number; readonly toMs: number } | null;
   /** The highest commit index of all nodes when the operation began, and when it ended. */
   readonly committedBefore: number;
   committedAfter: number;
 }
 
-/** All operations of all clients, in one order. */
+/** Records the operations of all clients in a single global order. */
 export class History<Op> {
   readonly records: HistoryRecord<Op>[] = [];
   #position = 0;
@@ -90,11 +93,14 @@ export interface Stage {
   readonly log: CommittedLog;
   readonly counts: Counts;
   readonly report: Report;
-  /** Virtual milliseconds. */
+  /** Returns the current virtual time, in milliseconds. */
   readonly now: () => number;
   /** The virtual time in which the fastest machine's clock advances by `localMs`. */
   readonly shortestMs: (localMs: number) => number;
-  /** Pauses a node behind a partition, if it leads and faults are allowed now. Returns whether it did. */
+  /**
+   * Pauses and partitions `node`, provided that it is the leader and faults may be injected now. Returns whether the node
+   * was paused.
+   */
   readonly pauseLeader: (node: string, forMs: number) => boolean;
 }
 
@@ -103,18 +109,24 @@ export interface Clients<Machine extends StateMachine, Op extends Operation<Mach
   readonly count: number;
   /** Called once, before the first operation. */
   begin?(stage: Stage): void;
-  /** The next operation of `client`. Commands should differ from each other, or the checker can find little. */
+  /**
+   * Returns the next operation of `client`. Commands should be unique, because the checker finds few errors if it cannot
+   * tell them apart.
+   */
   next(client: number, random: Random): Op;
-  /** Called with every ended operation, in order: later operations may depend on it. */
+  /** Called with each operation when it ends, so that later operations can depend on its outcome. */
   answered?(record: HistoryRecord<Op>): void;
   /** An extra pause of `client` before its next operation, in virtual milliseconds. */
   pauseMs?(client: number, random: Random): number;
-  /** Lists the sessions and timers that have yet to expire. The list must become empty after the faults and the last request. */
+  /**
+   * Lists the sessions and timers that have yet to expire. The list must become empty once fault injection and client
+   * requests have ended.
+   */
   unfinished?(): readonly string[];
-  /** Why the history is not linearizable; null if it is. */
+  /** Checks the history for linearizability. Returns a description of the violation, or null if there is none. */
   judge(history: readonly HistoryRecord<Op>[]): string | null;
   /** Checks the responses against the committed log, which clients do not see. Describes a mismatch, or returns null. */
   compare?(history: readonly HistoryRecord<Op>[], log: CommittedLog): string | null;
-  /** The whole state, as text. Replicas are compared by it. */
+  /** Returns the state machine's whole state as text, which is used to compare replicas. */
   dump(machine: Machine): string;
 }

@@ -1,63 +1,76 @@
 /**
- * Whether a history is linearizable: whether there is an order of its operations in which each takes effect at one moment
- * between its invocation and its answer, and every answer is right (Herlihy and Wing 1990).
+ * Checks whether a history is linearizable (Herlihy and Wing 1990). There must be an order of the operations that explains
+ * every response, and in which each operation takes effect between its invocation and its response.
  *
- * The search is Wing and Gong's with Lowe's two additions ("Testing for linearizability", 2016): it goes along the history
- * and lets operations take effect just in time for an answer, and it remembers the configurations it has visited. A call
- * whose answer says that it changed nothing takes effect as early as possible, which excludes no order. So only calls that
- * change something make the search branch.
+ * The search is Wing and Gong's, with Lowe's two additions ("Testing for linearizability", 2016): operations take effect
+ * just in time for a response, and visited search states ("configurations") are remembered. If a call's response shows that
+ * it changed nothing, the call takes effect as early as possible, which excludes no order. So the search branches only on
+ * calls that change the state.
  */
 
 /** The sequential specification that a history is checked against. Its states are strings. */
 export interface Model<Input, Output> {
   readonly initial: string;
   /**
-   * The states that may follow when `input` takes effect in `state`. None when it could not be answered with `output`, or
-   * when the rest of the history is impossible after it. More than one when the result is not certain. `output`: undefined
-   * when there was no answer. `now`: a position in the history; later calls have not taken effect.
+   * Returns the possible states after `input` takes effect in `state`. The list is empty if `output` would be a wrong
+   * response, or if the rest of the history would become impossible. It has several states if the effect is uncertain.
+   * `output` is undefined if the call got no response. `now` is the current position in the history; later calls have not
+   * taken effect.
    */
   apply(state: string, input: Input, output: Output | undefined, now: number): readonly string[];
-  /** Whether `output` says that nothing was changed. Then `apply` must give the same state or none, for every state. */
+  /**
+   * Whether `output` shows that the call changed nothing. For such a call, `apply` must always return either the unchanged
+   * state or an empty list.
+   */
   isRead(input: Input, output: Output): boolean;
 }
 
 export interface Call<Input, Output> {
   readonly input: Input;
-  /** undefined: the outcome is unknown; it may take effect at any time after the invocation, or never. */
+  /**
+   * The response, or undefined if the outcome is unknown. Such a call may take effect at any time after its invocation, or
+   * never.
+   */
   readonly output: Output | undefined;
-  /** Position in one order of all invocations and answers. */
+  /** The invocation's position in the global sequence of all invocations and responses. */
   readonly invokedAt: number;
-  /** Infinity where the outcome is unknown. */
+  /** The response's position in the history, or Infinity if the outcome is unknown. */
   readonly returnedAt: number;
   /** The numbers of the answered calls that must have taken effect before this call. */
   readonly after?: readonly number[];
 }
 
-/** One possible state of the history so far, with the calls that have taken effect and are not answered yet, ascending. */
+/**
+ * One possible state of the model at a point of the history. `done` and `read` list, in ascending order, the pending calls
+ * that have already taken effect.
+ */
 interface SearchState {
   readonly state: string;
-  /** Calls that may change something, those without an answer included. */
+  /** The pending writes that have already taken effect, including writes that never get a response. */
   readonly done: readonly number[];
-  /** Calls that read. */
+  /** The pending read-only calls that have already taken effect. */
   readonly read: readonly number[];
 }
 
 export interface Refutation<Input, Output> {
   /** The first call whose answer cannot be explained. */
   readonly call: Call<Input, Output>;
-  /** The possible states of the object at that moment. */
+  /** The states that the model may have been in when `call` got its response. */
   readonly states: readonly string[];
-  /** Whether all possible orders were tried. With too many of them, a right one may have been missed. */
+  /**
+   * Whether the search tried every order of the calls. If false, there were too many orders, and a valid order may have been
+   * missed.
+   */
   readonly isExhaustive: boolean;
 }
 
-/** How many possible orders a search tries. A linearizable history mostly needs few. */
+/** Limits on how many orders of the calls a search tries. Low limits usually suffice for a linearizable history. */
 interface Effort {
-  /** How many more unanswered calls are tried than an answer needs. */
+  /** How many unanswered calls the search applies beyond the minimum that explains a response. */
   readonly spare: number;
-  /** Of several calls without an answer that lead to the same state, only the first is tried. */
+  /** If true, and several unanswered calls lead to the same state, only the first of these calls is tried. */
   readonly takesFirst: boolean;
-  /** How many configurations with the same state are kept. They differ in the calls that were used. */
+  /** How many search states are kept for one model state. These search states differ in which calls have taken effect. */
   readonly ways: number;
 }
 
@@ -69,12 +82,15 @@ const thorough: Effort = {
   ways: Number.POSITIVE_INFINITY,
 };
 
-/** After a dead end: how many moments the search goes back, and with which effort it repeats them. */
+/**
+ * The retries after a dead end. Each retry backtracks by `back` events of the history, and searches that part again with
+ * `effort`.
+ */
 const attempts: readonly { readonly back: number; readonly effort: Effort }[] = [
   ...[4, 8, 16, 32].map((back) => ({ back, effort: { spare: 1, takesFirst: true, ways: 8 } })),
   ...[16, 64, 256, Number.POSITIVE_INFINITY].map((back) => ({ back, effort: careful })),
 ];
-/** The most configurations that an exhaustive search visits. That takes a few seconds. */
+/** The maximum number of search states that an exhaustive search visits. Reaching this limit takes a few seconds. */
 const maxConfigurations = 300_000;
 
 /** The invocation or the answer of a call. */
@@ -88,12 +104,12 @@ interface CallEvent {
 /** The state of the search just before an invocation or a response. */
 interface SearchPoint {
   readonly configurations: readonly SearchState[];
-  /** Calls that may change something, from their invocation to their answer. */
+  /** The pending writes: calls that may change the state, have been invoked, and have no response yet. */
   readonly open: readonly number[];
   readonly openReads: readonly number[];
 }
 
-/** Returns null when the history is linearizable. */
+/** Checks a history against `model`. Returns a counterexample, or null if the history is linearizable. */
 export function refute<Input, Output>(
   model: Model<Input, Output>,
   calls: readonly Call<Input, Output>[],
@@ -110,7 +126,10 @@ export function refute<Input, Output>(
 
   return finds() ? null : exhaust();
 
-  /** Searches with little effort. At a dead end it goes back, further each time, and repeats that part with more effort. */
+  /**
+   * Returns whether a heuristic search finds a valid order. At a dead end the search backtracks, further each time, and
+   * repeats that part with more effort.
+   */
   function finds(): boolean {
     const standings = [start];
     /** The position of the dead end, how often the search failed there, and the effort to use up to that position. */
@@ -134,7 +153,7 @@ export function refute<Input, Output>(
     return true;
   }
 
-  /** Tries all orders, as long as they are not too many. */
+  /** Tries every order of the calls. Falls back to a limited search after `maxConfigurations` search states. */
   function exhaust(): Refutation<Input, Output> | null {
     let standing = start;
     for (const moment of moments) {
@@ -168,8 +187,8 @@ export function refute<Input, Output>(
   }
 
   /**
-   * The configurations in which the call that is answered at `moment` has taken effect. Where it has not, other open calls
-   * take effect first, with as few calls without an answer as possible.
+   * Returns the search states in which the call that returns at `moment` has taken effect. Other pending calls may be
+   * applied before that call, using as few unanswered calls as possible.
    */
   function justInTime(
     standing: SearchPoint,
@@ -201,7 +220,7 @@ export function refute<Input, Output>(
     return reached.configurations();
   }
 
-  /** The configurations after each of the open calls that were answered. */
+  /** Returns the search states that result from applying one pending call. Considers only calls that eventually get a response. */
   function answered(
     configuration: SearchState,
     { open, openReads }: SearchPoint,
@@ -213,7 +232,7 @@ export function refute<Input, Output>(
     });
   }
 
-  /** The configurations after each of the open calls that were never answered. */
+  /** Returns the search states that result from applying one pending call. Considers only calls that never get a response. */
   function unanswered(
     configuration: SearchState,
     { open, openReads }: SearchPoint,
@@ -223,7 +242,7 @@ export function refute<Input, Output>(
     const texts = new Set<string>();
     const states = new Set<string>();
     return open.flatMap((at) => {
-      // Of several equal calls the first is enough.
+      // If several unanswered calls have the same input, try only the first, because they are interchangeable.
       if (calls[at]?.output !== undefined || configuration.done.includes(at)) return [];
       if (!isNew(texts, inputs[at] as string)) return [];
       return ledBy(at, configuration, moment).flatMap((led) => {
@@ -246,7 +265,7 @@ export function refute<Input, Output>(
     return states.map((next) => ({ state: next, done: insert(done, at), read }));
   }
 
-  /** Returns the configuration in which all `reads` whose responses match its state have taken effect. */
+  /** Returns the search state after applying each of `reads` whose response matches the current model state. */
   function withReads(configuration: SearchState, reads: readonly number[], moment: CallEvent): SearchState {
     let { read } = configuration;
     for (const at of reads) {
@@ -259,7 +278,7 @@ export function refute<Input, Output>(
   }
 }
 
-/** The invocations and answers of a history. */
+/** Returns the invocations and responses of all calls, sorted by their position in the history. */
 function inOrder(calls: readonly Call<unknown, unknown>[]): CallEvent[] {
   const moments: CallEvent[] = [];
   calls.forEach(({ invokedAt, returnedAt }, at) => {
@@ -271,21 +290,24 @@ function inOrder(calls: readonly Call<unknown, unknown>[]): CallEvent[] {
 }
 
 /**
- * Configurations of which none is better than another with the same state. A configuration is better when fewer calls without
- * an answer are used, and when more reads have taken effect.
+ * A set of search states, from which dominated ones are removed. Of two search states with the same model state, one
+ * dominates if it has used fewer unanswered calls and has applied more reads.
  */
 class Frontier {
   readonly #calls: readonly Call<unknown, unknown>[];
   readonly #limit: number;
   readonly #byState = new Map<string, SearchState[]>();
 
-  /** Keeps at most `limit` for each state. */
+  /** `limit` is the maximum number of search states that are kept for one model state. */
   constructor(calls: readonly Call<unknown, unknown>[], limit: number) {
     this.#calls = calls;
     this.#limit = limit;
   }
 
-  /** Returns false when a kept configuration is as good, or when there are enough of this state. */
+  /**
+   * Adds a search state. Returns false instead if a kept search state is at least as good, or if the limit for its model
+   * state is reached.
+   */
   add(configuration: SearchState): boolean {
     const known = this.#byState.get(configuration.state) ?? [];
     if (known.some((other) => this.#isAsGood(other, configuration))) return false;
@@ -300,7 +322,10 @@ class Frontier {
     return [...this.#byState.values()].flat();
   }
 
-  /** Whether `a` has the same calls as `b`, except for calls without an answer that only `b` has used. */
+  /**
+   * Whether search state `a` is at least as good as `b`. Both must have applied the same writes, except for unanswered
+   * writes that only `b` has used, and `a` must include all reads of `b`.
+   */
   #isAsGood(a: SearchState, b: SearchState): boolean {
     let at = 0;
     for (const call of b.done) {

@@ -25,8 +25,8 @@ const cutProbability = 0.3;
 const utf8 = new TextEncoder();
 
 /**
- * The recordings of a simulation's nodes, as real nodes write them: crashes lose parts of them, files fill up, and at times
- * nothing can be written. They have their own random numbers, so a run is the same without them.
+ * The flight recordings of a simulation's nodes. As on real nodes, crashes lose records, files fill up, and writes sometimes
+ * fail. Recordings use a separate random stream, so turning them on does not change the simulation.
  */
 export class Recordings {
   readonly #random: Random;
@@ -102,7 +102,7 @@ class RecordingDisk {
         failsUntil = now + random.between(1, maxFailureMs);
         return;
       }
-      // Set only now, because a process may end before its node has opened its data.
+      // Store the recorder only when it writes, because a process may exit before its node has opened its storage.
       this.#recorder = recorder;
       const text = lines.write(records);
       lastWrite = text.length;

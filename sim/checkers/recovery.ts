@@ -14,7 +14,7 @@ import type { HistoryRecord } from "./history.ts";
 
 export interface Recovery {
   readonly cluster: Pick<SimulatedCluster, "machines" | "monitor" | "scheduler" | "counts">;
-  /** Lets virtual time go on until `isDone`. Resolves with false when that takes longer than `withinMs`. */
+  /** Advances virtual time until `isDone` returns true. Resolves with false if that takes longer than `withinMs`. */
   readonly runUntil: (isDone: () => boolean, withinMs: number) => Promise<boolean>;
   /** Sends one more request to this machine, with a long timeout. */
   readonly ask: (
@@ -23,13 +23,13 @@ export interface Recovery {
   ) => void;
 }
 
-/** Virtual milliseconds until all nodes follow one leader. */
+/** Time limit for all nodes to follow one leader, in virtual milliseconds. */
 const recoveryMs = 10_000;
 /** Time limit for all nodes to catch up under load. */
 const catchUpMs = 30_000;
 /**
- * From the last request until all logs are equal and applied. The wait is repeated as long as the node that is furthest
- * behind makes progress: with messages of one entry each over slow links, hundreds of entries take a while.
+ * Time limit for all logs to become equal and applied after the last request. The wait is repeated while the slowest node
+ * makes progress, because hundreds of entries take long over slow links with one entry per message.
  */
 const agreementMs = 5000;
 const maxAgreements = 10;
@@ -47,9 +47,9 @@ const maxCatchUps = 6;
 const addressesMs = 15_000;
 
 /**
- * Waits under load until all started membership changes are complete. The wait is repeated while a learner's lag
- * shrinks. Only a learner whose lag grows may stay unpromoted (thesis 4.2.1), and only until `stopClients`. Resolves
- * with false as `awaitLeader` does.
+ * Waits under load until all started membership changes are complete. The wait is repeated while a learner's lag shrinks. A
+ * learner may stay unpromoted only if its lag grows (thesis 4.2.1), and only until `stopClients` is called. Resolves with
+ * false if lost disks left no majority.
  */
 export async function awaitMembers(
   recovery: Recovery,
@@ -91,7 +91,7 @@ export async function awaitLeader(recovery: Recovery): Promise<boolean> {
   throw stuck(recovery, "liveness", `no leader of all after ${recoveryMs} ms`);
 }
 
-/** Waits until all nodes have what is committed now, while clients keep writing. */
+/** Waits until every node has applied the entries that are committed at the time of the call. Clients keep writing meanwhile. */
 export async function catchUp(recovery: Recovery): Promise<void> {
   const { committedIndex } = recovery.cluster.monitor.logs;
   const isThere = (status: NodeStatus | null) => (status?.raft.appliedIndex ?? 0) >= committedIndex;
@@ -116,8 +116,8 @@ export async function awaitTimers(
 }
 
 /**
- * Runs the final checks after the clients have stopped: the nodes converge, each serves more requests, they converge again,
- * hold the same data, and stop. If `isAtFirstLevel`, they may reject commands that need a higher level.
+ * Runs the final checks after the clients have stopped. The nodes must converge, serve more requests, converge again, hold
+ * the same data, and stop. If `isAtFirstLevel` is set, nodes may reject commands that need a higher feature level.
  */
 export async function finish(recovery: Recovery, isAtFirstLevel = false): Promise<void> {
   await agree(recovery);
@@ -135,7 +135,7 @@ export async function finish(recovery: Recovery, isAtFirstLevel = false): Promis
 async function agree(recovery: Recovery): Promise<void> {
   for (let round = 0, behind = -1; round < maxAgreements; round++) {
     if (await recovery.runUntil(() => isSettled(recovery), agreementMs)) return;
-    // -1 while a node is starting.
+    // The lowest applied index of all nodes. A node that is still starting counts as -1.
     const last = Math.min(...statuses(recovery).map((status) => status?.raft.appliedIndex ?? -1));
     if (last <= behind) break;
     behind = last;
@@ -145,8 +145,8 @@ async function agree(recovery: Recovery): Promise<void> {
 }
 
 /**
- * Checks that a node serves a request. Requests to other nodes may have left a distant node behind the compacted log. That
- * node rejects its pending requests when it installs the snapshot, and must serve the next request.
+ * Checks that a node serves a request. Earlier requests may have left a distant node so far behind that it needs a snapshot.
+ * Such a node may reject a request while it installs the snapshot, but must serve the next request.
  */
 async function serve(
   recovery: Recovery,
@@ -199,7 +199,10 @@ async function stop(recovery: Recovery): Promise<void> {
   throw fail(recovery, "liveness", `not all nodes stopped within ${stopMs} ms`);
 }
 
-/** Nodes that have applied the same log have stored the same data, in every table that depends on the log alone. */
+/**
+ * Checks that nodes with the same applied index have stored the same data. Only tables that are derived from the log alone
+ * are compared.
+ */
 function compareStored(recovery: Recovery): void {
   const byApplied = new Map<number, { readonly id: string; readonly tables: string }>();
   for (const machine of members(recovery).filter(({ hasLostDisk }) => !hasLostDisk)) {
@@ -212,8 +215,8 @@ function compareStored(recovery: Recovery): void {
 }
 
 /**
- * Whether lost disks left too few members to elect a leader. The members are those of the newest log among the
- * remaining machines, because only its node could win. A listed machine that was never added is not a member.
+ * Whether lost disks left too few members to elect a leader. The membership is taken from the most up-to-date surviving log,
+ * because only that log's node could win. A machine in the peer list is not a member until it has been added.
  */
 function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   if (!machines.some(({ hasLostDisk }) => hasLostDisk)) return false;
@@ -223,15 +226,18 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   if (voters.length === 0) return true;
   const logOf = ({ process }: SimulatedMachine) => process!.disk.written.log;
   const newest = voters.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
-  // If only a node with a lost disk knew that the founding entry is committed, the other nodes still count the open slots.
-  // Once a command is committed, some follower must know it too.
+  // Unclaimed voter slots count towards the quorum size until a node knows that the bootstrap entry is committed. That
+  // knowledge may have been lost with a disk. Once a command is committed, some follower must have it too.
   const knowsFounding =
     monitor.log.commands.length > 0 ||
     remaining.some(({ process }) => process!.disk.written.clusterId !== null);
   return !hasMajority(monitor.logs.electorateAt(newest.id, knowsFounding), (id) => ids.has(id));
 }
 
-/** Returns all machines except removed members, and founders whose open slot was dropped before they started. */
+/**
+ * Returns the machines that belong to the cluster. Excludes removed members. Also excludes initial nodes whose unclaimed
+ * voter slot was dropped before they started.
+ */
 export function members({ cluster: { machines, monitor } }: Recovery): SimulatedMachine[] {
   const configuration = monitor.logs.committedConfiguration;
   const hasOpenSlot = configuration?.slots.some(({ id }) => id === null) ?? true;
@@ -250,7 +256,8 @@ function statuses(recovery: Recovery): (NodeStatus | null)[] {
 
 function hasLeader(recovery: Recovery): boolean {
   const all = statuses(recovery);
-  // With a directory that must be refused, the other nodes report a problem.
+  // Tolerate reported problems if the run has a wiped or copied data directory, because the other nodes report that they
+  // refuse it.
   const mayHaveProblem = recovery.cluster.monitor.refusedId !== null;
   const leader = all.find((status) => status?.state === "Leader");
   const isFollower = (status: NodeStatus | null) =>
@@ -263,8 +270,8 @@ function hasLeader(recovery: Recovery): boolean {
 }
 
 /**
- * Whether `problem` results from an abandoned join at the address of a lost voter. That voter stays a member, and the
- * joiner's id is the last id seen at its address.
+ * Whether `problem` is caused by a node that tried to join at a lost voter's address and gave up. The lost voter is still a
+ * member, but its peers last saw the joining node's id at that address.
  */
 function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: string): boolean {
   const roleOf = (id: NodeId) => roleIn(monitor.logs.committedConfiguration, id);

@@ -3,7 +3,7 @@ import type { HistoryRecord } from "./history.ts";
 import type { Call, Model } from "./linearizability.ts";
 import { refute } from "./linearizability.ts";
 
-/** A simple model of a state machine: one operation after the other, in one place. */
+/** A reference model of a state machine, which executes operations one at a time, without replication. */
 export interface SequentialModel<State, Op> {
   /** States must be JSON values. */
   readonly initial: State;
@@ -12,9 +12,9 @@ export interface SequentialModel<State, Op> {
 }
 
 /**
- * Why the history is not linearizable, that is, why its operations could not have happened one at a time, each between its
- * invocation and its answer; null when they could. An operation with unknown outcome may have happened or not. Results are
- * compared as the JSON that POST /command makes of them. For `Clients.judge`.
+ * Checks a history for linearizability, for use in `Clients.judge`. Returns null if the operations could have happened one
+ * at a time, each between its invocation and its response. Otherwise returns a description of the violation. An operation
+ * with an unknown outcome may or may not have happened. Results are compared in the JSON form that POST /command returns.
  */
 export function refuteHistory<State, Op extends { readonly type: string; readonly name: string }>(
   model: SequentialModel<State, Op>,
@@ -43,7 +43,7 @@ function callsOf<Op extends { readonly type: string }>(
     if (outcome.type === "ok") {
       calls.push({ input, output: asText(outcome.result), invokedAt, returnedAt: endedAt });
     } else if (outcome.type === "unknown" && input.type === "command") {
-      // A read without an answer proves nothing.
+      // Only commands are kept if the outcome is unknown, because a read without a response proves nothing.
       calls.push({ input, output: undefined, invokedAt, returnedAt: Number.POSITIVE_INFINITY });
     }
   }

@@ -13,7 +13,7 @@ interface PlannedMachine<Machine extends StateMachine> {
   readonly options: Omit<MachineOptions<Machine>, "electionPriority">;
   /** All URLs at which the machine can be reached. */
   readonly addresses: readonly string[];
-  /** When the machine first starts. If null, it starts after the faults have ended, or never. */
+  /** The virtual time of the machine's first start. If null, the machine starts after fault injection has ended, or never. */
   readonly startsAt: number | null;
 }
 
@@ -26,7 +26,7 @@ export interface ClusterPlan<Machine extends StateMachine> {
 
 const names: readonly NodeId[] = ["A", "B", "C", "D", "E"];
 
-/** Draws a cluster: the number of nodes, their timings, clocks, disks and peer lists, and when they are first started. */
+/** Generates a random cluster plan: the number of nodes, and their timings, clocks, disks, peer lists and first start times. */
 export function drawCluster<Machine extends StateMachine>(
   random: Random,
   scheduler: Scheduler,
@@ -90,7 +90,10 @@ function addressesOf(id: NodeId): readonly [byNumber: string, byName: string] {
   return [`http://10.0.0.${1 + names.indexOf(id)}:8000`, `http://${id.toLowerCase()}.example:8000`];
 }
 
-/** Peer lists are written in all possible ways: with ids or without, by either address, with the node itself or without. */
+/**
+ * Generates a node's peer list in a random style: with or without ids, with either address of each peer, and with or without
+ * the node itself.
+ */
 function drawPeers(random: Random, ids: readonly NodeId[], self: NodeId): ListedPeer[] {
   const withIds = random.chance(0.4);
   const withSelf = random.chance(0.2);
@@ -113,7 +116,10 @@ function drawNetwork(random: Random): NetworkProfile {
   };
 }
 
-/** Mostly the default limits, which a small load never reaches; sometimes smaller ones. */
+/**
+ * Picks a node's Raft limits at random. Most nodes get the defaults. Some get small limits, because the simulated load never
+ * reaches the defaults.
+ */
 function drawLimits(random: Random): Partial<RaftLimits> {
   if (random.chance(0.6)) return {};
   const limits: { -readonly [Name in keyof RaftLimits]?: number } = {

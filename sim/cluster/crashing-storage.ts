@@ -8,13 +8,13 @@ export interface CrashingStorageOptions {
   /** Calls `done` when the disk has finished a sync, after a virtual time. Default: in a microtask. */
   readonly delay?: (done: () => void) => void;
   /**
-   * How a database is copied: as its bytes, or, where Node cannot do that (before 24.16), by running all statements that
-   * ever wrote to it again.
+   * How a database is copied. `bytes` serialises it, which needs Node 24.16 or later. `statements` replays every statement
+   * that has written to it.
    */
   readonly copies?: "bytes" | "statements";
 }
 
-/** What a crash leaves of the transactions that were not synced: a random prefix, none, or all. */
+/** Which unsynced transactions survive a crash: a random prefix, none, or all. */
 type Survival = "random" | "none" | "all";
 
 interface LoggedStatement {
@@ -29,18 +29,18 @@ interface LoggedStatement {
 const MAX_JOURNAL = 2000;
 
 /**
- * A simulated disk: SQL on a database in memory. A crash keeps the synced transactions and a prefix of the others. The
- * same calls give the same state.
+ * A simulated disk, backed by an in-memory SQLite database. A crash keeps the synced transactions and a prefix of the
+ * unsynced transactions. The behaviour is deterministic.
  *
- * `crash` returns the storage of the restarted machine. Code of the crashed node may still run. For that code every
- * call throws `storage-crashed`, and syncs never resolve.
+ * `crash` returns a new storage for the restarted machine. The crashed node's code may still run, but every call to the old
+ * storage throws `storage-crashed`, and its syncs never resolve.
  */
 export class CrashingStorage extends SqliteStorage {
   readonly #options: CrashingStorageOptions;
   readonly #live: DatabaseSync;
   /** The database before the first transaction of the journal. */
   readonly #image: DatabaseSync;
-  /** The later transactions, oldest first. The first `#durable` of them are durable. */
+  /** The transactions after `#image`, oldest first. The first `#durable` transactions are durable. */
   readonly #journal: LoggedStatement[][];
   #durable: number;
   readonly #copies: "bytes" | "statements";
@@ -112,9 +112,9 @@ export class CrashingStorage extends SqliteStorage {
   }
 
   /**
-   * Simulates a power failure, and returns what the restarted machine finds: all durable transactions, and a prefix of
-   * the others. For "random", `random` gives the prefix's share (uniform in 0 … 1). All of it is then durable, as a
-   * real storage ensures when it is opened. Pending syncs never resolve.
+   * Simulates a power failure, and returns the restarted machine's storage. That storage has all durable transactions, and a
+   * prefix of the unsynced transactions. If `survival` is "random", `random` (uniform in 0 … 1) decides the prefix's length.
+   * Everything that survives is then durable, as a real storage ensures when it is opened. Pending syncs never resolve.
    */
   crash(random: () => number, survival: Survival = "random"): CrashingStorage {
     const restarted = this.supersede(random, survival);
@@ -122,7 +122,7 @@ export class CrashingStorage extends SqliteStorage {
     return restarted;
   }
 
-  /** As `crash`, but this storage can be read and written until `close`. None of that becomes durable. */
+  /** Like `crash`, but the old storage stays readable and writable until `close`. Its later writes never become durable. */
   supersede(random: () => number, survival: Survival = "random"): CrashingStorage {
     if (this.#failure?.code === "storage-crashed") throw this.#failure;
     this.stall();
@@ -154,7 +154,7 @@ export class CrashingStorage extends SqliteStorage {
     return this.#image.serialize();
   }
 
-  /** The next transaction or single write fails, and all later calls. */
+  /** Makes the next transaction or single write fail. Every later call to the storage then fails too. */
   failNextWrite(): void {
     this.#failsNextWrite = true;
   }
@@ -164,7 +164,7 @@ export class CrashingStorage extends SqliteStorage {
     this.#failsNextSync = true;
   }
 
-  /** Until `resume`, no sync resolves. Writes go on. */
+  /** Simulates a stalled disk: writes still succeed, but no sync resolves until `resume` is called. */
   stall(): void {
     this.#stalled ??= [];
   }
@@ -214,7 +214,7 @@ export class CrashingStorage extends SqliteStorage {
 
 function databaseOf(content: Uint8Array | null): DatabaseSync {
   const sqlite = process.getBuiltinModule("node:sqlite");
-  // node:sqlite is not imported, because Node 22.12 has it only behind a flag.
+  // node:sqlite may be missing, because Node 22.12 has it only behind a flag. That is why it is not imported statically.
   if ((sqlite as unknown) === undefined) {
     throw new RaftLiteError(
       "sqlite-missing",
@@ -222,7 +222,7 @@ function databaseOf(content: Uint8Array | null): DatabaseSync {
     );
   }
   const database = new sqlite.DatabaseSync(":memory:");
-  // A database without a write has no pages.
+  // Skip empty content, because a database that was never written has no pages to load.
   if (content !== null && content.length > 0) database.deserialize(content);
   return database;
 }

@@ -27,7 +27,7 @@ export class MachineClock {
     this.#offsetMs = offsetMs;
   }
 
-  /** Sets the time of day forward or back, as an NTP daemon does when it is too far off. */
+  /** Makes the wall clock jump forward or back, as an NTP daemon does when the clock is far off. */
   stepWallTime(byMs: number): void {
     this.#latestBeforeStep = this.latestWallTime;
     this.#offsetMs += byMs;

@@ -2,7 +2,7 @@ import type { Clock } from "../../shared/node/ports.ts";
 import { runDeterministically } from "../../shared/programs/deterministic-run.ts";
 import type { Random } from "../random.ts";
 
-/** Calls `work` while `Date`, `Math.random` and the random values of `crypto` are those of a simulated machine. */
+/** Calls `work` with `Date`, `Math.random` and the random functions of `crypto` replaced by a simulated machine's versions. */
 export type MachineGlobals = <Result>(work: () => Result) => Result;
 
 /** Creates a machine's globals. Each call gets different random numbers, as on a real machine, but the seed determines them. */

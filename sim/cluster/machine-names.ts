@@ -2,8 +2,8 @@ import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 import type { Origin } from "../../shared/storage/entry.ts";
 
 /**
- * The invariants count machines, not ids. A machine that reuses the id B is named B2, the next one B3. That detects a
- * vote, an acknowledgement or a command that the nodes attribute to the wrong machine.
+ * The invariants track machines rather than node ids. A machine that reuses the id B is named B2, and the next such machine
+ * B3. So the checks notice if the nodes attribute a vote, an acknowledgement or a command to the wrong machine.
  */
 
 export const BOOTS_PER_GENERATION = 2 ** 32;
@@ -38,8 +38,8 @@ export class MachineNames {
 }
 
 /**
- * Translates an origin into the name and boot number of the machine that accepted the command. `committed` must use machine
- * names.
+ * Translates a command's origin into the name and restart counter of the machine that accepted the command. The
+ * configuration `committed` must use machine names instead of node ids.
  */
 export function machineOrigin(origin: Origin, committed: Configuration | undefined): Origin {
   if (origin.boot < BOOTS_PER_GENERATION || committed === undefined) return origin;

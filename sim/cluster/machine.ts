@@ -34,14 +34,17 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly announces?: boolean;
   /** Whether the node runs as a Durable Object (simulated-durable-object.ts). */
   readonly runsAsDurableObject?: boolean;
-  /** The founding configuration, if the node is a member of a group. Such a node has no tables until its first request. */
+  /**
+   * The initial configuration, if the node belongs to a Raft group of Durable Objects. Such a node has no tables until its
+   * first request.
+   */
   readonly founding?: Configuration;
   readonly dropsCachesWhenQuiet?: boolean;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
   readonly busyCommands?: number | undefined;
-  /** Defaults to one of three sets of small limits, chosen by the machine's id. */
+  /** The log compaction limits. By default the machine's id selects one of three sets of small limits. */
   readonly compaction?: Partial<CompactionLimits>;
   readonly clock: MachineClock;
   readonly maxSyncMs: number;
@@ -55,27 +58,33 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
 
 /** The machines of a simulation, and what they share. */
 export interface SimulatedCluster<Machine extends StateMachine = StateMachine> extends World {
-  /** Machines that join are added; none is taken out. */
+  /** All machines that ever took part. Joining machines are appended, and no machine is ever removed from the list. */
   readonly machines: SimulatedMachine<Machine>[];
 }
 
-/** A quota that no run comes near. */
+/** A disk quota in bytes that is large enough never to be reached in a simulation. */
 export const LARGE_QUOTA = 10e9;
 
 /** A host ends a process whose clean stop takes longer than this. */
 const stopWithinMs = 1800;
 
-/** Some machines compact their logs whenever they can, others sometimes, or hardly ever in so short a run. */
+/**
+ * Three compaction settings. With them a machine compacts its log as often as possible, sometimes, or hardly ever during a
+ * short simulation.
+ */
 const COMPACTION = [
   { leastEntries: 1, leastBytes: 1e9, keptEntries: 1, keptBytes: 1e9, followerPatienceMs: 1000 },
   { leastEntries: 30, leastBytes: 1e9, keptEntries: 20, keptBytes: 1e9, followerBytes: 1000 },
   { leastEntries: 1e9, leastBytes: 2000, keptEntries: 50, keptBytes: 1000, followerPatienceMs: 5000 },
 ];
 
-/** Tables in which replicas may differ: their identity, and entries that are not committed. */
+/**
+ * Tables that are left out when replicas are compared, because they hold per-node data such as the identity and uncommitted
+ * entries.
+ */
 const ownTables = [
   ...["meta", "hard_state", "entries", "raft_runs", "raft_peers", "host_alarm"],
-  // Each node saves the state of a volatile state machine on its own schedule.
+  // These tables may differ too, because each node snapshots an in-memory state machine on its own schedule.
   ...["raft_state", "raft_state_chunks"],
 ];
 
@@ -88,7 +97,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   isStalled = false;
   /** The maximum size of the machine's database, in bytes. */
   quota = LARGE_QUOTA;
-  /** The disk is going to fail, and has not yet. */
+  /** True if a disk failure has been injected, but no write or sync has hit it yet. */
   failureIsDue = false;
   /** The machine is gone permanently. */
   hasLostDisk = false;
@@ -102,7 +111,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   wrongAddress: string | null = null;
   /** Called when a process has ended by itself. */
   onExit: () => void = () => {};
-  /** Called during the next sync: entries are written then, and not durable. */
+  /** A hook that crashes the machine during its next sync, when entries are written but not yet durable. */
   crashAtSync: (() => void) | null = null;
   readonly #world: World;
   /** The observer of the newest process. */
@@ -149,9 +158,12 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     return this.node?.status(0).state === "Leader";
   }
 
-  // ---- for faults ----
+  // ---- methods for fault injection ----
 
-  /** `quiet`: the node was quiet when it was evicted. */
+  /**
+   * Starts the node's process. If `quiet` is true, the node starts in the quiet (quiesced) state that it had when it was
+   * evicted.
+   */
   start(quiet = false): void {
     if (this.process !== null || this.hasLostDisk || this.isRetired) return;
     this.#power = true;
@@ -176,8 +188,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     // Everything that a restarted machine finds on its disk counts as durable.
     observer.started(id, disk.written);
     this.#checkValues();
-    // Reading and verifying the stored data takes a while. Meanwhile the port is open, and answers that the node is
-    // starting.
+    // Delay the opening, because a real node needs time to read and verify its data. Meanwhile its port is open, and
+    // requests get a "starting" error.
     process.later(this.#random.between(1, 30), () => this.#open(process, quiet));
   }
 
@@ -191,7 +203,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const { alarm } = options;
     const address = this.wrongAddress ?? this.address;
     RaftNode.open({
-      // Peers, timings, limits and priority have the same names in the node's options.
+      // The machine's options can be spread here, because peers, timings, limits and priority have the same names in the
+      // node's options.
       ...options,
       id: nodeIdOf(id),
       advertise: options.advertise && address,
@@ -203,7 +216,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       announcedAddress: () => (options.announces ? address : undefined),
       quiet,
       fallbackAddress: () => address,
-      // Some machines write what they applied at once, others hardly ever in so short a run.
+      // Vary the flush threshold by machine: some flush their applied state after every entry, and others hardly ever during
+      // a short simulation.
       flushEntries: 4 ** (id.charCodeAt(0) % 4),
       compaction: options.compaction ?? COMPACTION[id.charCodeAt(0) % COMPACTION.length],
       snapshotAfterBytes: 500 * 4 ** (id.charCodeAt(0) % 4),
@@ -236,7 +250,10 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     );
   }
 
-  /** Hooks for another kind of host: the observer of a process that starts, its further options, and its node. */
+  /**
+   * Subclasses override the next three hooks to simulate another kind of host. The hooks choose a new process's observer,
+   * add node options, and react to the opened node.
+   */
   protected nextObserver(last: MachineObserver): MachineObserver {
     return last;
   }
@@ -295,7 +312,10 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     this.hasLostDisk = true;
   }
 
-  /** Evicts a quiet node from memory; it restarts quiet. Returns false if it is not quiet. */
+  /**
+   * Evicts a quiet (quiesced) node from memory, and restarts it in the quiet state. Returns false if the node is not quiet,
+   * or is paused.
+   */
   evict(): boolean {
     if (this.node?.isQuiet !== true || this.process?.isPaused === true) return false;
     this.restart(true);
@@ -335,14 +355,14 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     else this.#storage.failNextSync();
   }
 
-  /** For a node that has ended: its applied index, and the rows of all tables that depend on the log alone. */
+  /** Returns a stopped node's applied index, and the rows of all tables that are derived from the log alone. */
   stored(): { readonly applied: number; readonly tables: string } {
     const { sql } = this.#storage;
     const schema = "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name";
     const names = [...sql.exec<{ name: string }>(schema)].map(({ name }) => name);
     const tables: unknown[] = names
       .filter((name) => !ownTables.includes(name) && !STORE_TABLES.includes(name))
-      // Tables of an incoming snapshot, or replaced tables that are being removed.
+      // Skip scratch tables, which hold an incoming snapshot or replaced data that is being removed.
       .filter((name) => !name.startsWith("raft_scratch_"))
       .map((name) => [name, sql.exec(`SELECT * FROM ${name}`).toArray()]);
     if (names.includes("change_segments")) tables.push(storedState(sql));
@@ -352,7 +372,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     return { applied, tables: JSON.stringify(tables, blobAsText) };
   }
 
-  // ---- for the network ----
+  // ---- methods that the simulated network calls ----
 
   receive(body: ExchangeBody, reply: (reply: TransportReply) => void, from: string): void {
     const process = this.process;
@@ -375,8 +395,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   }
 
   /**
-   * Handles a closed connection like a real host: reports the peer as lost only if it is the current leader and refuses a
-   * new connection.
+   * Handles a closed connection as a real host does. The peer is reported as lost only if the peer is the current leader and
+   * refuses a new connection.
    */
   connectionClosed(peer: NodeId): void {
     const process = this.process;
@@ -425,7 +445,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       if (!process.storageFailed) this.#observer.failed(this.id, error);
       this.#world.counts.add("failed nodes");
     }
-    // The host ends the process: exit 1.
+    // End the process, as a real host exits with code 1 after a fatal error.
     this.#world.scheduler.after(0, () => this.#exit(process));
   }
 

@@ -22,7 +22,10 @@ interface RpcCallbacks {
   failed(failure: "refused" | "broken"): void;
 }
 
-/** Delays an RPC until the earlier RPCs of its stream have arrived, and then calls `arrive`. That may never happen. */
+/**
+ * Calls `arrive` once all earlier RPCs on the same connection have arrived. If an earlier RPC is lost, `arrive` is never
+ * called.
+ */
 type InOrder = (arrive: () => void) => void;
 
 /** Rates are probabilities per message, delays are in milliseconds. */
@@ -31,7 +34,7 @@ export interface NetworkProfile {
   readonly maxDelayMs: number;
   readonly lossRate: number;
   readonly duplicateRate: number;
-  /** Rate of messages that take up to `longDelayMs` instead, so that later ones overtake them. */
+  /** The probability that a message gets a long delay of up to `longDelayMs`, so that later messages overtake it. */
   readonly longDelayRate: number;
   readonly longDelayMs: number;
 }
@@ -68,7 +71,7 @@ export class SimulatedNetwork {
   readonly #vacant = new Map<string, "closed" | "silent">();
   /** The RPCs in flight. */
   readonly #rpcs = new Set<SimulatedRpc>();
-  /** By sender and receiver: when the newest message that has arrived was sent. */
+  /** For each pair of sender and receiver, the latest send time among the delivered messages. Used to count reorderings. */
   readonly #newest = new Map<string, number>();
   readonly #rejects = new Set<Cut>();
   profile: NetworkProfile;
@@ -96,7 +99,7 @@ export class SimulatedNetwork {
     for (const address of addresses) this.#endpoints.set(address, endpoint);
   }
 
-  /** `by` takes over the addresses of `endpoint`. */
+  /** Moves all addresses of `endpoint` to the machine `by`. */
   replace(endpoint: Endpoint, by: Endpoint): void {
     for (const [address, at] of this.#endpoints) if (at === endpoint) this.#endpoints.set(address, by);
   }
@@ -196,7 +199,7 @@ export class SimulatedNetwork {
     this.#repeat(rpc);
   }
 
-  /** Dials a machine once, after its connection has closed. */
+  /** Simulates one attempt to reconnect to the machine `to`. Calls `refused` if that machine's port is closed. */
   probe(from: Endpoint, to: NodeId, refused: () => void): void {
     const target = [...this.#endpoints.values()].find(({ id }) => id === to);
     if (target === undefined || this.isCut(from.id, to)) return;

@@ -3,7 +3,7 @@ import type { Configuration, LogIndex, NodeId, Term } from "../../shared/raft/ty
 import type { DurableStorage, SqlStorage } from "../../shared/storage/port.ts";
 import type { CrashingStorage } from "./crashing-storage.ts";
 
-/** An entry, as the invariants compare it: the checksum covers its content. */
+/** The parts of a log entry that the invariants compare. The checksum represents the entry's content. */
 export interface StoredEntry {
   readonly term: Term;
   readonly time: number;
@@ -23,7 +23,7 @@ export interface DiskContent {
   readonly storeId: string;
   readonly boot: number;
   readonly applied: LogIndex;
-  /** The commit index that a hibernating node stored when it became quiet. */
+  /** The commit index that a hibernating node stored when it entered the quiet (quiesced) state. */
   readonly committed: LogIndex | null;
   readonly clusterId: string | null;
 }
@@ -37,9 +37,9 @@ interface DiskObserver {
   written(content: DiskContent, from: LogIndex): void;
   /** Called when a sync has finished. At least `content` survives a crash. */
   synced(content: DiskContent): void;
-  /** A sync begins, with something to write. */
+  /** Called when a sync begins and there are unsynced transactions. */
   syncing(): void;
-  /** A transaction or a sync has failed, and all later ones will. */
+  /** Called when a transaction or a sync has failed. All later transactions and syncs fail too. */
   failed(): void;
 }
 
@@ -77,8 +77,8 @@ export const noContent: DiskContent = {
 };
 
 /**
- * The storage of a node, which reports to an observer what is written and what is durable. It reads that from the tables,
- * not from the code under test.
+ * Wraps a node's storage, and reports to an observer which data is written and which is durable. The data is read from the
+ * SQL tables, so the reports do not rely on the code under test.
  */
 export class ObservedDisk implements DurableStorage {
   readonly sql: SqlStorage;
@@ -106,7 +106,8 @@ export class ObservedDisk implements DurableStorage {
     const before = this.written.log;
     this.written = this.#read();
     const { log } = this.written;
-    // Mostly entries were only added: then the last entry of the shorter log is in both.
+    // Avoid comparing the whole logs in the usual case of an append: if the logs agree at the shorter log's last entry, the
+    // change begins after that entry.
     const end = Math.min(before.length, log.length);
     const from = isEqual(before[end - 1], log[end - 1]) ? end + 1 : firstDifference(before, log);
     this.#observer.written(this.written, from);
@@ -119,7 +120,7 @@ export class ObservedDisk implements DurableStorage {
     if (this.#storage.unsynced > 0) this.#observer.syncing();
     return this.#storage.sync().then(
       () => {
-        // A later sync has overtaken this one, and more is durable already.
+        // Do not report this sync if a later sync has already finished, because that sync made more data durable.
         if (number < this.#newestSynced) return;
         this.#newestSynced = number;
         this.#observer.synced(content);
@@ -156,7 +157,10 @@ export class ObservedDisk implements DurableStorage {
     return { log: this.#readLog(start), start, ...state };
   }
 
-  /** Reads backwards from the end to the first known entry. The log is compacted up to `start`. */
+  /**
+   * Returns the stored log. Reads backwards from the end only until it finds an entry that is already known. Entries up to
+   * `start` have been compacted.
+   */
   #readLog(start: LogIndex): readonly StoredEntry[] {
     const known = this.written.log;
     for (let back = 1; ; back *= 4) {
@@ -187,7 +191,7 @@ export function isEqual(
   return a !== undefined && b !== undefined && a.term === b.term && a.checksum === b.checksum;
 }
 
-/** The first index at which two logs differ; the one after their end when they do not. */
+/** Returns the first index at which two logs differ. If the logs are equal, returns the index after their last entry. */
 export function firstDifference(a: readonly StoredEntry[], b: readonly StoredEntry[]): LogIndex {
   let index = 1;
   while (isEqual(a[index - 1], b[index - 1])) index++;

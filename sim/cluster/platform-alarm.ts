@@ -7,7 +7,7 @@ import type { MachineGlobals } from "./machine-globals.ts";
 import { machineGlobals } from "./machine-globals.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** The platform repeats an alarm until its handler has run. */
+/** The interval at which the simulated platform retries a Durable Object's alarm until the handler has run. */
 const RETRY_MS = 2000;
 
 interface AlarmOwner {
@@ -40,7 +40,7 @@ export class PlatformAlarm {
     clock.onStep = () => this.#schedule();
   }
 
-  /** Whether a new instance is to start awake. */
+  /** Whether an alarm is pending, so that a new instance must start awake instead of in the quiet (quiesced) state. */
   get isPending(): boolean {
     return this.#instance.isPending;
   }

@@ -15,7 +15,10 @@ export class Scheduler {
   readonly #due: Scheduled[] = [];
   readonly #eventsPerTurn: number;
 
-  /** `eventsPerTurn`: events per turn of Node's event loop. More than 1 is faster, if events wait only for promises. */
+  /**
+   * `eventsPerTurn` is the number of simulated events per iteration of Node's event loop. A value above 1 is faster, but
+   * works only if the events wait for nothing but promises.
+   */
   constructor(eventsPerTurn = 1) {
     this.#eventsPerTurn = eventsPerTurn;
   }

@@ -10,7 +10,10 @@ import { PlatformAlarm } from "./platform-alarm.ts";
 import type { SimulatedProcess } from "./simulated-process.ts";
 import type { World } from "./world.ts";
 
-/** The share of restarts in which the node does not resume its term, like a node that was stopped or has failed. */
+/**
+ * The fraction of restarts in which the node does not resume its Raft term. These restarts simulate a node that was stopped
+ * or has failed.
+ */
 const shareOfFreshStarts = 0.2;
 
 export function createMachine<Machine extends StateMachine>(
@@ -22,7 +25,7 @@ export function createMachine<Machine extends StateMachine>(
     : new SimulatedMachine(options, world);
 }
 
-/** How a replaced instance ends. Times are milliseconds. */
+/** What an old Durable Object instance does after a new instance has replaced it. Times are in milliseconds. */
 interface ReplacedInstanceEnd {
   readonly pausedMs: number;
   readonly runsMs: number;
@@ -31,8 +34,8 @@ interface ReplacedInstanceEnd {
 }
 
 /**
- * A Durable Object and its platform. Only an RPC, a client's request or the alarm starts an instance, and these wait for the
- * start. After a crash the Durable Object is down until `start`.
+ * Simulates a Durable Object and its platform. An instance starts only on an RPC, a client's request or the alarm, and that
+ * event is delivered once the instance runs. After a crash the Durable Object is down until `start` is called.
  */
 export class SimulatedDurableObject<
   Machine extends StateMachine = StateMachine,
@@ -105,7 +108,7 @@ export class SimulatedDurableObject<
     super.crash(power);
   }
 
-  /** Ends the instance, quiet or not. */
+  /** Evicts the Durable Object's instance from memory, whether or not its node is quiet (quiesced). */
   override evict(): boolean {
     if (this.node === null) return false;
     const { counts, monitor } = this.#world;
@@ -152,7 +155,8 @@ export class SimulatedDurableObject<
       isDurableObject: () => true,
       resumesTerm,
       onAlarmReason: (reason) => {
-        // The alarm is in the storage, which a replaced instance cannot write.
+        // Ignore a replaced instance: it cannot set the alarm, because the alarm is in the storage, which it can no longer
+        // write.
         if (process !== this.process) return;
         this.#world.monitor.does(this.id, "alarm reason", reason);
         this.alarm.follow(reason, process.node!);

@@ -13,7 +13,10 @@ interface Surroundings extends Pick<World, "scheduler" | "network" | "counts"> {
   readonly observer: Pick<MachineObserver, "report" | "leaves">;
 }
 
-/** Creates a node's host on virtual time and a simulated network. With `pipelines`, it has streams like a Node process. */
+/**
+ * Creates a node's host on virtual time and a simulated network. If `pipelines` is true, RPCs are pipelined over ordered
+ * connections, as in a Node process.
+ */
 export function createSimulatedHost(
   machine: Endpoint,
   clock: MachineClock,
@@ -50,7 +53,7 @@ export function createSimulatedHost(
     clock: process.clock,
     timer: process.clock instanceof DurableObjectClock ? process.clock.tickingWith(timer) : timer,
     transport: createSimulatedTransport(machine, clock, process, surroundings, pipelines),
-    // A turn takes virtual time, so that a busy loop is detected.
+    // Each turn of the node's loop takes some virtual time, so that a busy loop can be detected.
     defer(task) {
       pace.turn(scheduler.now);
       process.later(random.between(0.01, 0.1), task);

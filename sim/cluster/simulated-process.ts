@@ -51,14 +51,14 @@ export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk 
     this.#scheduler.after(delay, () => this.deliver(run));
   }
 
-  /** SIGSTOP. */
+  /** Simulates SIGSTOP: tasks are queued until `resume`. */
   pause(): void {
     this.#backlog ??= [];
   }
 
   /**
-   * SIGCONT: everything that was delivered meanwhile happens, in that order or in another. The order in which a process
-   * finds its timer, its disk and its connections ready is not defined.
+   * Simulates SIGCONT: runs the tasks that were queued during the pause. They are sometimes shuffled, because a real process
+   * sees its timer, disk and network events in no defined order.
    */
   resume(): void {
     const waiting = this.#backlog ?? [];

@@ -51,7 +51,10 @@ class SimulatedStream {
   }
 }
 
-/** Creates a node's transport over the simulated network. With `pipelines`, the RPCs of a lane share a stream. */
+/**
+ * Creates a node's transport over the simulated network. If `pipelines` is true, RPCs with the same address and lane
+ * (traffic class) share one ordered connection.
+ */
 export function createSimulatedTransport(
   machine: Endpoint,
   clock: MachineClock,
@@ -59,7 +62,7 @@ export function createSimulatedTransport(
   { scheduler, network, observer, counts }: TransportSurroundings,
   pipelines: boolean,
 ): Transport {
-  /** The streams with RPCs in flight, by lane and address. */
+  /** The connections that have RPCs in flight, keyed by lane (traffic class) and address. */
   const streams = new Map<string, SimulatedStream>();
 
   function post(
@@ -125,7 +128,8 @@ export function createSimulatedTransport(
 
   return {
     post,
-    // Half of the nodes get packed exchanges, the others JSON, so that every run has both.
+    // Half of the nodes receive RPCs in the binary encoding, and the other half in JSON, so that every run tests both
+    // encodings.
     carriesBytes: (address) => (network.at(address)?.id.charCodeAt(0) ?? 0) % 2 === 0,
     ...(pipelines && { pipelines: (address, lane) => streams.has(`${lane} ${address}`) }),
   };

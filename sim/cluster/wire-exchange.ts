@@ -27,7 +27,7 @@ interface WireExchange {
 
 const knownHeads = new KnownHeads();
 
-/** The body of an exchange to the node `to`. */
+/** Decodes the body of an RPC that is sent to the node `to`. The body may be JSON or binary. */
 export function readExchange(body: ExchangeBody, to: NodeId): WireExchange {
   return (typeof body === "string" ? JSON.parse(body) : unpackRequest(body, to, knownHeads)) as WireExchange;
 }

@@ -11,13 +11,13 @@ export interface World {
   readonly network: SimulatedNetwork;
   readonly monitor: Monitor;
   readonly counts: Counts;
-  /** null: nothing is recorded. */
+  /** The nodes' flight recordings, or null if recording is off. */
   readonly recordings: Recordings | null;
-  /** No new faults: the nodes recover and are compared. */
+  /** True once fault injection has stopped. The nodes then recover, and their states are compared. */
   faultsHaveEnded: boolean;
 }
 
-/** Calls `cause` again and again, at random times, until the faults end. */
+/** Calls `cause` repeatedly at random intervals, until fault injection ends. */
 export function duringFaults(world: World, random: Random, meanGapMs: number, cause: () => void): void {
   world.scheduler.after(random.exponential(meanGapMs), () => {
     if (world.faultsHaveEnded) return;

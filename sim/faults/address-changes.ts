@@ -5,7 +5,7 @@ import { Random } from "../random.ts";
 const wrongProbability = 0.2;
 const correctedAfterMs = { low: 200, high: 4000 };
 const farProbability = 0.2;
-/** Round trips of a far machine, as shares of the shortest election timeout. */
+/** The range of a distant machine's round-trip time, as fractions of the shortest election timeout. */
 const farRoundTrip = { low: 0.25, high: 0.6 };
 
 /**
@@ -35,7 +35,8 @@ export class AddressChanges {
       !machine.options.runsAsDurableObject && this.#random.chance(wrongProbability)
         ? [this.#announceWrongly(machine)]
         : [];
-    // With small messages a distant machine could never catch up with the clients.
+    // Add no latency if the machine's messages are limited to a few entries, because it could then never catch up with the
+    // clients' writes.
     if (machine.options.limits.maxMessageEntries !== undefined || !this.#random.chance(farProbability))
       return kinds;
     const { machines, network, monitor } = this.#cluster;
@@ -88,9 +89,9 @@ export class AddressChanges {
   }
 
   /**
-   * Whether a founder would be unable to find `mover` after the move. A founder without an entry of the cluster identifies a
-   * node by its listed address, or by the entry of an abandoned founding. If any other node moves, the operator must correct
-   * the founder's peer list.
+   * Whether the given initial node would be unable to find `mover` at a new address. Until an initial node has a log entry
+   * of the cluster, it recognises a peer only by its address in the peer list, or by the entry of an abandoned bootstrap. If
+   * a peer that is not in such an entry moves, the operator must correct the peer list.
    */
   #wouldLose({ id, joins, hasLostDisk }: SimulatedMachine, mover: SimulatedMachine): boolean {
     const { logs } = this.#cluster.monitor;
@@ -100,8 +101,8 @@ export class AddressChanges {
   }
 
   /**
-   * Whether the machine has the committed configuration. It must know all its peers, because they learn its new address from
-   * its RPCs.
+   * Whether the machine has the committed configuration. A moving machine must know all its peers, because they learn the
+   * new address from its RPCs.
    */
   #knowsAll({ id }: SimulatedMachine): boolean {
     const { logs } = this.#cluster.monitor;
@@ -110,8 +111,8 @@ export class AddressChanges {
   }
 
   /**
-   * Returns the live members whose stored address is stale. The list is empty at the first level, which never updates an
-   * address, and for a single node, whose address is corrected when another node joins.
+   * Returns the live members whose stored address is stale. The list is empty at the first feature level, which never
+   * updates addresses. It is also empty for a single node, whose address is corrected only when another node joins.
    */
   outdated(): string[] {
     const { machines, monitor, network } = this.#cluster;

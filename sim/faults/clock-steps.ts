@@ -3,7 +3,10 @@ import { pickMachine } from "../cluster/machine.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
-/** Milliseconds. Each run draws one mean gap, and each step one bound. */
+/**
+ * Each run picks one of `gapsMs` as the mean time between clock jumps. Each jump picks one of `maxStepsMs` as its maximum
+ * size.
+ */
 const gapsMs = [300, 1000, 5000];
 const maxStepsMs = [500, 30_000, 3_600_000, 30 * 86_400_000];
 

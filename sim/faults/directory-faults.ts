@@ -4,16 +4,19 @@ import { Random } from "../random.ts";
 import type { Faults } from "./faults.ts";
 import { refuseDirectory, refusedKinds } from "./refused-directory.ts";
 
-/** The shares of runs with lost disks, and with each kind of refused directory. */
+/**
+ * The fraction of runs with lost disks, and the fraction with each kind of data directory that peers must refuse (wiped,
+ * restored or cloned).
+ */
 const lostShare = 0.12;
 const refusedShare = 0.06;
 
 /**
- * Faults of whole data directories: lost disks, or one kind of refused directory. A run has at most one of these,
- * because two together could lose committed data.
+ * Injects faults of whole data directories: either lost disks, or a wiped, restored or cloned directory that the peers must
+ * refuse. A run has at most one kind, because two kinds together could lose committed data.
  *
- * Returns a predicate: whether members may change now. They may not until a refused directory has learned of its
- * refusal, which needs its peers.
+ * Returns a function that says whether membership changes are allowed now. They are not allowed until the refused node has
+ * learned of its refusal, because it learns that from its peers.
  */
 export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, faults: Faults): () => boolean {
   const lost = new Random(seed, "directory faults");
@@ -23,7 +26,7 @@ export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, fa
     loseDisks(lost, cluster);
     return () => true;
   }
-  // Durable Objects get no refused directory, because the platform never copies them.
+  // Do not inject wiped or copied data directories into Durable Objects, because the platform never copies a Durable Object.
   if (cluster.machines.some(({ options }) => options.runsAsDurableObject)) return () => true;
   const kind = refusedKinds[Math.floor(refused.float() / refusedShare)];
   return kind === undefined ? () => true : refuseDirectory(kind, refused, cluster, faults);
@@ -33,12 +36,12 @@ const latestLossMs = 12_000;
 const meanAfterFoundingMs = [0.5, 5, 40, 300];
 
 /**
- * A machine loses its disk permanently; in clusters of five sometimes two do. Half of the losses follow the first entry
- * that any node writes, so that they hit the founding. The others come at any time.
+ * Makes a machine lose its disk permanently, or sometimes two machines in a cluster of five. Half of the losses happen just
+ * after the first log entry is written, so that they hit the bootstrap. The other losses happen at any time.
  *
- * The guarantee: while a majority of the listed machines keep their disks, no acknowledged write is lost, and the
- * remaining machines do not found a second cluster. They serve if they are a majority of the members in their newest
- * log. A listed machine that was not added before the loss has no vote yet. Then there may be no majority, and the
+ * The guarantee: while a majority of the machines in the peer list keep their disks, no acknowledged write is lost, and the
+ * remaining machines do not bootstrap a second cluster. They serve if they are a majority of the members in their newest
+ * log. A machine in the peer list has no vote if it was not added before the loss. Then there may be no majority, and the
  * cluster is unavailable.
  *
  * A machine that never returns cannot violate anything, so the invariants still count what its disk held.

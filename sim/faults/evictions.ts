@@ -4,14 +4,17 @@ import { durableObjectsAmong, SimulatedDurableObject } from "../cluster/simulate
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
-/** Milliseconds. Each run draws one mean gap for each kind of fault. */
+/** Mean times between evictions or instance replacements. Each run picks one value from each list of gaps. */
 const quietGapsMs = [30, 300];
 const awakeGapsMs = [300, 1000, 4000];
 const replacedGapsMs = [200, 600, 2000];
 const maxPausesMs = [0, 0, 50, 1000];
 const maxReplacedRunMs = 2500;
 
-/** Evicts Durable Objects, quiet or awake, and replaces instances that still run. For `rate`, see `faultRate`. */
+/**
+ * Evicts Durable Objects at random, whether quiesced or awake, and replaces instances that are still running. For `rate`,
+ * see `SimulationOptions.faultRate`.
+ */
 export function evictDurableObjects(seed: number, cluster: SimulatedCluster, rate = 1): void {
   const random = new Random(seed, "evictions");
   const { machines, counts } = cluster;

@@ -9,7 +9,7 @@ import { bridged, isolated, oneWay, split } from "./partitions.ts";
 /** Injects a fault at `machine`, and possibly at other machines too. Returns false if the fault was not possible. */
 type FaultInjector = (faults: Faults, machine: SimulatedMachine, random: Random) => unknown;
 
-/** Causes faults of machines, disks and the network, several at a time, until `end`. */
+/** Injects machine, disk and network faults until `end` is called. Several faults may be active at once. */
 export class Faults {
   /** The kinds of faults, by the names under which they are counted. */
   static readonly kinds: Readonly<Record<string, FaultInjector>> = {
@@ -58,7 +58,8 @@ export class Faults {
     const possible = Object.keys(Faults.kinds).filter(
       (name) => cluster.machines.length > 1 || !/partition|storm/.test(name),
     );
-    // Each run enables only some kinds: a kind that is always present can hide bugs that need its absence.
+    // Each run enables a random subset of the fault kinds, because some bugs appear only if a certain kind of fault is
+    // absent.
     const enabled = possible.filter(() => random.chance(0.55));
     this.#enabled = enabled.length > 0 ? enabled : [random.pick(possible)];
     this.#gapMs = random.between(120, 900) / rate;
@@ -69,7 +70,7 @@ export class Faults {
     return this.#cluster.machines.filter(({ isRetired }) => !isRetired).map(({ id }) => id);
   }
 
-  /** The machine's process is started again when it has ended by itself. */
+  /** Makes the machine restart its process whenever the process exits by itself. */
   supervise(machine: SimulatedMachine): void {
     machine.onExit = () => this.#restartLater(machine);
   }
@@ -106,7 +107,7 @@ export class Faults {
     });
   }
 
-  /** Ends all present faults, and causes none until `release`. */
+  /** Heals all active faults, and injects no new faults until `release` is called. */
   hold(): void {
     this.#held = true;
     for (const endFault of [...this.#faultEnds]) endFault();
@@ -116,7 +117,7 @@ export class Faults {
     this.#held = false;
   }
 
-  /** Ends all present faults, and causes no more. */
+  /** Heals all active faults, and stops fault injection for the rest of the run. */
   end(): void {
     const { machines, monitor, network } = this.#cluster;
     this.#cluster.faultsHaveEnded = true;
@@ -131,8 +132,8 @@ export class Faults {
   }
 
   /**
-   * Often crashes or isolates the candidate of an early founding, so that other nodes campaign too. Most other faults begin
-   * too late for that.
+   * In most runs, crashes or isolates the first node that campaigns in a new cluster before its election timeout, so that
+   * other nodes campaign too. Most other faults begin too late to disturb the bootstrap.
    */
   #disturbFounding(random: Random): void {
     const { machines, monitor, scheduler } = this.#cluster;
@@ -165,8 +166,9 @@ export class Faults {
   }
 
   /**
-   * Crashes the next nodes that become leader or grant a vote, soon after that. Leaders that crash then leave logs that differ
-   * (paper, Figure 8). A voter starts again while the election is still open: if it lost its vote, it could vote again.
+   * Crashes the next `times` nodes shortly after they become leader or grant a vote. Crashed leaders leave diverging logs
+   * (Raft paper, Figure 8). A crashed voter restarts during the same election, so it could vote twice if it had not
+   * persisted its vote.
    */
   #crashNext(when: "onLeader" | "onVote", times: number): void {
     const random = this.#random;

@@ -3,13 +3,19 @@ import { LARGE_QUOTA } from "../cluster/machine.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
-/** A quota that is smaller than the empty tables. The runs in which real data fills the quota are in space/. */
+/**
+ * A quota below the size of the empty tables, so that the disk counts as full at once. sim/space has the runs in which real
+ * data fills the quota.
+ */
 const FULL_QUOTA = 16 << 10;
 
-/** Milliseconds. */
+/** The mean time between two injected full-disk faults. */
 const meanGapMs = 2500;
 const fullForMs = { low: 100, high: 2500 };
-/** A node polls its disk ten times a second, and its peers learn the result with the next message. */
+/**
+ * The time within which all nodes notice a changed quota. A node polls its disk ten times a second, and its peers learn the
+ * result with the next message.
+ */
 const noticedWithinMs = 500;
 
 /**

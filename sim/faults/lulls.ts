@@ -6,10 +6,13 @@ import { Random } from "../random.ts";
 import { isolated } from "./partitions.ts";
 
 const lullProbability = 0.5;
-/** Milliseconds. How often there is a lull (a period without client requests), and how long it lasts. */
+/** The mean time between lulls (periods without client requests), and the range of a lull's length. */
 const meanGapMs = 2500;
 const lengthMs = { low: 200, high: 4000 };
-/** How often a quiet node is evicted or cut off during a lull, and how long it stays cut off after the lull. */
+/**
+ * While clients are paused, a quiesced node is evicted or partitioned every `faultGapMs` on average. The partition outlasts
+ * the pause by `cutOffMs`.
+ */
 const faultGapMs = 400;
 const cutOffMs = { low: 300, high: 4000 };
 
@@ -19,9 +22,9 @@ export function hasLulls(seed: number): boolean {
 }
 
 /**
- * Half of the clusters may become quiet (shared/raft/quiescence.ts). These have lulls: periods without client requests,
- * in which faults continue. Quiet nodes are evicted from memory, like Durable Objects, or are partitioned, so that they
- * miss what the others do when they wake.
+ * Creates lulls: periods without client requests, during which fault injection continues. Half of the runs enable quiescence
+ * (shared/raft/quiescence.ts), and only those runs have lulls. Quiesced nodes are evicted from memory like Durable Objects,
+ * or are partitioned so that they miss what the other nodes do after waking.
  */
 export class Lulls {
   readonly #random: Random;
@@ -39,7 +42,8 @@ export class Lulls {
     this.#cluster = cluster;
     this.#mayBeQuiet = this.#random.chance(lullProbability) || areDurableObjects;
     this.#areDurableObjects = areDurableObjects;
-    // Durable Objects may become quiet between two requests of a client, long before the next heartbeat.
+    // Often give Durable Objects a very short idle time, so that they quiesce between two requests of a client, long before
+    // the next heartbeat.
     this.#afterMs =
       areDurableObjects && this.#random.chance(0.5)
         ? this.#random.between(1, 20)
@@ -48,14 +52,17 @@ export class Lulls {
     if (this.#mayBeQuiet) cluster.counts.add("clusters that may fall silent");
   }
 
-  /** Limits of the next machine. Some machines of a cluster do not become quiet as leaders. */
+  /**
+   * Picks the quiescence settings for one machine. Some machines get `quiesceAfterMs` 0, so they never quiesce the cluster
+   * while they lead.
+   */
   drawLimits(): Partial<RaftLimits> {
     if (!this.#mayBeQuiet) return {};
     const quiesceAfterMs = this.#areDurableObjects || this.#random.chance(0.8) ? this.#afterMs : 0;
     return { quiesceAfterMs, awayAfterMs: this.#awayAfterMs };
   }
 
-  /** The remaining time of the current lull, or 0 if there is none. */
+  /** The remaining time of the current lull (pause in client requests), or 0 if there is no lull. */
   get remainingMs(): number {
     return this.#isHeld ? lengthMs.low : Math.max(0, this.#until - this.#cluster.scheduler.now);
   }
@@ -82,8 +89,8 @@ export class Lulls {
 
   #evict(machine: SimulatedMachine): void {
     const { counts, monitor, faultsHaveEnded } = this.#cluster;
-    // Do not evict a leader with running TTLs: each start resets them, so they would never expire in a lull that `during`
-    // prolongs.
+    // After fault injection has ended, do not evict a leader with running TTLs. Each restart resets the TTLs, so they would
+    // never expire while `during` keeps the clients paused.
     if (faultsHaveEnded && machine.process?.stateMachine.leaderTimers?.running.size) return;
     // Do not evict a Durable Object that has no cluster yet: it starts awake, and each start resets its discovery and its
     // timeout.
@@ -96,7 +103,8 @@ export class Lulls {
 
   #cutOff({ id, node }: SimulatedMachine): void {
     const { counts, monitor, network, scheduler } = this.#cluster;
-    // Start no partition after the faults: `during` may prolong the lull, and nothing would heal the partition in time.
+    // Start no partition after fault injection has ended. `during` may keep the clients paused for longer, and nothing would
+    // heal the partition in time.
     if (node?.isQuiet !== true || this.#cluster.faultsHaveEnded) return;
     monitor.does(id, "is cut off");
     counts.add("quiet nodes cut off");

@@ -42,13 +42,13 @@ export class MemberChanges {
   readonly #faults: Faults;
   readonly #random: Random;
   readonly #added: SimulatedMachine[] = [];
-  /** Members whose removal was asked for, and may still begin. */
+  /** Members whose removal was requested and may still be carried out. */
   readonly #leaving: NodeId[] = [];
   /** The counters to increment for each new node once its membership change is complete. */
   readonly #kinds = new Map<NodeId, readonly string[]>();
   /** For each new machine, the machine that it was started to replace. */
   readonly #replaced = new Map<NodeId, SimulatedMachine>();
-  /** The machines that a removal or a replacement may have meant. No other machine may ever be removed. */
+  /** The machines that were possible targets of a removal or replacement request. Removing any other machine is a violation. */
   readonly #mayGo = new Set<NodeId>();
 
   constructor(seed: number, cluster: SimulatedCluster, faults: Faults) {
@@ -73,7 +73,7 @@ export class MemberChanges {
     this.#pollLater();
   }
 
-  /** The nodes whose change has not ended. */
+  /** The nodes whose join or removal is not complete yet. */
   get unfinished(): NodeId[] {
     return [...this.#arriving(), ...this.#leaving];
   }
@@ -88,7 +88,8 @@ export class MemberChanges {
     const { stays, replaces = nodeIdOf(id) } = joins?.joinOptions ?? {};
     if (this.#roleOf(id) !== (stays ? "learner" : "voter")) return false;
     if (replaces === nodeIdOf(id)) return true;
-    // Check the slot too: the member to remove may be a later machine with the same id.
+    // Also check that the voter's slot no longer has `replaces`, because the member to remove may be a later machine with
+    // the same id.
     const slots = this.#cluster.monitor.logs.committedConfiguration!.slots;
     const isPending = slots.some((slot) => slot.id === id && "replaces" in slot);
     return !isPending && this.#roleOf(this.#replaced.get(id)!.id) === "removed";
@@ -282,7 +283,10 @@ export class MemberChanges {
     });
   }
 
-  /** Counts a completed join. A machine that has replaced a founder may switch to the founder's command line. */
+  /**
+   * Counts a completed join. A machine that has replaced an initial member sometimes drops `--join`, and uses that member's
+   * command line from then on.
+   */
   #onJoined(machine: SimulatedMachine): void {
     const { counts, monitor, network } = this.#cluster;
     const { id } = machine;
@@ -294,7 +298,10 @@ export class MemberChanges {
     if (isInPlace && knowsIt && this.#random.chance(0.5)) machine.joins = null;
   }
 
-  /** Restarts with `--join` a founder that got no entry of the cluster before all others left. It knows no member's address. */
+  /**
+   * Restarts a stranded initial member with `--join`. If it got no log entry before all other initial members left, it knows
+   * no current member's address.
+   */
   #redirectFounders(): void {
     const voters = this.#livingVoters();
     const founders = voters.filter((one) => !this.#added.includes(one));
@@ -308,15 +315,15 @@ export class MemberChanges {
   }
 
   /**
-   * Whether a lost voter keeps the cluster at the first level. The leader waits ten minutes before it raises the level
-   * (docs/operating/upgrading.md), which is longer than any run.
+   * Whether a lost voter keeps the cluster at the first feature level. The leader waits ten minutes before it raises the
+   * level (docs/operating/upgrading.md), which is longer than any run.
    */
   waitsForLevel(): boolean {
     const level = this.#cluster.monitor.logs.committedConfiguration?.level;
     return level === undefined && this.#those("voter").some(({ hasLostDisk }) => hasLostDisk);
   }
 
-  /** A legitimate reason why this machine cannot join. */
+  /** Returns a legitimate reason why the machine cannot join, or null if it should be able to join. */
   #obstacleOf({ id }: SimulatedMachine): string | null {
     if (this.waitsForLevel()) return "at the first level";
     const voters = this.#those("voter");
@@ -332,7 +339,10 @@ export class MemberChanges {
     machine.loseDisk();
   }
 
-  /** Restarts a joining node with a corrected command line, if it still depends on a named member that is gone. */
+  /**
+   * Restarts a joining node with corrected flags, if the node still depends on a member that its flags name and that no
+   * longer exists.
+   */
   #correct(machine: SimulatedMachine): void {
     const { monitor } = this.#cluster;
     const { id, joins } = machine;

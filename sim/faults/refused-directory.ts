@@ -15,26 +15,29 @@ const keptMs = { low: 300, high: 5000 };
 const meanAfterFoundingMs = [0.5, 5, 40];
 const pollMs = 10;
 const joinedPollMs = 0.5;
-/** A directory must learn of its refusal within this time, if all other nodes are reachable. */
+/**
+ * A node with a wiped or copied data directory must learn within this time that its peers refuse it, provided that all peers
+ * are reachable.
+ */
 const refusedWithinMs = 10_000;
-/** After this time without faults every member has recorded the incarnation of every other. */
+/** After this time without injected faults, every member has recorded the current incarnation of every other member. */
 const recordedWithinMs = 3000;
 const meanLifeMs = 2000;
 const meanReadGapMs = 300;
 
 /**
- * A data directory that the others must refuse appears under the id of a member:
+ * Starts a node with a member's id, but with a data directory that the other members must refuse:
  *
- * - wiped disk: a machine returns with an empty disk;
- * - restored copy: it returns with a copy that was made before its last start;
- * - clone: such a copy runs at another address, beside the original.
+ * - wiped disk: the machine restarts with an empty disk;
+ * - restored copy: the machine restarts with a copy that was made before its last start;
+ * - clone: such a copy runs at another address, while the original is running.
  *
- * The guarantee: if a living member knows the original's last incarnation, the other directory learns that it is
- * refused. It never votes, leads, acknowledges or serves, and the cluster continues. Without such a member detection is
- * impossible. So the directory first appears while all others are reachable, or, as a restored copy after a power
- * failure, while the followers are. Later faults must not let it back in.
+ * The guarantee: if a live member knows the original's last incarnation, the impostor learns that it is refused. It never
+ * votes, leads, acknowledges or serves, and the cluster keeps working. Without such a member, detection is impossible. So
+ * the impostor first starts while all other nodes are reachable. For a restored copy after a power failure, the followers
+ * are enough. Later faults must not let the impostor back in.
  *
- * Returns a predicate: whether the directory has learned of its refusal.
+ * Returns a function that says whether the impostor has learned of its refusal.
  */
 export function refuseDirectory(
   kind: RefusedKind,
@@ -99,8 +102,8 @@ export function refuseDirectory(
   }
 
   /**
-   * Whether a majority of machines, not counting the original, has stored the original as a member. Before that, a new
-   * directory may legitimately take its slot.
+   * Whether a majority of machines, not counting `original`, has stored `original` as a member. Until then, a new data
+   * directory may legitimately claim its voter slot.
    */
   function hasJoined(): boolean {
     const knowing = machines.filter((machine) => {
@@ -112,8 +115,8 @@ export function refuseDirectory(
   }
 
   /**
-   * Suspends the faults. Returns whether all nodes follow one leader, and the original has acknowledged an entry after
-   * `index`.
+   * Suspends fault injection. Returns whether all nodes follow one leader, and the commit index of the machine `original` is
+   * above `index`.
    */
   function isCalm(index: number): boolean {
     faults.hold();

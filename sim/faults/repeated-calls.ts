@@ -3,7 +3,7 @@ import type { SimulatedCluster } from "../cluster/machine.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
-/** Share of the runs. */
+/** The fraction of runs in which a proxy silently retries RPCs. */
 const share = 0.15;
 const meanGapMs = 1000;
 const meanUntilCrashMs = 2;
@@ -19,9 +19,9 @@ export function repeatsCalls(seed: number): boolean {
 }
 
 /**
- * In some runs the machines call each other through a proxy that silently retries a request when its connection breaks.
- * In those runs leaders crash just after a request has reached them, and soon restart. The response to the second copy
- * must not count as the response to the first.
+ * In some runs, sends RPCs through a proxy that silently retries a request when its connection breaks. In those runs,
+ * leaders crash just after receiving a request, and restart soon. The sender must not mistake the response to the retry for
+ * the response to the first attempt.
  */
 export function repeatCalls(seed: number, cluster: SimulatedCluster): void {
   const { machines, network, scheduler, monitor, counts } = cluster;

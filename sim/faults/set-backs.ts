@@ -5,7 +5,7 @@ import type { SimulatedDurableObject } from "../cluster/simulated-durable-object
 import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { Random } from "../random.ts";
 
-/** The events that a long run must have. */
+/** The storage rollback events that must occur in a run of many seeds, for the coverage check. */
 export const SET_BACK_EVENTS = [
   "objects: set back",
   "objects: wiped",
@@ -13,7 +13,7 @@ export const SET_BACK_EVENTS = [
   "objects: found to differ",
 ];
 
-/** Virtual milliseconds. */
+/** The timeout of each request, in virtual milliseconds. */
 const TIMEOUT_MS = 4000;
 const REST_MS = 2500;
 const MAX_ATTEMPTS = 3;
@@ -63,8 +63,8 @@ export async function setDurableObjectsBack(
   earlier.close();
   if (wipes) {
     for (const follower of followers) follower.replaceDisk(null);
-    // Drop `--join`, which a Worker does not have. The wiped members create another cluster, and a node stops if its
-    // `--join` leads there.
+    // Drop the `--join` flag, which real Durable Objects do not have. The wiped members bootstrap a new cluster, and a node
+    // stops if its `--join` address belongs to another cluster.
     for (const holder of holders.filter(({ joins }) => joins !== null)) {
       holder.hasJoinFlag = false;
       if (holder.node !== null) holder.evict();
@@ -145,7 +145,7 @@ export async function setDurableObjectsBack(
   }
 }
 
-/** A write of the key-value store. */
+/** Returns a SET command for the key-value store, with `value` as the key. */
 export function textWrite(value: string): Command {
   return { schema: TEXT_SCHEMA, bytes: new TextEncoder().encode(`SET ${value}=1`) };
 }

@@ -3,7 +3,7 @@ import { makeConfiguration } from "../../shared/raft/configuration.ts";
 import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 
-/** The first entry of a group, as worker/groups/places.ts makes it. */
+/** Returns the configuration in a Raft group's first log entry, built as in worker/groups/places.ts. */
 export function foundingOf(addressOf: (id: NodeId) => string): Configuration {
   return makeConfiguration({
     clusterId: "0".repeat(32),

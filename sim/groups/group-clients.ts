@@ -13,7 +13,10 @@ import { maxLateMs } from "./simulated-worker.ts";
 /** The prefix of every key and value. */
 export const DATA_MARK = "written";
 
-/** A read, a swap (`value` is given) or the deletion (`key` is null). */
+/**
+ * An operation on a Raft group. It deletes the group if `key` is null, swaps a register's value if `value` is set, and
+ * otherwise reads a register.
+ */
 interface GroupOperation {
   readonly type: "command" | "read";
   readonly name: string;
@@ -41,7 +44,7 @@ const pausesMs = [0, 10, 50, 600];
 const shareOfReads = 0.3;
 const shareOfDeletions = 0.06;
 
-/** Clients of a group. Each request goes through one of the Workers. */
+/** The simulated clients of a Raft group. Each request goes through one of the simulated Cloudflare Workers. */
 export class GroupClients {
   readonly #cluster: SimulatedCluster;
   readonly #workers: readonly SimulatedWorker[];
@@ -64,7 +67,10 @@ export class GroupClients {
     this.#random = random;
   }
 
-  /** Runs this many clients until the faults end. Often a read and a deletion come first, while all members are blank. */
+  /**
+   * Runs `count` clients until fault injection ends. Half of the runs begin with a read and a deletion, to test a group
+   * whose members have no tables yet.
+   */
   async start(count: number): Promise<void> {
     const random = this.#random;
     if (random.chance(0.5)) {

@@ -16,7 +16,7 @@ export type GroupOptions = Pick<SimulationOptions, "trace" | "watched" | "alarm"
 
 const addressOf = (id: string) => `http://${id.toLowerCase()}.example:8000`;
 
-/** The three members of a group, all blank, under the simulator's invariants. */
+/** Creates a Raft group of three Durable Objects that have no tables yet, and attaches the simulator's invariant checks. */
 export function createGroup(
   random: Random,
   registers: Registers,

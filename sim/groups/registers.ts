@@ -6,7 +6,7 @@ import type { TransactionResult } from "../../shared/store/commands/transaction.
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../shared/store/commands/transaction.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 
-/** Named registers of text, in one kind of state machine. An absent register holds "". */
+/** An adapter that presents a state machine as a set of named string registers. A register that was never set reads as "". */
 export interface Registers {
   readonly name: string;
   create(): StateMachine;

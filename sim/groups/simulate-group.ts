@@ -20,7 +20,10 @@ import { SimulatedWorker } from "./simulated-worker.ts";
 import { tablesHolding } from "./tables-holding.ts";
 import { stepClocks } from "./wrong-clocks.ts";
 
-/** The events that are reported. They are counted apart from those of the seed's first cluster. */
+/**
+ * The events that a group's simulation reports. They are counted separately from the events of the same seed's main
+ * simulation.
+ */
 const COUNTED = [
   ...REGISTERS.map(({ name }) => `with ${name}`),
   "founded late",
@@ -46,18 +49,18 @@ const inGroups = (what: string) => `groups: ${what.replace("objects: ", "")}`;
 
 export const mustOccurInGroups: readonly string[] = COUNTED.map(inGroups);
 
-/** Virtual milliseconds. */
+/** The range for the duration of fault injection, in virtual milliseconds. */
 const faultsMs = { low: 8000, high: 16_000 };
 const restMs = 5000;
-/** Timeout of a write after the faults. The write may need an election and several calls. */
+/** The timeout of a write after fault injection has ended. It allows for an election and several attempts. */
 const promptMs = 4000;
 const maxDeletions = 10;
 
 /**
- * Runs a group through the faults of a cluster of Durable Objects. Meanwhile clients write to the group and delete it,
- * through Workers with unreliable requests and wrong clocks. After the faults a write must succeed through each Worker. At
- * the end the group is deleted once more, while one member may be down, and none of its data may remain. With a `scenario`,
- * the report has all counts under their original names.
+ * Simulates a Raft group of Durable Objects under fault injection. Clients write to the group and delete it, through
+ * Cloudflare Workers with unreliable requests and wrong clocks. After the faults, a write must succeed through each Worker.
+ * Finally the group is deleted again, possibly while one member is down, and none of its data may remain. If `scenario` is
+ * given, the report has all event counts under their original names.
  */
 export async function simulateGroup(
   seed: number,
@@ -117,7 +120,7 @@ export async function simulateGroup(
     await run(clients.doneAt - scheduler.now);
   }
 
-  /** Checks that a write succeeds through each Worker, without correcting the clocks first. */
+  /** Checks that a write succeeds through each simulated Cloudflare Worker, even if clocks are still wrong. */
   async function writeAfterFaults(): Promise<void> {
     await run(restMs);
     for (const worker of workers) {

@@ -2,7 +2,10 @@ import type { GroupHost } from "../../shared/groups/host.ts";
 import type { MachineClock } from "../cluster/machine-clock.ts";
 import type { Scheduler } from "../cluster/scheduler.ts";
 
-/** The platform of a Worker or a member, in virtual time. Ids begin with `name`. */
+/**
+ * Creates the clock, timeouts and id generator of a simulated Cloudflare Worker or group member, on virtual time. Generated
+ * ids begin with `name`.
+ */
 export function simulatedGroupHost(scheduler: Scheduler, clock: MachineClock, name = ""): GroupHost {
   const { wallTime } = clock.ofProcess();
   let ids = 0;

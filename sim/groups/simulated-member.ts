@@ -17,8 +17,8 @@ import { simulatedGroupHost } from "./simulated-group-host.ts";
 export type AskedOfMember = CommandRequest | { readonly key: string };
 
 /**
- * The share of the attempts, while faults last, in which the member's program does not know the command, as during a
- * deployment.
+ * During fault injection, this fraction of attempts is rejected because the member's program does not know the command. That
+ * simulates a deployment in progress.
  */
 const shareOfRefusals = 0.04;
 
@@ -43,7 +43,10 @@ export class SimulatedMember {
     this.#host = simulatedGroupHost(cluster.scheduler, durableObject.options.clock);
   }
 
-  /** Rejects, as the platform does, if the instance ends before it has answered. */
+  /**
+   * Sends a request to this member. As on the real platform, the promise rejects if the Durable Object's instance ends
+   * before it responds.
+   */
   ask(request: AskedOfMember, timeoutMs: number): Promise<MemberAnswer> {
     const { monitor, counts } = this.#cluster;
     return new Promise((resolve, reject) => {
@@ -95,7 +98,10 @@ export class SimulatedMember {
     });
   }
 
-  /** Wraps `execute` to check that every result, even a late one, is the result of the call's single execution. */
+  /**
+   * Wraps `node.execute` with a check for idempotency: every attempt with the same call id, even a late attempt, must return
+   * the result of a single execution.
+   */
   #checked(node: RaftNode): Pick<RaftNode, "execute"> {
     return {
       execute: async (schema, bytes, options) => {

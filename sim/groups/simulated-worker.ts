@@ -15,18 +15,27 @@ import type { AskedOfMember, SimulatedMember } from "./simulated-member.ts";
 
 export type WorkerRequest = { readonly command: Command } | { readonly key: string };
 
-/** Milliseconds. */
+/** The maximum one-way latency between a Cloudflare Worker and a member, unless a delay is injected. */
 const maxTravelMs = 20;
 export const maxLateMs = 7000;
-/** Each Worker draws the share of its attempts that suffer a fault. */
+/** Each simulated Cloudflare Worker picks one of these values as the fraction of its attempts that get an injected fault. */
 const mishapRates = [0.02, 0.1, 0.3];
-/** The share of attempts with a fault while nothing is committed. That phase lasts for only a few attempts. */
+/**
+ * The fraction of attempts that get an injected fault before the group's first write commits. The rate is high, because that
+ * phase lasts only a few attempts.
+ */
 const foundingMishapRate = 0.5;
 
-/** The faults of an attempt. After an error of the platform the request may still arrive. */
+/**
+ * The faults that can be injected into an attempt. "late after an error" means that the platform reports an error, but the
+ * request still arrives.
+ */
 const MISHAPS = ["late", "late after an error", "lost", "error", "late answer", "lost answer"] as const;
 
-/** One isolate of the Worker: the real `Failover`, a clock of its own, and unreliable calls to the members. */
+/**
+ * Simulates one isolate of the Cloudflare Worker that routes requests to a group. It runs the real `Failover`, with its own
+ * clock and unreliable requests to the members.
+ */
 export class SimulatedWorker {
   readonly clock: MachineClock;
   readonly #name: string;
@@ -79,7 +88,8 @@ export class SimulatedWorker {
       });
     isAnswered = true;
     const outcome = outcomeOf(answer);
-    // Only the last call may take effect, and none does after an answer that did not come from the log.
+    // Only the request's last call id may take effect. If the response did not come from the log, none of its call ids may
+    // take effect.
     const mayTakeEffect = outcome.type === "unknown" || (outcome.type === "ok" && results > 0);
     for (const call of [...calls].slice(0, mayTakeEffect ? -1 : undefined))
       monitor.effects.refused(originOfCall(call));

@@ -12,7 +12,10 @@ export function tablesHolding(sql: SqlStorage, text: string): string[] {
   );
 }
 
-/** Whether `content` has `text`, plainly or at the start of a value in base64, as stored results have it. @internal for tests */
+/**
+ * Whether `content` contains `text`, either literally or at the start of a base64 value. Stored command results use base64.
+ * @internal for tests
+ */
 export function holds(content: Uint8Array | string, text: string): boolean {
   const bytes = Buffer.from(content);
   const base64 = btoa(text.slice(0, text.length - (text.length % 3)));

@@ -3,13 +3,13 @@ import type { MachineClock } from "../cluster/machine-clock.ts";
 import { duringFaults } from "../cluster/world.ts";
 import type { Random } from "../random.ts";
 
-/** Milliseconds. */
+/** Each run picks one of these values as the mean time between clock jumps. */
 const gapsMs = [1500, 5000, 50_000];
 const stepsMs = [3000, 30_000, 3_600_000];
 /** How long a clock stays wrong: for a moment, for some requests, or permanently. */
 const lastingMs = [50, 2000, null];
 
-/** Steps the time of day of one Worker or member, or of all of them, in either direction. */
+/** At random times, makes the wall clock jump forward or back, either on one Cloudflare Worker or member, or on all of them. */
 export function stepClocks(cluster: SimulatedCluster, clocks: readonly MachineClock[], random: Random): void {
   const { scheduler, counts, monitor } = cluster;
   duringFaults(cluster, random, random.pick(gapsMs), () => {

@@ -6,7 +6,7 @@ import { getOrAdd } from "../../shared/util/get-or-add.ts";
 /** A command that took effect. */
 export interface CommittedCommand {
   readonly index: LogIndex;
-  /** The cluster's level at this entry. */
+  /** The cluster's feature level at this entry. */
   readonly level: number;
   readonly schema: number;
   readonly bytes: Uint8Array;
@@ -18,7 +18,7 @@ interface ProcessProgress {
   readonly since: LogIndex;
   /** The newest committed entry in the node's log when the incarnation started. */
   readonly held: LogIndex;
-  /** When the incarnation applied each later entry. */
+  /** For each entry after `since`, the virtual time at which this incarnation of the node applied the entry. */
   readonly appliedMs: Map<LogIndex, number>;
 }
 
@@ -56,7 +56,10 @@ export class CommittedLog {
     return this.#runs.get(id)?.[run - 1]?.held ?? 0;
   }
 
-  /** The virtual time at which an incarnation applied an entry. 0: before it started. Infinity: never. */
+  /**
+   * Returns the virtual time at which incarnation `run` of a node applied an entry. Returns 0 if the entry was applied
+   * before that incarnation started, and Infinity if it was never applied.
+   */
   appliedMs(id: NodeId, run: number, index: LogIndex): number {
     const known = this.#runs.get(id)?.[run - 1];
     if (known === undefined) return Number.POSITIVE_INFINITY;

@@ -6,7 +6,7 @@ import { CHANGE_SCHEMA } from "../../shared/storage/entry.ts";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { Report } from "./violation.ts";
 
-/** A command that took effect, as the first replica applied it. All others must apply it in the same way. */
+/** A command's effect on the first replica that applied it. The command must have the same effect on all other replicas. */
 interface Effect {
   readonly index: LogIndex;
   readonly term: Term;
@@ -14,7 +14,7 @@ interface Effect {
   readonly command: string;
   /** The command's result as JSON. */
   readonly result: string;
-  /** The handler of an object has thrown, so the entry carries only the answer. */
+  /** True if the `defineObject` handler threw, so the entry holds only the response and no state change. */
   readonly isRefusedChange: boolean;
   readonly isChange: boolean;
 }
@@ -26,13 +26,16 @@ interface Applying {
 
 /** The replicas apply the same commands in the same order, each once (paper 5.3, thesis 6.3). */
 export class EffectInvariants {
-  /** Whether an object's first change is committed. A program without `legacy` then skips the earlier commands. */
+  /**
+   * Whether the first `defineObject` state change is committed. From then on, a program without the `legacy` option skips
+   * the earlier `defineStateMachine` commands.
+   */
   isConverted = false;
   readonly #report: Report;
   readonly #replicas = new Map<NodeId, Applying>();
   readonly #effects: Effect[] = [];
   readonly #byOrigin = new Map<string, Effect>();
-  /** Commands that were answered with outcome "none". */
+  /** Commands whose clients got the outcome "none" (certainly not executed). These commands must never take effect. */
   readonly #none = new Set<string>();
   readonly #dumps = new Map<LogIndex, string>();
 
@@ -40,18 +43,21 @@ export class EffectInvariants {
     this.#report = report;
   }
 
-  /** A process starts with everything up to `applied` in its state. */
+  /** Records that a node has started with a state that includes all entries up to `applied`. */
   started(id: NodeId, applied: LogIndex): void {
     const effects = this.#effects.findLastIndex(({ index }) => index <= applied) + 1;
     this.#replicas.set(id, { applied, effects });
   }
 
-  /** Tracks the replica `id` under another name, so that a new replica can start while it still runs. */
+  /** Tracks the replica `id` under another name, so that a new instance can start as `id` while the old instance still runs. */
   rename(id: NodeId, name: string): void {
     this.#replicas.set(name, this.#replicas.get(id)!);
   }
 
-  /** `commit`: the commit index of `id`. `committedTerm`: the term of the entry that is committed at this index. */
+  /**
+   * Checks an entry that node `id` has applied. `commit` is that node's commit index, and `committedTerm` is the term of the
+   * committed entry at the same index.
+   */
   applied(
     id: NodeId,
     entry: LogEntry,

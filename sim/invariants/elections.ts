@@ -6,14 +6,14 @@ import type { LogInvariants } from "./logs.ts";
 import { hasMajority } from "./members.ts";
 import type { Report } from "./violation.ts";
 
-/** Leaders and votes (paper 5.2), from what the nodes report and what they send to each other. */
+/** Checks the invariants of leaders and votes (Raft paper 5.2), using the nodes' events and messages. */
 export class ElectionInvariants {
   readonly #report: Report;
   readonly #leaders = new Map<Term, string>();
   readonly #votes = new Map<string, NodeId>();
   readonly #terms = new Map<NodeId, Term>();
   readonly #logs: LogInvariants;
-  /** Votes of data directories that must be refused, as "candidate term". */
+  /** The votes cast by nodes with a wiped or copied data directory, which must not count. Each has the form "candidate term". */
   readonly #void = new Set<string>();
 
   constructor(logs: LogInvariants, report: Report) {
@@ -31,7 +31,10 @@ export class ElectionInvariants {
     this.#terms.set(id, term);
   }
 
-  /** `id` reports that it leads `term`, or sends entries in it. */
+  /**
+   * Checks that `id` is the only leader of `term`, and was properly elected. Called when the node reports its leadership or
+   * sends entries.
+   */
   leads(id: NodeId, term: Term): void {
     if (!this.#leaders.has(term)) this.#checkVotes(id, term);
     const known = getOrAdd(this.#leaders, term, () => id);
@@ -39,8 +42,8 @@ export class ElectionInvariants {
   }
 
   /**
-   * A node may become quiet only under the leader of its term, and with no uncommitted entry: it would miss that
-   * commit.
+   * Checks a node that enters the quiet (quiesced) state. The node must follow the leader of its term. It must have no
+   * uncommitted entry, because it would miss that entry's commit.
    */
   becomesQuiet(id: NodeId, term: Term, leader: NodeId): void {
     const is = { term: this.#terms.get(id) ?? 0, leader: this.#leaders.get(term) };
@@ -54,7 +57,7 @@ export class ElectionInvariants {
     }
   }
 
-  /** A data directory that must be refused votes for `candidate`: no election may depend on this vote. */
+  /** Records a vote for `candidate` from a node with a wiped or copied data directory. No election may depend on such a vote. */
   recordUncountedVote(candidate: NodeId, term: Term): void {
     this.#void.add(`${candidate} ${term}`);
   }
@@ -76,7 +79,10 @@ export class ElectionInvariants {
     }
   }
 
-  /** `id` sends a vote for `candidate`. `durable`: what is on its disk. */
+  /**
+   * Checks a vote that `id` sends: the vote must be the node's only vote in `term`, and must already be in `durable`, its
+   * synced disk content.
+   */
   votes(id: NodeId, candidate: NodeId, term: Term, durable: DiskContent): void {
     const key = `${durable.storeId} ${term}`;
     const known = this.#votes.get(key) ?? candidate;

@@ -10,7 +10,7 @@ import type { Electorate } from "./members.ts";
 import { electorateOf } from "./members.ts";
 import type { MachineObserver, Monitor } from "./monitor.ts";
 
-/** What an instance knew when it was replaced. */
+/** The state of a Durable Object instance at the moment when a new instance replaced it. */
 interface Replaced {
   /** The name under which the instance is tracked as a replica. */
   readonly name: string;
@@ -32,7 +32,10 @@ export class InstanceObserver implements MachineObserver {
   readonly #counts: Counts;
   #replaced: Replaced | null = null;
   #isOpening = true;
-  /** The only voter of a cluster commits its log while it is opened, and reports that in its first turn. */
+  /**
+   * The index that the node committed during startup. A cluster's only voter commits its log while opening, but reports the
+   * commit only in its first loop turn.
+   */
   #committedAtStart: LogIndex = 0;
 
   constructor(id: NodeId, { monitor, counts }: { readonly monitor: Monitor; readonly counts: Counts }) {
@@ -42,7 +45,10 @@ export class InstanceObserver implements MachineObserver {
     this.report = monitor.report;
   }
 
-  /** Called when the instance has opened. Records a leader that has resumed its term, because no election reports it. */
+  /**
+   * Called when the instance has opened. If the node has resumed its term as leader, records that leadership, because no
+   * election event will report it.
+   */
   runs({ state, term, raft }: NodeStatus): void {
     const { elections, logs } = this.#monitor;
     this.#commitAtStart(raft.commitIndex);

@@ -41,7 +41,7 @@ export class LockInvariants {
     this.#stage = stage;
   }
 
-  /** The next command of the log is applied for the first time. */
+  /** Checks a committed command. Called in log order, when the first node applies the command. */
   applied(committed: CommittedCommand): void {
     const command = readCommand(committed);
     if (command.type === "transaction") this.#transaction(command.steps, committed);
@@ -50,7 +50,10 @@ export class LockInvariants {
     else if (command.type === "expire") for (const timer of command.timers) this.#end(timer, "expired");
   }
 
-  /** A renewal was acknowledged. It reached its node at `atMs`, so it was sent before that. */
+  /**
+   * Records an acknowledged session renewal. `atMs` is when the request reached its node, so the client sent it before that
+   * time.
+   */
   renewed(id: string, atMs: number): void {
     const life = this.#sessions.get(id)!;
     life.renewedMs = Math.max(life.renewedMs, atMs);
@@ -58,8 +61,9 @@ export class LockInvariants {
   }
 
   /**
-   * A holder uses a resource with the fencing token from entry `index`. The resource refuses tokens below the highest
-   * that it has seen. That must exclude exactly the holders whose successor has used the resource.
+   * Simulates a lock holder that uses a resource with the fencing token from entry `index`. The resource rejects tokens
+   * below the highest token that it has seen. Checks that the holder is rejected if and only if a later holder has already
+   * used the resource.
    */
   usesResource(index: LogIndex): void {
     const own = this.#reported.get(index)!;

@@ -18,7 +18,7 @@ interface ObservedLog {
   commit: LogIndex;
   /** The node's written log equals the committed log up to this index. */
   matched: LogIndex;
-  /** The node has removed the entries from this one on in memory; its next write removes them from the disk. */
+  /** The index from which the node has truncated its log in memory, but not yet on disk. Infinity if no truncation is pending. */
   dropped: LogIndex;
 }
 
@@ -30,8 +30,8 @@ interface KnownEntry {
 }
 
 /**
- * The properties of the replicated log (paper, Figure 3, and what follows from it), checked on what the nodes have written
- * and on what is durable. Each change is checked by itself, not the whole logs again.
+ * Checks the safety properties of the replicated log (Raft paper, Figure 3) and their consequences, on the nodes' written
+ * and durable logs. The checks are incremental: they examine each change instead of the whole logs.
  */
 export class LogInvariants {
   readonly #report: Report;
@@ -51,7 +51,7 @@ export class LogInvariants {
     for (const id of ids) this.add(id);
   }
 
-  /** A machine with an empty disk. */
+  /** Starts tracking the log of a new machine, whose disk is empty. */
   add(id: NodeId): void {
     const disk = { written: noContent, durable: noContent };
     const dropped = Number.POSITIVE_INFINITY;
@@ -63,7 +63,10 @@ export class LogInvariants {
     return this.committedLog.at(-1)?.configuration;
   }
 
-  /** Whether the node's disk has an entry of a founded cluster. Entries of a founding that never committed do not count. */
+  /**
+   * Whether the node's disk has an entry of a successfully bootstrapped cluster. Entries of a bootstrap that never committed
+   * do not count.
+   */
   hasEntryOfCluster(id: NodeId): boolean {
     const { log, clusterId } = this.of(id).durable;
     if (log.length === 0) return false;
@@ -80,8 +83,8 @@ export class LogInvariants {
   }
 
   /**
-   * A process starts with what its disk holds. It knows that the applied entries are committed, and the first entry if the
-   * node is bound to its cluster.
+   * Records that a node starts with `content` on its disk. The node knows that its applied entries are committed. If it has
+   * stored a cluster id, it also knows that the first entry is committed.
    */
   started(id: NodeId, content: DiskContent): void {
     const replica = this.#replica(id);
@@ -90,16 +93,16 @@ export class LogInvariants {
     }
     this.leadsNoMore(id);
     replica.commit = Math.max(content.applied, content.committed ?? 0, content.clusterId === null ? 0 : 1);
-    // Written entries that were not synced may be lost.
+    // Compare the disk with the last durable state, because entries that were written but not synced may legitimately be
+    // lost.
     replica.written = replica.durable;
     replica.durable = content;
     this.written(id, content, firstDifference(replica.written.log, content.log));
   }
 
   /**
-   * Called before `started`, for a node that may resume its term. Forgets the entries that only this node had written
-   * and that its disk has lost, so their indexes are free again. If such an entry was sent, its receiver reports it
-   * again.
+   * Forgets entries that only this node had written and that its disk has lost, because a leader that resumes its term may
+   * reuse their indexes. Call it before `started`. If such an entry was sent to a peer, the peer's write records it again.
    */
   forgetLost(id: NodeId, content: DiskContent): void {
     const { log } = this.#replica(id).written;
@@ -122,8 +125,8 @@ export class LogInvariants {
     replica.written = content;
     replica.dropped = Number.POSITIVE_INFINITY;
     if (content.boot === 0 && content.log.length > 0) {
-      // A group's member starts with the first entry, which counts as committed. The log matching check compares the
-      // members' copies.
+      // Each member of a Raft group writes the first entry by itself, and that entry counts as committed. The log matching
+      // check compares the members' copies.
       this.committedLog[0] ??= content.log[0]!;
       this.#committedIn[0] ??= content.term;
       replica.commit = 1;
@@ -146,9 +149,9 @@ export class LogInvariants {
   leads(id: NodeId, term: Term): void {
     const replica = this.#replica(id);
     replica.leads = term;
-    // The written log counts: the leader's own vote is durable, and so is all that its log held before. Only entries
-    // committed in earlier terms are required. A node may learn of its election late, when a later leader has already
-    // committed more.
+    // The new leader needs only the entries that were committed in earlier terms, because it may learn of its election after
+    // a later leader has committed more. Checking the written log is enough: the leader's vote for itself is durable, and so
+    // is every entry written before that vote.
     if ((this.#committedIn[replica.matched] ?? term) < term) {
       const problem = `${id} leads term ${term} without committed entry ${this.#describe(replica.matched + 1)}`;
       this.#report("leader-completeness", problem);
@@ -161,7 +164,10 @@ export class LogInvariants {
     replica.proposed = null;
   }
 
-  /** The leader `id` appends a configuration (thesis 4.1, and its erratum on changes across terms). */
+  /**
+   * Checks that the leader `id` may safely append a configuration change (Raft thesis 4.1, and its erratum on changes across
+   * terms).
+   */
   proposes(id: NodeId, index: LogIndex, configuration: Configuration): void {
     const replica = this.#replica(id);
     const { proposed, commit, leads } = replica;
@@ -181,8 +187,8 @@ export class LogInvariants {
   }
 
   /**
-   * Returns the electorate of the configuration in effect at `id`. `knowsFounding` is whether the node can know that the
-   * founding entry is committed.
+   * Returns the voters and quorum size of the configuration in effect at node `id`. `knowsFounding` says whether the node
+   * can know that the bootstrap entry is committed.
    */
   electorateAt(id: NodeId, knowsFounding = true): Electorate {
     const { proposed, written } = this.#replica(id);
@@ -226,8 +232,8 @@ export class LogInvariants {
   /** `id` acknowledges the leader's log of `term` up to `matchIndex`. */
   acknowledges(id: NodeId, leaderId: NodeId, term: Term, matchIndex: LogIndex): void {
     const { durable } = this.#replica(id);
-    // Writes become durable in order. A later term on the disk proves that the entries of this one were durable; the later
-    // leader may have replaced them.
+    // Skip the check if the disk has a later term. Writes become durable in order, so the acknowledged entries were durable,
+    // and the later leader may have replaced them since.
     if (durable.term > term) return;
     const held = durable.term === term ? durable.log.length : 0;
     if (matchIndex > held) {
@@ -261,8 +267,8 @@ export class LogInvariants {
     for (let index = from; index <= last; index++) {
       if (!isEqual(before.log[index - 1], this.committedLog[index - 1])) continue;
       if (isEqual(replica.written.log[index - 1], this.committedLog[index - 1])) continue;
-      // Allow the removal: a leader of a term before the commit may lack the entry, and may still reach a node outside the
-      // majority.
+      // Allow the removal if the node's term is older than the commit. A leader of that older term may lack the entry, and
+      // may still reach a node outside the majority.
       if (replica.written.term < this.#committedIn[index - 1]!) continue;
       this.#report("committed-never-changes", `${id} drops committed entry ${this.#describe(index)}`);
       return;
@@ -312,8 +318,8 @@ export class LogInvariants {
   }
 
   /**
-   * Leader completeness, before an election: a node that lacks a committed entry could not get the votes of a majority. Votes
-   * depend on the durable logs (paper 5.4.1 and 5.4.3).
+   * Checks leader completeness without waiting for an election: a node that lacks a committed entry must be unable to win a
+   * majority. Votes depend on the durable logs (Raft paper 5.4.1 and 5.4.3).
    */
   #checkElectable(): void {
     for (const candidate of this.#replicas.values()) {

@@ -3,11 +3,11 @@ import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 /** The nodes that count towards a quorum. Computed here, not by the code under test. */
 export interface Electorate {
   readonly voters: readonly NodeId[];
-  /** How many of them are a majority. Until the cluster is founded, open slots raise this number. */
+  /** The number of voters that form a majority. Until the cluster is bootstrapped, unclaimed voter slots raise this number. */
   readonly quorum: number;
 }
 
-/** Returns the electorate of these slots. An open slot is null. */
+/** Returns the voters and quorum size for a list of voter slots. An unclaimed slot is null. */
 export function electorateOfSlots(slots: readonly (NodeId | null)[]): Electorate {
   return { voters: slots.filter((id) => id !== null), quorum: Math.floor(slots.length / 2) + 1 };
 }
@@ -25,7 +25,7 @@ export function majoritiesOverlap(one: Electorate, other: Electorate): boolean {
   return one.quorum + other.quorum > new Set([...one.voters, ...other.voters]).size;
 }
 
-/** The role of a node in a configuration; null: the configuration does not name it. */
+/** Returns a node's role in a configuration, or null if the configuration does not mention the node. */
 export function roleIn(
   configuration: Configuration | undefined,
   id: NodeId,

@@ -20,7 +20,10 @@ import { statusCheck } from "./status.ts";
 import type { InvariantName, Report } from "./violation.ts";
 import { Violation } from "./violation.ts";
 
-/** Refusals that are legitimate during membership changes. recovery.ts detects a node that is refused wrongly. */
+/**
+ * The codes with which a node may legitimately refuse a peer during membership changes. recovery.ts detects a node that is
+ * refused wrongly.
+ */
 const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
 const refusalsAtReusedAddress = ["wrong-id", "two-ids-at-one-address"];
 const levelBeforeChanges = `level ${LEVEL_WITH_GROUPS}, this cluster is at level ${LEVEL_WITH_CHANGES}`;
@@ -42,7 +45,7 @@ interface MonitorOptions {
   readonly counts: Counts;
   /** Receives every event, to print one line for each. */
   readonly trace: ((id: NodeId, what: string, details: unknown) => void) | null;
-  /** Only these invariants are reported; null: all. */
+  /** The invariants whose violations are reported, or null for all invariants. */
   readonly watched: readonly InvariantName[] | null;
 }
 
@@ -83,9 +86,12 @@ export class Monitor {
   /** Whether any client has received a response. */
   hasServed = false;
   violation: Violation | null = null;
-  /** How many leaders there were after a client was first answered. */
+  /** The number of leader changes since the first response to a client. */
   leaderChanges = 0;
-  /** The id of a directory that must be refused; null before there is one. */
+  /**
+   * The id of the node that has a wiped or copied data directory, and that its peers must refuse. Null until that fault is
+   * injected.
+   */
   refusedId: NodeId | null = null;
   /** Called once, with the next node that becomes leader. */
   onLeader: ((id: NodeId) => void) | null = null;
@@ -93,18 +99,18 @@ export class Monitor {
   onVote: ((id: NodeId) => void) | null = null;
   /** Called once, with the next node that campaigns in a new cluster before its election timeout. */
   onEarlyCandidate: ((id: NodeId) => void) | null = null;
-  /** Called with each leader that changes the configuration; null in runs in which no members come and go. */
+  /** Called with the leader's id on each configuration change. Null in runs without membership changes. */
   onChange: ((id: NodeId) => void) | null = null;
   /** Whether a new node has the address of an earlier node. Peers may still send RPCs for the earlier node there. */
   hasReusedAddress = false;
   /**
-   * Whether a `defineStateMachine` program has run. After a conversion to `defineObject`, peers refuse it because of its
-   * level.
+   * Whether any node has run a `defineStateMachine` program. Once the cluster has switched to `defineObject`, peers refuse
+   * such a node because its feature level is too low.
    */
   hasEarlierProgram = (): boolean => false;
   /** Machines whose id will be taken over by another machine. */
   readonly superseded = new Set<string>();
-  /** Called once, when the first entry of all is written. */
+  /** Listeners that are called once, when any node writes the cluster's first log entry. */
   readonly onFounding: (() => void)[] = [];
 
   constructor(ids: readonly NodeId[], options: MonitorOptions) {
@@ -123,7 +129,7 @@ export class Monitor {
     this.violation ??= new Violation(invariant, detail, now(), cause === undefined ? undefined : { cause });
   };
 
-  /** From now on no other invariants are reported. For a fault that breaks Raft's assumptions. */
+  /** Restricts reporting to `invariants` from now on. Used before injecting a fault that breaks Raft's assumptions. */
   watchOnly(invariants: readonly InvariantName[]): void {
     const watched = invariants.filter((one) => this.#options.watched?.includes(one) !== false);
     this.#options = { ...this.#options, watched };
@@ -144,7 +150,7 @@ export class Monitor {
     this.log.started(id, applied, this.#committedOn(content));
   }
 
-  /** The newest entry on a disk that is committed. */
+  /** Returns the index of the newest committed entry in a disk's log. */
   #committedOn({ log }: DiskContent): LogIndex {
     let index = Math.min(log.length, this.logs.committedIndex);
     while (index > 0 && log[index - 1]?.term !== this.logs.committedTerm(index)) index--;
@@ -152,8 +158,8 @@ export class Monitor {
   }
 
   /**
-   * Records that the state machine of `id` starts at `applied`. For a state machine that stores nothing, that is below the
-   * stored index.
+   * Records that the state machine of node `id` starts at index `applied`. For a state machine that persists nothing,
+   * `applied` is below the applied index on disk.
    */
   opened(id: NodeId, applied: LogIndex): void {
     this.#reached.set(id, applied);
@@ -165,14 +171,14 @@ export class Monitor {
     this.logs.leadsNoMore(id);
   }
 
-  /** A node ends because it has learned of its removal. */
+  /** Called when a node exits because it has learned of its removal. Checks that the removal is committed. */
   retired(id: NodeId): void {
     this.#counts.add("members: told of their removal");
     if (roleIn(this.logs.committedConfiguration, id) === "removed") return;
     this.report("nobody-is-refused", `${id} ends as a removed node, and its removal is not committed`);
   }
 
-  /** A node failed, although its storage did not. */
+  /** Reports a violation for a node that failed although its storage was working. */
   failed(id: NodeId, error: unknown): void {
     const isAssertion = error instanceof InvariantViolation;
     const what = isAssertion ? `assertion ${error.message}` : ((error as Error)?.stack ?? error);
@@ -204,8 +210,8 @@ export class Monitor {
   }
 
   /**
-   * Returns the highest index that the node knows to be committed. A node that starts from a snapshot replays the entries
-   * after a volatile state before it reports the snapshot.
+   * Returns the highest index that the node knows to be committed. During a restart from a snapshot, the stored applied
+   * index counts too, because the node replays entries into an in-memory state machine before it reports the snapshot.
    */
   knownCommitted(id: NodeId): LogIndex {
     const { commit, written, durable } = this.logs.of(id);
@@ -284,9 +290,13 @@ export class Monitor {
     }
   }
 
-  /** A founding is contested when a second node campaigns before the first entry is committed. */
+  /**
+   * Counts the kinds of bootstrap elections. A bootstrap is contested if a second node campaigns before the first entry is
+   * committed.
+   */
   #noteCandidate(id: NodeId, cause: CampaignCause): void {
-    // A group's first entry is written without an election.
+    // Ignore elections that are not part of a bootstrap. An election after a wake-up is not, because a Raft group's first
+    // entry is written without an election.
     if (this.logs.committedIndex > 0 || cause === "wake") return;
     const first = this.#firstCandidate ?? { id, cause };
     const kind = first.cause === "founding" ? "early" : "after a timeout";
@@ -296,10 +306,10 @@ export class Monitor {
     if (cause === "founding") callOnce(this, "onEarlyCandidate", id);
   }
 
-  /** Checks an exchange that `id` sends, as a request or as a response. */
+  /** Checks the messages in an RPC request or response that node `id` sends. */
   leaves(id: NodeId, to: NodeId, body: ExchangeBody, durable = this.logs.of(id).durable): void {
     const { clusterId, messages, toStoreId } = readExchange(body, nodeIdOf(to));
-    // Skip an exchange that is meant for another node, which had this address or has this id.
+    // Skip an RPC that is meant for a different node, which had the receiver's address before or shares the receiver's id.
     const mayBeForAnother = this.hasReusedAddress || this.superseded.size > 0;
     if (mayBeForAnother && toStoreId && toStoreId !== this.logs.of(to).durable.storeId) return;
     if (clusterId) this.#noteCluster(id, clusterId);
@@ -335,14 +345,18 @@ export class Monitor {
     }
   }
 
-  /** For the trace: what a node does, or what is done to it. */
+  /**
+   * Adds an event of node `id` to the trace. The event is an action of the node, or something that the simulator does to the
+   * node.
+   */
   does(id: NodeId, what: string, details: unknown = {}): void {
     this.#options.trace?.(id, what, details);
   }
 
   /**
-   * Reports a refusal unless it is legitimate. A node that is in its own peer list, and was stopped while it requested its
-   * peers' ids, may count itself twice until it gets its own response. recovery.ts checks that this problem goes away.
+   * Reports a violation if a node refuses a peer without a legitimate reason. `peer-lists-differ` is tolerated: if a node is
+   * in its own peer list and was stopped during peer discovery, it may count itself twice until it gets its own response.
+   * recovery.ts checks that this problem goes away.
    */
   #noteRefusal(id: NodeId, code: string, message: string): void {
     if (this.onChange !== null && refusalsOfChanges.includes(code)) return;
@@ -354,7 +368,7 @@ export class Monitor {
     else this.report("nobody-is-refused", `${id}: ${code}: ${message}`);
   }
 
-  /** The earlier machine with an id may be refused. The machine that reuses the id never is. */
+  /** Whether a refusal may concern a machine whose id was taken over by a newer machine. Only the older machine may be refused. */
   #mayBeOfSuperseded(id: NodeId, message: string): boolean {
     const words = message.split(/\W+/);
     const isAboutItself = message.endsWith(`--replace ${nodeIdOf(id)}`);

@@ -2,7 +2,10 @@ import type { NodeId } from "../../shared/raft/types.ts";
 import type { Report } from "./violation.ts";
 
 const turnsPerMeasure = 1000;
-/** A busy node has three or four turns in a millisecond. A node in a busy loop has twenty. */
+/**
+ * The threshold for detecting a busy loop. A node under load runs three or four loop turns per millisecond, and a spinning
+ * node runs twenty.
+ */
 const maxTurnsPerMs = 10;
 /**
  * Limit on consecutive timers whose deadline has already passed. A few are normal; an endless series wakes the node for
@@ -10,7 +13,7 @@ const maxTurnsPerMs = 10;
  */
 const maxOverdueTimers = 300;
 
-/** A node that waits must not keep its processor busy. */
+/** Checks that a waiting node does not spin in a busy loop. */
 export class PaceInvariant {
   readonly #id: NodeId;
   readonly #report: Report;
@@ -23,7 +26,10 @@ export class PaceInvariant {
     this.#report = report;
   }
 
-  /** The node asks for its next turn. `now`: milliseconds. */
+  /**
+   * Called when the node schedules its next loop turn. Reports a violation if turns are too frequent. `now` is in
+   * milliseconds.
+   */
   turn(now: number): void {
     this.#turns++;
     if (this.#turns < turnsPerMeasure) return;

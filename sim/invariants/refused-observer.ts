@@ -5,13 +5,13 @@ import { readExchange } from "../cluster/wire-exchange.ts";
 import type { MachineObserver, Monitor } from "./monitor.ts";
 
 /**
- * Checks a directory that must be refused: it never leads, and after its refusal it neither votes nor acknowledges. Its
- * disk, votes and acknowledgements are hidden from the other invariants. So they detect a leader or a commit that
- * depends on them.
+ * Observes a node with a wiped or copied data directory, which its peers must refuse. The node must never lead, and must
+ * neither vote nor acknowledge after its refusal. Its disk, votes and acknowledgements are hidden from the other invariants,
+ * so any election or commit that depends on this node causes a violation.
  */
 export class RefusedObserver implements MachineObserver {
   readonly #monitor: Monitor;
-  /** The directory's node knows that it is refused. */
+  /** Whether the observed node has learned that its peers refuse it. */
   knowsRefusal = false;
 
   constructor(monitor: Monitor) {

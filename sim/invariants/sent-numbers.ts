@@ -6,15 +6,19 @@ import type { Report } from "./violation.ts";
 
 interface Sender {
   boot: number;
-  /** The boot that sent each round, by term and round. */
+  /** For each term and heartbeat round, the restart counter that the node had when it first sent the round. */
   readonly rounds: Map<string, number>;
-  /** The highest floor that each boot has sent. */
+  /**
+   * For each restart counter, the highest deduplication floor that the node has sent. Commands with a sequence number below
+   * the floor count as finished.
+   */
   readonly floors: Map<number, number>;
 }
 
 /**
- * The rounds and floors that a node sends. A wrong round makes a read stale only after a rare chain of faults, and a
- * command that a wrong floor drops looks like a timeout. So the numbers themselves are checked.
+ * Checks the heartbeat round numbers and deduplication floors that a node sends. The numbers are checked directly, because
+ * their errors are hard to observe. A wrong round causes a stale read only after a rare chain of faults. A wrong floor drops
+ * a command, which looks like a timeout.
  */
 export class SentNumberInvariants {
   readonly #report: Report;
@@ -24,7 +28,10 @@ export class SentNumberInvariants {
     this.#report = report;
   }
 
-  /** Records a start with the boot number on the node's disk. Forgets what the node sent if its disk was wiped or rolled back. */
+  /**
+   * Records a node's start with the restart counter on its disk. If the counter went back, the disk was wiped or rolled
+   * back, so the node's earlier messages are forgotten.
+   */
   started(id: NodeId, boot: number): void {
     if (boot < (this.#senders.get(id)?.boot ?? 0)) this.#senders.delete(id);
   }
@@ -46,7 +53,10 @@ export class SentNumberInvariants {
     );
   }
 
-  /** A node has answered its command with a result. */
+  /**
+   * Called when a node returns a command's result. Checks that the node has sent no deduplication floor above the command's
+   * sequence number.
+   */
   answered({ node, boot, sequence }: OriginName): void {
     const floor = this.#senders.get(node)?.floors.get(boot) ?? 0;
     if (sequence < floor)

@@ -4,11 +4,14 @@ import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { DiskContent } from "../cluster/observed-disk.ts";
 import type { Report } from "./violation.ts";
 
-/** Checks that a shown status would still be true after a crash, and that all nodes show the same committed commands. */
+/**
+ * Returns a check for /status responses. A response must still be true after a crash, and all nodes must show the same
+ * committed commands.
+ */
 export function statusCheck(
   report: Report,
 ): (status: NodeStatus, durable: DiskContent, commit: LogIndex) => void {
-  /** The committed commands that were shown, by ordinal. */
+  /** The committed commands that /status has shown, keyed by their position among the clients' commands. */
   const lines = new Map<number, string>();
   return (status, durable, commit) => {
     const { node, term, state, leader, raft } = status;

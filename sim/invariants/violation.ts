@@ -1,13 +1,13 @@
 /**
- * The names of the invariants that are checked after every step. The first five are those of the extended Raft paper
- * (Figure 3). This implementation guarantees the others too, or relies on them.
+ * The names of the invariants that are checked after every simulated event. The first five are from the extended Raft paper
+ * (Figure 3). The rest are properties that this implementation guarantees or relies on.
  */
 export const invariantNames = [
   /** At most one leader in a term. */
   "election-safety",
   /** A leader never removes or replaces an entry of its log. */
   "leader-append-only",
-  /** Two logs with an entry of the same index and term are equal up to it. */
+  /** If two logs have an entry with the same index and term, the logs are equal up to that entry. */
   "log-matching",
   /** Committed entries are in the log of every later leader, and a node that lacks one could not win an election. */
   "leader-completeness",
@@ -21,11 +21,11 @@ export const invariantNames = [
   /** A leader is a voter, elected by a majority of the voters in its log. A removed node never becomes a member again. */
   "only-voters-count",
   /**
-   * Majorities before and after a membership change overlap. A change waits for the previous one, and for a commit in
-   * its term.
+   * The majorities before and after a membership change overlap. A leader starts a change only after it has committed the
+   * previous change and an entry of its own term.
    */
   "one-change-at-a-time",
-  /** A member is removed only for a request that named it, and not for one that named an earlier member with its id. */
+  /** A member is removed only on request. A request to remove an earlier member with the same id does not count. */
   "removal-was-asked",
   /** One data directory votes for one candidate in a term. */
   "one-vote-per-term",
@@ -33,37 +33,43 @@ export const invariantNames = [
   "vote-is-durable",
   /** Entries are acknowledged only when they are durable. */
   "acknowledgement-is-durable",
-  /** The term of a running node never falls, and a durable one does not fall by a crash either. */
+  /** A running node's term never decreases, and a durable term does not decrease after a crash. */
   "monotonic-term",
   /** The commit index of a running node never falls. */
   "monotonic-commit",
-  /** The applied index rises entry by entry; the stored one never falls. */
+  /** The applied index increases entry by entry, and the stored applied index never decreases. */
   "monotonic-applied",
   /** Only committed entries are applied. */
   "applied-follows-commit",
-  /** Entries are removed from the log only after they were applied, and that is durable. */
+  /** Compaction removes entries only after they were applied and the applied state is durable. */
   "removed-was-applied",
   /** The log holds the value of every key that exists after a restart. */
   "values-are-kept",
-  /** The time that entries carry never falls along the log. */
+  /** The timestamps of entries never decrease along the log. */
   "monotonic-time",
   /** The nodes that started together stay one cluster. */
   "one-cluster",
-  /** A boot number is never used twice. */
+  /** A node never uses the same value of its restart counter twice. */
   "boot-is-fresh",
-  /** No two starts of a leader send the same round of a term, so a late response confirms no read. */
+  /** A restarted leader never reuses a heartbeat round number within a term, so a late response cannot confirm a read. */
   "round-is-fresh",
-  /** A node sends no floor above a command that still waits. A retry of that command would be dropped as applied. */
+  /**
+   * A node never sends a deduplication floor above a pending command's sequence number. Otherwise a retry of that command
+   * would be dropped as already applied.
+   */
   "floor-is-kept",
-  /** A node becomes quiet only under the leader of its term, with no entry left to commit. */
+  /** A node enters the quiet (quiesced) state only under the leader of its term, and only if all its entries are committed. */
   "silence",
   /** A leader on a Durable Object sends and refers to only those entries that are durable in its storage. */
   "sent-is-durable",
-  /** The commit index that a Durable Object stores is really committed. In a quiet cluster it is the newest commit index. */
+  /**
+   * The commit index that a Durable Object stores is really committed. In a quiet (quiesced) cluster it is the newest commit
+   * index.
+   */
   "stored-commit-is-true",
-  /** A Durable Object keeps one incarnation id, so `raft_runs` does not grow. */
+  /** A Durable Object keeps its incarnation id across restarts, so the table `raft_runs` does not grow. */
   "object-keeps-its-run",
-  /** Without faults and clients all Durable Objects become quiet, even while some or most members are down. */
+  /** Without injected faults and client requests, all Durable Objects quiesce, even while some or most members are down. */
   "objects-come-to-rest",
   /** What /status shows would still be true after a crash, and what it shows as committed is committed. */
   "status-is-true",
@@ -72,7 +78,7 @@ export const invariantNames = [
   "at-most-once",
   /** A command that was answered with outcome "none" never takes effect. */
   "none-means-none",
-  /** A command that was answered has taken effect, with the result and the index of the answer. */
+  /** An acknowledged command has taken effect, with the result and the index that its response gave. */
   "acknowledged-took-effect",
   /** The clients' operations could have happened one at a time. */
   "linearizability",
@@ -81,18 +87,18 @@ export const invariantNames = [
 
   /** A key is not given to a session while another one holds it. */
   "one-session-per-key",
-  /** Each new holder of a key gets a higher token. A holder that acquires again gets the same. */
+  /** Each new holder of a lock gets a higher fencing token. A holder that acquires the lock again keeps its token. */
   "tokens-rise",
   /** A resource that checks fencing tokens rejects a holder exactly if it has already accepted a later holder. */
   "tokens-fence",
-  /** No session expires within its TTL after it was made, or after an acknowledged renewal was sent. */
+  /** A session lives for at least its TTL, counted from its creation or from the sending of an acknowledged renewal. */
   "ttl-is-kept",
   /** The keys of an ended session are not acquired until its lock-delay has passed, by the fastest clock. */
   "lock-delay-is-kept",
   /** Abandoned sessions and their lock-delays end, without any request. */
   "timers-end",
 
-  /** An object's `alarm` runs only while its state says that it is due, by the leader's clock. */
+  /** The `alarm` handler of a `defineObject` program runs only when the state says that an alarm is due, by the leader's clock. */
   "no-early-alarm",
   /** After the faults every due alarm fires without any request, even while the last leader is down. */
   "alarms-ring",
@@ -101,15 +107,24 @@ export const invariantNames = [
   "node-does-not-fail",
   /** A node stops when its storage fails. */
   "failed-storage-stops-node",
-  /** A data directory that was wiped, restored or copied learns that it is refused, and takes no part. */
+  /**
+   * A node whose data directory was wiped, restored or copied learns that its peers refuse it, and does not participate in
+   * Raft.
+   */
   "refused-directory-stays-out",
   /** No node is wrongly refused as a member of another cluster, as a copy or as removed. */
   "nobody-is-refused",
   /** After the faults have ended, the nodes agree, and all of them serve. */
   "liveness",
-  /** Clients are refused only when live data fills the quota, and deleted data gives its space back without further writes. */
+  /**
+   * Writes are rejected for lack of space only when live data fills the quota. The space of deleted data is freed without
+   * further writes.
+   */
   "space-follows-data",
-  /** After a group's deletion no table of any member holds an earlier key, value or result, without a further request. */
+  /**
+   * After a Raft group is deleted, every member erases all earlier keys, values and results from its tables. No further
+   * request is needed.
+   */
   "deleted-data-is-gone",
   /** At the end all replicas have stored the same data. */
   "replicas-agree",
@@ -123,7 +138,7 @@ export type InvariantName = (typeof invariantNames)[number];
 export class Violation extends Error {
   override readonly name = "Violation";
   readonly invariant: InvariantName;
-  /** Virtual milliseconds. */
+  /** The virtual time of the violation, in milliseconds. */
   readonly at: number;
 
   constructor(invariant: InvariantName, detail: string, at: number, options?: { cause?: unknown }) {

@@ -7,15 +7,18 @@ import type { Random } from "../random.ts";
 import type { ProgramSettings } from "./programs.ts";
 import { createRelease, LAST_RELEASE } from "./programs.ts";
 
-/** Milliseconds. */
+/** The possible mean times between two deployments. */
 const GAPS_MS = [1000, 3000];
 const ROLLOUTS_MS = [50, 1000, 3000];
 const PIECE_BYTES = [40, 120, 120, 1 << 19];
 const SHARE_OF_ROLLBACKS = 0.3;
 
-/** Decides which release a process runs. While a deployment is rolled out, each start may get the old or the new one. */
+/**
+ * Decides which release of the test program a process runs. During a rollout, a starting process may get either the old or
+ * the new release.
+ */
 export class Deployments {
-  /** A change was committed, so a program may do without `legacy`. */
+  /** True once a `defineObject` state change is committed. From then on a program may omit the `legacy` option. */
   isConverted = false;
   readonly #random: Random;
   readonly #settings: ProgramSettings;

@@ -16,7 +16,7 @@ const REGISTER: SequentialModel<string, RegisterOperation> = {
   step: (state, { value }) => ({ state: value ?? state, result: state }),
 };
 
-/** Clients that send swaps and reads to the nodes themselves. */
+/** Creates clients that send register swaps and reads directly to the nodes. */
 export function registerClients(
   count: number,
   registers: Registers,

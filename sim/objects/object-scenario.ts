@@ -17,7 +17,7 @@ import { Deployments } from "./deployments.ts";
 import type { ProgramResult, ProgramSettings } from "./programs.ts";
 import { COMMANDS, dueTimeOf, readRegisters, stateOf } from "./programs.ts";
 
-/** The faults that the option `alarm` may suffer while faults last. */
+/** The faults that can be injected into the `alarm` handler. */
 export const ALARM_MISHAPS = ["throw", "leave the time", "are slow", "hang", "die"] as const;
 const SHARE_OF_MISHAPS = 0.35;
 
@@ -31,7 +31,7 @@ const RING_MS = 30_000;
 const COMMAND_MS = 5000;
 const MAX_ATTEMPTS = 5;
 
-/** Deploys the releases of programs.ts, runs their alarm, and checks when it rings. */
+/** Deploys the releases of the test program in programs.ts, runs its alarm handler, and checks that alarms fire on time. */
 export class ObjectScenario implements WorkloadScenario {
   readonly registers: Registers;
   readonly #random: Random;
@@ -86,7 +86,10 @@ export class ObjectScenario implements WorkloadScenario {
     } else this.#hasLogged = true;
   }
 
-  /** The option `alarm`. `Date.now()` is that of the node's machine until the first `await`. */
+  /**
+   * The handler that is passed as the `alarm` option. `Date.now()` returns the simulated machine's time only until the first
+   * `await`.
+   */
   readonly alarm = async (node: EmbeddedNode<StateMachine>): Promise<void> => {
     const { machines, monitor, counts, scheduler, faultsHaveEnded } = this.#cluster;
     const random = this.#random;
@@ -130,8 +133,8 @@ export class ObjectScenario implements WorkloadScenario {
   }
 
   /**
-   * Checks that an alarm fires if the leader crashes right after acknowledging the timer, and the other Durable Objects are
-   * evicted before they apply it.
+   * Checks that an alarm still fires in the worst case: the leader crashes right after acknowledging the timer, and the
+   * other Durable Objects are evicted before they apply the timer's entry.
    */
   async #ringWithoutLeader(): Promise<void> {
     const { machines, monitor, counts } = this.#cluster;
@@ -153,8 +156,8 @@ export class ObjectScenario implements WorkloadScenario {
   }
 
   /**
-   * Sets a timer, and resolves with the leader in the event that acknowledges it. Resolves with null if the cluster accepts
-   * no changes.
+   * Sends a command that sets a timer. Resolves with the leader in the same simulated event that acknowledges the command.
+   * Resolves with null if the cluster accepts no `defineObject` changes.
    */
   async #arm(afterMs: number): Promise<SimulatedMachine | null> {
     const { machines, monitor } = this.#cluster;

@@ -21,7 +21,7 @@ interface RegisterCell {
   readonly luck: number;
 }
 
-/** Each release has one of the first three fields. */
+/** The test program's state. Each release keeps its registers in one of `values`, `lists` and `shelves`. */
 interface State {
   values?: Map<string, string>;
   lists?: Map<string, RegisterCell[]>;
@@ -37,7 +37,7 @@ export interface ProgramResult {
   readonly timers: number;
 }
 
-/** What handlers read from their surroundings. */
+/** Settings that the test program's handlers read from outside the replicated state. */
 export interface ProgramSettings {
   /** The share of the swaps that throw halfway. */
   throwRate: number;
@@ -139,8 +139,8 @@ export function dueTimeOf({ timers }: State): number {
 }
 
 /**
- * Reads all registers, and deliberately reorders each list. If that change were kept, the next swap would return a wrong
- * value.
+ * Reads all registers, and deliberately reorders each list, to test that a read's mutations are discarded. If they were
+ * kept, the next swap would return a wrong value.
  */
 export function readRegisters(machine: StateMachine): Record<string, string> {
   const state = stateOf(machine);

@@ -13,7 +13,10 @@ const OBJECTS = "in a cluster of objects";
 const HOSTS = [GROUP, PROCESSES, GROUP, OBJECTS, GROUP, PROCESSES, GROUP, GROUP];
 const SHARE_OF_MEMBER_CHANGES = 0.25;
 
-/** The events that a long run must have. They are counted apart from those of the seed's other clusters. */
+/**
+ * The events that must occur in a run of many seeds. They are counted separately from the events of the same seed's other
+ * simulations.
+ */
 const REQUIRED = [
   ...new Set(HOSTS),
   "changes",
@@ -34,14 +37,14 @@ const REQUIRED = [
   "objects: resumed terms",
   "objects: evicted while quiet",
 ];
-/** Events that are too rare to require: a hundred seeds include only twenty of these runs. */
+/** Events that are too rare for the coverage check to require, because a hundred seeds include only twenty `defineObject` runs. */
 const RARE = ["changes cut short", "program-too-old", "older-members"];
 
 export const inObjectRuns = (what: string): string => `defineObject: ${what.replace("objects: ", "")}`;
 
 export const mustOccurWithObjects: readonly string[] = REQUIRED.map(inObjectRuns);
 
-/** Runs the programs of programs.ts on one kind of host, through its faults and through deployments. */
+/** Simulates the `defineObject` program of programs.ts on one kind of host, with injected faults and rolling deployments. */
 export async function simulateObject(
   seed: number,
   given: Pick<SimulationOptions, "trace" | "watched">,

@@ -17,7 +17,7 @@ const CYCLES = 2;
 const BATCH_BYTES = 40_000;
 /** The absent member restarts when live data fills this share of the quota. Two copies of that data would exceed the quota. */
 const SHARE_AT_RETURN = 0.55;
-/** No client may be refused while the live data takes less than this share. */
+/** No write may be rejected for lack of space while live data fills less than this fraction of the quota. */
 const SHARE_AT_REFUSAL = 0.65;
 /** The space that an emptied node may use: its empty tables, its newest entries, and garbage below the compaction threshold. */
 const EMPTY_BYTES = QUOTA / 4;
@@ -25,8 +25,8 @@ const EMPTY_BYTES = QUOTA / 4;
 const FREED_WITHIN_MS = 5000;
 
 /**
- * Fills a cluster to its quota and empties it, again and again, with one member away for a part of it. Real bytes of the databases
- * are counted. One small value of each batch stays alive to the end.
+ * Repeatedly fills a cluster to its disk quota and empties it, with one member down for part of the time. The real sizes of
+ * the databases are measured. One small value of each batch is never deleted.
  */
 export async function simulateSpace(
   seed: number,
@@ -86,7 +86,10 @@ export async function simulateSpace(
     }
   }
 
-  /** Returns false if the batch is refused. */
+  /**
+   * Writes `keys` in one batch. Returns false if the batch is rejected for lack of space, which is a violation if `mustFit`
+   * is set.
+   */
   async function put(keys: readonly string[], size: number, mustFit: boolean): Promise<boolean> {
     const lengths = [...keys.map((key) => [key, size] as const), [`kept/${batches++}`, 3] as const];
     const operations = lengths.map(([key, length]): Operation => {

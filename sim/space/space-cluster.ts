@@ -25,7 +25,10 @@ const TIMEOUT_MS = 60_000;
 /** Only a few keys are deleted one by one, so that most prefix deletions become range tombstones. */
 const STORE_LIMITS = { deletedKeys: 20 };
 
-/** Three nodes with the product's limits of compaction and a small quota, under the simulator's invariants, and one client. */
+/**
+ * A simulated cluster of three nodes and one client, with the production compaction limits and a small disk quota. The
+ * simulator's invariants are checked.
+ */
 export class SpaceCluster {
   readonly scheduler = new Scheduler(256);
   readonly counts = new Counts();
@@ -35,7 +38,7 @@ export class SpaceCluster {
   constructor(random: Random, { trace, watched, objects = false }: SpaceOptions) {
     const { scheduler } = this;
     const text = (details: unknown) => (typeof details === "string" ? details : JSON.stringify(details));
-    // The events of this cluster are counted apart from those of the seed's run with faults.
+    // This cluster's events are counted separately from the events of the same seed's main simulation.
     const counts = new Counts();
     const network = new SimulatedNetwork(scheduler, random.fork("network"), counts, {
       ...{ minDelayMs: 0.1, maxDelayMs: random.between(0.5, 5) },
@@ -80,7 +83,8 @@ export class SpaceCluster {
           clock: new MachineClock(scheduler, { rate: 1, offsetMs: 0 }),
           maxSyncMs: 2,
           createStateMachine: () => new KeyValueStore(STORE_LIMITS),
-          // The data is too large to compare after every few entries.
+          // Compare replicas only by the index of their last change, because the data is too large to dump every few
+          // entries.
           dump: (store) => String(store.lastChange),
           random: random.fork(`machine ${id}`),
         },
@@ -116,7 +120,7 @@ export class SpaceCluster {
 
   async idle(ms: number): Promise<void> {
     const end = this.scheduler.now + ms;
-    // Schedule an event at the end, because quiet Durable Objects cause none.
+    // Schedule an empty event so that virtual time reaches `end`, because quiesced Durable Objects schedule no events.
     if (this.machines.some(({ options }) => options.runsAsDurableObject)) this.scheduler.at(end, () => {});
     await this.#runUntil(() => this.scheduler.now >= end, ms);
   }

@@ -1,13 +1,13 @@
 import type { NetworkProfile } from "../cluster/network.ts";
 
-/** The load on a steady cluster, and how its machines and its network behave. Milliseconds. */
+/** The load on a fault-free cluster, and the behaviour of its machines and network. Times are in milliseconds. */
 export interface Conditions {
   /** Clients' commands and linearizable reads a second, at all nodes together. */
   readonly writesPerSecond: number;
   readonly readsPerSecond: number;
   /** Each node pauses, as for a garbage collection. `meanGapMs`: the mean time between two pauses. */
   readonly pauses: { readonly meanGapMs: number; readonly lengthMs: readonly [low: number, high: number] };
-  /** Nodes become quiet when there was no request for this long; 0: never. */
+  /** Nodes enter the quiet (quiesced) state after this time without a request. 0 turns quiescence off. */
   readonly quiesceAfterMs: number;
   readonly syncMs: readonly [low: number, high: number];
   /** See `NodeOptions.busyCommands`. */
@@ -38,7 +38,7 @@ export const idle: Conditions = {
   syncMs: [0.5, 4],
 };
 
-/** Idle, and the nodes may become quiet. */
+/** The conditions of an idle cluster with quiescence turned on. */
 export const silent: Conditions = { ...idle, quiesceAfterMs: 10_000 };
 
 /** Returns conditions with this many operations per second, of which a fifth are reads. */

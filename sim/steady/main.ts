@@ -10,7 +10,7 @@ const usage = `usage: npm run sim:steady [-- --minutes M --rate N --seed S]
 Runs clusters of three and of five nodes with default timings and without faults: idle, silent and loaded. Exit code 1 when
 there was an election after the first, or an operation failed.`;
 
-/** `npm run sim:steady`. */
+/** The entry point of `npm run sim:steady`. Returns the exit code. */
 async function main(args: readonly string[]): Promise<number> {
   let minutes: number;
   let rate: number;

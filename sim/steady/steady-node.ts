@@ -50,7 +50,7 @@ class SteadyDisk extends SqliteStorage {
   }
 }
 
-/** A node without faults, and without checks of invariants. */
+/** A simulated node for long runs, with no fault injection and no invariant checks. */
 export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> implements Endpoint {
   readonly id: NodeId;
   readonly port = "open";

@@ -93,7 +93,7 @@ export async function runSteady(
     if (trace.type === "pre-candidate" && isLater) laterPreVotes++;
   }
 
-  /** Operations are sent at random times, whether the ones before were answered or not. */
+  /** Generates open-loop load: sends operations at random times, without waiting for earlier responses. */
   function ask(perSecond: number, operation: (node: RaftNode) => Promise<unknown>): void {
     if (perSecond === 0) return;
     scheduler.after(random.exponential(1000 / perSecond), () => {

@@ -12,8 +12,8 @@ const maxPauseMs = 400;
 const graceMs = 300;
 
 /**
- * Whether this seed's clients switch to the leader, as `createClient` does. Only a follower without clients can be a spare
- * follower.
+ * Whether this seed's clients switch to the leader, as `createClient` does. Such runs test deferred replication, which a
+ * leader uses only for a follower without clients.
  */
 export function asksLeader(seed: number): boolean {
   return seed % 11 === 2;
@@ -29,8 +29,8 @@ export interface ClientContext<Machine extends StateMachine, Op extends Operatio
 }
 
 /**
- * A client in a closed loop: it sends a request, waits for the answer, pauses, and sends the next one. It stays with a node
- * that answers. It may repeat an operation that was certainly not executed, and no other.
+ * A closed-loop client: it sends a request, waits for the response, pauses, and sends the next request. It keeps using a
+ * node as long as that node responds. It retries an operation only if the operation was certainly not executed.
  */
 export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machine>> {
   readonly #number: number;
@@ -56,7 +56,7 @@ export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machi
     this.#stopped = true;
   }
 
-  /** Sends one request to `machine`, with a long timeout, also after `stop`. */
+  /** Sends one request to `machine`, with a long timeout. Works even after `stop`. */
   askOnce(machine: SimulatedMachine<Machine>, heard: (record: HistoryRecord<Op>) => void): void {
     const operation = this.#context.clients.next(this.#number, this.#random);
     this.#ask(machine, operation, { timeoutMs: 5000, forward: true }, heard);

@@ -2,7 +2,7 @@ import type { Player } from "../player.ts";
 
 export interface Controls {
   readonly player: Player;
-  /** Does something to the player, and draws the page again. */
+  /** Runs `action`, which changes the player's state, and then redraws the page. */
   readonly change: (action: () => void) => void;
 }
 

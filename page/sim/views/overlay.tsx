@@ -8,7 +8,7 @@ import { CLIENT_LATENCY_MS } from "../clients.ts";
 import type { Player } from "../player.ts";
 import { Arrowhead } from "./packets.tsx";
 
-/** What only the simulator can draw: the walls of a partition, votes, and clients. */
+/** The parts of the cluster picture that only the simulator shows: partition walls, votes and clients. */
 
 interface OverlayProps {
   readonly player: Player;
@@ -36,12 +36,15 @@ export function Walls({ player, geometry: { placeOf, middle } }: OverlayProps): 
   return <path class="wall" d={walls.join("")} />;
 }
 
-/** Each node's vote in its term, from the start of an election until its winner has committed an entry. */
+/**
+ * Draws each node's vote in the newest term. Votes are shown from the start of an election until the winner has committed an
+ * entry.
+ */
 export function Ballots({ player: { simulation, marks }, geometry }: OverlayProps): VNode {
   const { nodes, leader } = simulation;
   const newest = Math.max(...nodes.map(({ hardState }) => hardState.term));
   const isNew = leader !== undefined && leader.entries[leader.commitIndex - 1]?.term !== newest;
-  // A scene about something else has no room for a new leader's votes.
+  // Hide a new leader's votes if the scene highlights other elements, because there is no room for both.
   const isShown =
     marks.has("votes") || nodes.some(({ raft }) => raft?.role === "Candidate") || (isNew && marks.size === 0);
   const voters = nodes.filter(({ raft, hardState }) => raft !== null && hardState.term === newest);
@@ -49,7 +52,8 @@ export function Ballots({ player: { simulation, marks }, geometry }: OverlayProp
     <g class={`ballots ${termClass(newest)}`} data-marked={marks.has("votes")}>
       {(isShown ? voters : []).map(({ id, hardState: { votedFor } }) => {
         const { x, y } = geometry.placeOf(id);
-        // The node at the top has its label on the right.
+        // Draw the vote on the side that faces the centre. For the top node use the left side, because its label is on the
+        // right.
         const side = x < geometry.middle.x - 1 ? 1 : -1;
         const votes = simulation.chronicle.votersOf(id).length + 1;
         const count = `${votes} of ${nodes.length}`;

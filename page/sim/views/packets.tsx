@@ -9,7 +9,7 @@ import type { Controls } from "./controls.ts";
 import { seconds } from "./controls.ts";
 import { FieldTable } from "./field-table.tsx";
 
-/** A message that will be lost gets this far. */
+/** The fraction of its path that a message travels before it is shown as lost. */
 const LOST_AT = 0.5;
 const TAMPERINGS = { delay: "Delay", drop: "Drop", repeat: "Repeat" } as const;
 
@@ -51,7 +51,7 @@ export function Packets({
   );
 }
 
-/** Shows where a message goes, at the edge of its box or its dot. */
+/** Draws an arrowhead that shows a message's direction, at the edge of the message's box or dot. */
 export function Arrowhead({
   from,
   to,

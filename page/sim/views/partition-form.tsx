@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import type { Controls } from "./controls.ts";
 
-/** Puts each node into a group. Messages pass only within a group. */
+/** A form in which the user partitions the network by assigning each node to a group. Messages pass only within a group. */
 export function PartitionForm({ player, change }: Controls): VNode {
   const { nodes, groups } = player.simulation;
   const partition = (ids: readonly string[]) =>

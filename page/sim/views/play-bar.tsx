@@ -17,7 +17,7 @@ export function PlayBar({ player, change }: Controls): VNode {
   const copyLink = async () => {
     player.pause();
     const link = `${location.href.split("#")[0]}#${player.link}`;
-    // A page from a plain http address has no clipboard.
+    // `navigator.clipboard` is undefined if the page was loaded over plain HTTP.
     const isCopied = await navigator.clipboard?.writeText(link).then(
       () => true,
       () => false,

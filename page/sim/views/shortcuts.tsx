@@ -23,7 +23,8 @@ export function Shortcuts({ player, change }: Controls): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   // The listeners are added only once: the player never changes, and `change` always redraws the page.
   useLayoutEffect(() => {
-    // The space bar goes to a control that was focused with Tab. After a click it remains a shortcut.
+    // If a control was focused with Tab, the space bar operates that control. If it was focused by a click, the space bar
+    // remains a shortcut.
     let wasClicked = false;
     addEventListener("pointerdown", () => {
       wasClicked = true;

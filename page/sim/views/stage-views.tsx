@@ -23,7 +23,7 @@ interface StageParts extends Controls {
   readonly nodes: readonly ShownNode[];
 }
 
-/** A scene's text, with only the elements that it mentions. */
+/** The view during a lesson: the scene's text, the logs and the cluster picture. */
 export function LessonStage({ scene, ...controls }: Controls & { readonly scene: Scene }): VNode {
   const nodes = nodesOf(controls.player, true);
   return (

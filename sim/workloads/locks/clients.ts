@@ -14,7 +14,10 @@ import { listLocks, toLockOperation } from "./operation.ts";
 /** The number of clients without a session. */
 const OTHERS = 3;
 
-/** Holders of locks, clients that send transactions beside them, and the checker of both. An instance serves one simulation. */
+/**
+ * The lock workload: clients that hold locks, other clients that send transactions, and the checker of their history. Each
+ * simulation needs its own instance.
+ */
 export class LockClients implements Clients<KeyValueStore, LockOperation> {
   readonly count: number;
   readonly #load: LockLoad;

@@ -13,7 +13,7 @@ interface LockStateVersion {
 }
 
 const decoder = new TextDecoder();
-/** All fields of responses except error messages. */
+/** The response fields that are compared with the reference model: all fields except error messages. */
 const COMPARED = [
   ...["rows", "errors", "token", "position", "code", "refused", "sessions", "taken"],
   ...[
@@ -30,9 +30,9 @@ const COMPARED = [
 ];
 
 /**
- * Why a history of sessions and transactions is not linearizable in the order of the log; null when it is. Each command must
- * give the reference's result, and be committed between its request and its answer. Each read must show a state that was
- * the newest committed one at some moment between its request and its answer.
+ * Checks that a history of sessions and transactions is linearizable in log order. Returns a description of the violation,
+ * or null. Each command must return the reference model's result, and must commit between its request and its response. Each
+ * read must return a state that was the newest committed state at some time during the read.
  */
 export function compareWithReference(
   history: readonly LockRecord[],

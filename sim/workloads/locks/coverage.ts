@@ -3,7 +3,7 @@ import type { SimulationReport } from "../../simulate.ts";
 import type { HistoryFigures } from "../store/figures.ts";
 import { countOverlapping } from "../store/figures.ts";
 
-/** Events of all runs that must occur in runs with locks too. */
+/** General simulator events that must also occur in the runs that use locks. */
 const MET = [
   "fault: clock step",
   "fault: pause",
@@ -16,7 +16,7 @@ const MET = [
   "members: told of their removal",
 ];
 
-/** What must happen in a long run, as in ../coverage.ts. */
+/** The lock events that must occur in a run of many seeds. sim/checkers/coverage.ts checks them. */
 export const mustOccurWithLocks: readonly string[] = [
   ...MET.map((what) => `locks: runs with ${what}`),
   "locks: acquired",
@@ -44,7 +44,7 @@ export const mustOccurWithLocks: readonly string[] = [
   ...VERBS.map((verb) => `transactions: ${verb} done`),
 ];
 
-/** The names under which a run with locks is counted. */
+/** Returns the names of the coverage counters to increment for a run with locks. */
 export function kindsOfLockRun({ counts }: SimulationReport): string[] {
   return [
     "locks: runs",
@@ -52,7 +52,10 @@ export function kindsOfLockRun({ counts }: SimulationReport): string[] {
   ];
 }
 
-/** Sessions and transactions tie all keys together, so any two operations can overlap. */
+/**
+ * Returns the statistics of a lock run's history. Any two concurrent operations count as overlapping, because sessions and
+ * transactions connect all keys.
+ */
 export function figuresOfLockRun({ history, leaderChanges }: SimulationReport): HistoryFigures {
   const calls = history.filter(({ outcome }) => outcome.type !== "none");
   return {

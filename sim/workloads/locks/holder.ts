@@ -7,7 +7,7 @@ import type { LockLoad } from "./load.ts";
 import type { LockRequest } from "./operation.ts";
 import { step, transaction } from "./operation.ts";
 
-/** The minimum useful pause of a leader. After a shorter pause it has seldom been replaced. */
+/** The shortest leader pause that is worth injecting. During a shorter pause a new leader is seldom elected. */
 const ELECTION_MS = 400;
 
 /**
@@ -47,8 +47,8 @@ export class Holder {
   }
 
   /**
-   * Sometimes pauses the leader with a renewal, so that it is deposed and resumes near the session's end. Random faults
-   * seldom do that.
+   * Returns a session renewal. Sometimes also pauses the leader, so that the leader is deposed and resumes at about the time
+   * when the session expires. Random faults seldom produce that case.
    */
   #renew({ id, ttlMs }: SessionTerms, random: Random): LockRequest {
     const { counts, pauseLeader } = this.#stage;

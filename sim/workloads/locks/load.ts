@@ -9,22 +9,31 @@ import { step, transaction } from "./operation.ts";
 
 const DATA = ["data/1", "data/2", "data/3"];
 const LOCKS = ["lock/1", "lock/2"];
-/** Keys that are seldom locked, so that compaction passes the values of keys whose sessions have ended. */
+/**
+ * Keys that are seldom locked, so that their values stay unchanged after their sessions end, and log compaction reaches
+ * those values.
+ */
 const RARE_LOCKS = ["rare/1", "rare/2", "rare/3", "rare/4"];
 const READS = VERBS.filter((verb) => isRead(step(verb, "")));
 const FLAGS = ["7", "18446744073709551614", "18446744073709551615"].map((text) => parseFlags(text)!);
 
-/** Draws sessions, and the requests of clients that hold no lock: transactions of all verbs, also on locked keys. */
+/**
+ * Generates random sessions, and the requests of the clients that hold no lock. Their transactions use all verbs, and also
+ * touch locked keys.
+ */
 export class LockLoad {
   readonly #maxTtlMs: number;
-  /** High in some runs, because only a cluster without TTLs becomes quiet and has its nodes evicted. */
+  /**
+   * The fraction of sessions without a TTL. It is high in some runs, because only a cluster without TTLs can quiesce and
+   * have its nodes evicted.
+   */
   readonly #shareWithoutTtl: number;
   #sessions = 0;
   #values = 0;
-  /** The keys as the last answers showed them, so that some conditions are true. */
+  /** The last observed state of each key. Conditions are built from it, so that some conditional writes succeed. */
   readonly #seen = new Map<string, StoredKey>();
 
-  /** TTLs are far shorter than HTTP allows, so that faults and lulls outlast them. */
+  /** The TTLs are far shorter than the HTTP API allows, so that injected faults and pauses in the load can outlast them. */
   constructor(random: Random) {
     this.#maxTtlMs = random.pick([300, 1200, 2500]);
     this.#shareWithoutTtl = random.chance(0.3) ? 0.8 : 0.1;

@@ -17,8 +17,9 @@ type ReferenceRow = Omit<StoredKey, keyof ReferenceLock> & ReferenceLock;
 const ABSENT = { value: new Uint8Array(0), flags: 0, createRevision: 0, modifyRevision: 0, version: 0 };
 
 /**
- * Keys, sessions and transactions by Consul's rules, in three maps. It has no time: the log says what has expired. The simulator
- * and the store's own tests compare the store with it, so it must share no logic with the store.
+ * A reference model of keys, sessions and transactions that follows Consul's rules. It has no clock, because log entries say
+ * what has expired. The simulator and the store's tests compare the store with this model, so the model must share no logic
+ * with the store.
  */
 export class ReferenceLocks {
   #rows = new Map<string, ReferenceRow>();
@@ -34,7 +35,10 @@ export class ReferenceLocks {
     return copy;
   }
 
-  /** Returns the right answer. `index` and `level` are those of a command's entry. */
+  /**
+   * Executes a request, and returns the expected response. For a command, `index` and `level` are the log index and feature
+   * level of its entry.
+   */
   execute(request: LockRequest, index = 0, level = LEVEL_WITH_LOCKS): unknown {
     switch (request.type) {
       case "list":
@@ -65,7 +69,10 @@ export class ReferenceLocks {
     return { sessions: [...this.#sessions.keys()].sort(), taken: [...held, ...delayed].sort() };
   }
 
-  /** An id is in use until its session has ended and no key waits for its lock-delay. */
+  /**
+   * Creates a session, unless its id is in use. An id stays in use until the session has ended and none of its keys is in a
+   * lock-delay.
+   */
   #create(terms: SessionTerms): unknown {
     const isInUse = this.#sessions.has(terms.id) || [...this.#delayed.values()].includes(terms.id);
     if (isInUse) return { refused: "session-exists" };
@@ -131,7 +138,7 @@ export class ReferenceLocks {
     }
   }
 
-  /** Returns the rows that the step shows. */
+  /** Executes one operation of a transaction, and returns the rows that it adds to the response. */
   #step(one: TransactionStep, index: number): ReferenceRow[] {
     const { verb, key } = one;
     const found = this.#under(key).filter((row) => verb.endsWith("-tree") || row.key === key);

@@ -11,9 +11,9 @@ import { prepareObject } from "./prepared.ts";
 import { Revisions } from "./revisions.ts";
 
 /**
- * Returns why a history of the key-value store is not linearizable, or null if it is. Keys that share an operation are
- * checked together, because a list shows the state at one moment. Other keys are checked separately. The indexes must be
- * consistent too: unique for each change, and in the order of changes and reads.
+ * Checks a history of the key-value store for linearizability. Returns a description of the violation, or null. Keys that
+ * share an operation are checked together, because a prefix read shows them at a single moment. Other keys are checked
+ * separately. The indexes must also be consistent: unique for each change, and in the order of the changes and reads.
  */
 export function checkStore(calls: readonly StoreCall[]): string | null {
   const bare = refuteAnswers(calls);

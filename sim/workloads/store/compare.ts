@@ -15,14 +15,14 @@ type StoreRecord = HistoryRecord<KeyValueOperation>;
 const promptlyMs = 50;
 
 /**
- * Compares every answer with the committed log, which clients do not see:
+ * Compares every response with the committed log, which clients do not see:
  *
- * - a command gives the result that the store must give at its index;
- * - a read shows the state at its index, which is not older than what was committed when the read began;
- * - a read of one node's own state is not older than that node's log at its start;
+ * - a command returns the reference store's result for its index;
+ * - a read returns the state at its index, and includes everything that was committed when the read began;
+ * - a stale read includes the committed entries that were in the node's log when the node started;
  * - no watch misses a change.
  *
- * Returns the first answer that does not fit; null when all do.
+ * Returns a description of the first mismatch, or null if there is none.
  */
 export function compareWithLog(history: readonly StoreRecord[], log: CommittedLog): string | null {
   const reference = new ReferenceStore();
@@ -53,7 +53,10 @@ export function compareWithLog(history: readonly StoreRecord[], log: CommittedLo
     return differs(items, reference.select((key) => isUnder(target, key), index).map(showItem));
   }
 
-  /** Detects a stale read that misses a committed change that was already in the node's log when the node started. */
+  /**
+   * Detects a stale read that is too old. The read must include every committed change that was in the node's log when the
+   * node started.
+   */
   function denied(
     { node, run }: StoreRecord,
     { target, mode }: ReadOperation,

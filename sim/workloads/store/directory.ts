@@ -10,21 +10,22 @@ import type {
 import { ABSENT, foundBy } from "./prepared.ts";
 import type { Revisions } from "./revisions.ts";
 
-/** The state while a command takes effect, step by step. */
+/** The model's intermediate state between the individual operations of one write command. */
 interface PartialState {
   readonly values: string;
   readonly refused: boolean;
 }
 
 /**
- * The model of a few keys that are checked together. A state has one character for each key's value, and one for the number
- * of changes with known revisions so far. Those changes happen in revision order, so the search has few orders to try.
+ * The sequential model of a few keys that are checked together. A state is a string: one character encodes each key's value,
+ * and the last character counts the applied changes whose revisions are known. Those changes must happen in revision order,
+ * so the search has few orders to try.
  */
 export class Directory implements Model<PreparedInput, StoreAnswer> {
   readonly initial: string;
   readonly #object: PreparedObject;
   readonly #revisions: Revisions;
-  /** The number of keys, and the position of the number of changes in a state. */
+  /** The number of keys. It is also the position of the change counter in a state string. */
   readonly #size: number;
 
   constructor(object: PreparedObject, revisions: Revisions) {
@@ -97,7 +98,7 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
     return outcomes.map((partial) => (partial.refused ? start : partial));
   }
 
-  /** The possible outcomes of a step. There are several only where a revision is not known. */
+  /** Returns the possible outcomes of one put or delete in a write. There are several outcomes only if a revision is unknown. */
   #step(partial: PartialState, step: PreparedStep, result: WriteStepResult | undefined): PartialState[] {
     if (step.type === "delete-under") {
       const present = step.places.filter((place) => partial.values.charCodeAt(place) !== ABSENT);
@@ -133,7 +134,7 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
     return index === null || this.#holds(current, { index }) !== false;
   }
 
-  /** The answer to a batch that was rolled back shows the indexes from before it. */
+  /** Checks the response to a batch that was rolled back: it must show the indexes that the keys had before the batch. */
   #showsIndexes(
     { values }: PartialState,
     steps: readonly PreparedStep[],
@@ -146,7 +147,10 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
     });
   }
 
-  /** Excludes states early: a value that only one write has written, and that a later call finds, must still be there. */
+  /**
+   * Whether a state change overwrites a value that a later call observes. If only one write wrote that value, it cannot come
+   * back, so the search can prune the state.
+   */
   #losesWhatIsNeeded(before: string, after: string, rank: number, now: number): boolean {
     for (let place = 0; place < this.#size; place++) {
       const value = before.charCodeAt(place);

@@ -8,8 +8,8 @@ export interface HistoryFigures {
   readonly operations: number;
   readonly unknown: number;
   /**
-   * The share of operations that overlap another one on the same keys: only their order has to be found. Watches, and reads of
-   * a node's own state, are not counted.
+   * The fraction of operations that are concurrent with another operation on the same keys. Only these operations need a
+   * search for their order. Watches and stale reads are not counted.
    */
   readonly overlapping: number;
   /** How often there was a new leader while clients sent operations. */
@@ -18,7 +18,10 @@ export interface HistoryFigures {
 
 const minOperations = 500;
 
-/** A short history, one without a change of leader, or one with few overlapping operations proves little. */
+/**
+ * Whether a history is a meaningful test. It must be long enough, include a leader change, and have enough concurrent
+ * operations.
+ */
 export function isEvidence({ operations, leaderChanges, overlapping }: HistoryFigures): boolean {
   return operations >= minOperations && leaderChanges >= 1 && overlapping >= 0.2;
 }
@@ -55,7 +58,7 @@ export function describeFigures({ operations, unknown, overlapping, leaderChange
   return `${operations} operations, ${leaderChanges} leader changes, ${unknown} unknown outcomes, ${Math.round(100 * overlapping)}% overlapping`;
 }
 
-/** The kinds of the operations and their outcomes, by the names under which they are counted. */
+/** Returns the names of the coverage counters to increment for these operations and their outcomes. */
 export function kindsOf(calls: readonly StoreCall[]): string[] {
   const reads = calls.filter(isAnsweredRead);
   return calls.flatMap((call) => {

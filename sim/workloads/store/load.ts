@@ -2,14 +2,17 @@ import type { Random } from "../../random.ts";
 import type { Condition, KeyTarget, ReadMode, StoreAnswer, StoreOperation, WriteStep } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
-/** The keys that clients use. Those of one directory are written in one batch and read in one list. */
+/** The keys that clients use. Keys in the same directory may be written together in a batch, and read together by prefix. */
 export interface StoreShape {
   readonly directories: readonly { readonly prefix: string; readonly keys: readonly string[] }[];
   /** Keys that are written and read by themselves. */
   readonly keys: readonly string[];
 }
 
-/** Few keys, so that operations overlap; small directories, so that all orders can be tried. All begin with `root`. */
+/**
+ * Picks the keys of a run, which all begin with `root`. There are few keys, so that operations conflict. Directories are
+ * small, so that the checker can try every order.
+ */
 export function drawShape(random: Random, root = ""): StoreShape {
   const directories = [`${root}a/`, `${root}b/`].slice(0, random.int(1, 2)).map((prefix) => {
     return { prefix, keys: ["1", "2", "3", "4"].slice(0, random.int(2, 4)).map((name) => prefix + name) };
@@ -35,9 +38,9 @@ export class StoreLoad {
   readonly #shape: StoreShape;
   readonly #keys: readonly string[];
   #values = 0;
-  /** The keys as the last answers showed them, so that some conditions are true. */
+  /** The last observed state of each key. Conditions are built from it, so that some conditional writes succeed. */
   readonly #seen = new Map<string, SeenKey>();
-  /** By client and target: the index that the next watch begins after. */
+  /** For each client and each key or prefix, the index after which the next watch waits for a change. */
   readonly #watched = new Map<string, number>();
 
   constructor(shape: StoreShape) {

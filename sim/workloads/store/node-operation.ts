@@ -23,7 +23,7 @@ export type KeyValueOperation = Operation<KeyValueStore> & { readonly on: StoreO
 
 /** What a read gets from a node's state machine. */
 export interface Shown {
-  /** X-Consul-Index. */
+  /** The index that the HTTP API would return in the X-Consul-Index header. */
   readonly index: number;
   readonly items: readonly ShownItem[];
 }
@@ -96,7 +96,7 @@ export function showItem({ key, value, flags, createRevision, modifyRevision }: 
   };
 }
 
-/** The answer, as the checker reads it. Throws when the operation cannot have this result. */
+/** Converts a node's result into the checker's response format. Throws if the result is impossible for the operation. */
 export function readResult(
   operation: StoreOperation,
   { result, index }: Outcome & { type: "ok" },

@@ -2,8 +2,8 @@ import type { KeyTarget, StoreCall, StoreOperation } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
 /**
- * A set of keys that are connected by multi-key operations, with all operations on them. A history is linearizable if its
- * part for each set is.
+ * A set of keys that are connected by multi-key operations, with all operations on those keys. A history is linearizable if
+ * the operations of each such set are linearizable.
  */
 export interface StoreObject {
   readonly keys: readonly string[];

@@ -5,12 +5,12 @@
 
 export type StoreOperation = WriteOperation | ReadOperation;
 
-/** One command. Its steps take effect together, and each sees the effect of those before it. */
+/** One write command. Its steps (puts and deletes) take effect together, and each step sees the effects of the earlier steps. */
 export interface WriteOperation {
   readonly type: "write";
-  /** A text command has one step: SET puts, DEL deletes, CAS puts if the key has a given value. */
+  /** How the write is sent. A text command does one thing: SET puts, DEL deletes, and CAS puts if the key has a given value. */
   readonly form: "text" | "batch";
-  /** When one step is refused, none takes effect. */
+  /** If true, the whole write is rolled back when one of its puts or deletes is rejected. */
   readonly atomic: boolean;
   readonly steps: readonly WriteStep[];
 }
@@ -22,8 +22,8 @@ export type WriteStep =
   | { readonly type: "delete-under"; readonly prefix: string };
 
 /**
- * The condition of a step. `value`: the key has this value. `index`: this is the key's ModifyIndex, 0 when the key is absent.
- * To delete an absent key always succeeds.
+ * The condition of a put or delete. With `value`, the key must have that value. With `index`, the key must have that
+ * ModifyIndex, where 0 means absent. Deleting an absent key always succeeds.
  */
 export type Condition = null | { readonly value: string } | { readonly index: number };
 
@@ -41,16 +41,19 @@ export type ReadMode =
   | { readonly type: "linearizable" }
   /** A stale read of the state that this node has applied. */
   | { readonly type: "local" }
-  /** Linearizable; answered when the target has changed after index `after`, or after `waitMs`. */
+  /**
+   * A linearizable blocking read. It returns when the key or prefix has changed after index `after`, or when `waitMs` has
+   * passed.
+   */
   | { readonly type: "blocking"; readonly after: number; readonly waitMs: number };
 
 export type StoreAnswer = WriteAnswer | ReadAnswer;
 
 export interface WriteAnswer {
   readonly type: "write";
-  /** The index of the command's entry; null: not in the answer. */
+  /** The log index of the command's entry, or null if the response does not include it. */
   readonly index: number | null;
-  /** One for each step. */
+  /** One result for each put or delete in the write. */
   readonly results: readonly WriteStepResult[];
 }
 
@@ -68,7 +71,7 @@ export interface WriteStepResult {
 
 export interface ReadAnswer {
   readonly type: "read";
-  /** The index of the newest change in the state that was read (X-Consul-Index); null: not in the answer. */
+  /** The index of the newest change in the state that was read (X-Consul-Index), or null if the response does not include it. */
   readonly index: number | null;
   /** The items, sorted by key. */
   readonly items: readonly SeenItem[];
@@ -101,7 +104,7 @@ export function describeOperation(operation: StoreOperation): string {
   return `${atomic ? "ALL" : "EACH"} [${steps.map(describeStep).join(", ")}]`;
 }
 
-/** The text of a write for POST /command. Throws when no text command does it. */
+/** Formats a write as a text command for POST /command. Throws if no text command can express the write. */
 export function commandText({ steps }: WriteOperation): string {
   const [step] = steps;
   if (steps.length === 1 && step?.type === "delete" && step.on === null) return `DEL ${step.key}`;
@@ -140,9 +143,9 @@ export interface StoreCall {
   /** The incarnation of the node that answered. */
   readonly run: number;
   readonly operation: StoreOperation;
-  /** null: the outcome is unknown. An operation that was certainly not executed is omitted from the history. */
+  /** The response, or null if the outcome is unknown. An operation that was certainly not executed is omitted from the history. */
   readonly answer: StoreAnswer | null;
-  /** Positions in one order of all invocations and endings. */
+  /** The invocation's position in the global sequence of all operations' starts and ends. */
   readonly invokedAt: number;
   /** The position at which the response arrived or the client gave up. */
   readonly endedAt: number;
@@ -153,7 +156,7 @@ export interface WriteCall extends StoreCall {
   readonly answer: WriteAnswer | null;
 }
 
-/** An answered read: one without an answer proves nothing. */
+/** A read that got a response. Reads without a response are not checked, because they prove nothing. */
 export interface ReadCall extends StoreCall {
   readonly operation: ReadOperation;
   readonly answer: ReadAnswer;
@@ -167,7 +170,7 @@ export function isAnsweredRead(call: StoreCall): call is ReadCall {
   return call.operation.type === "read" && call.answer !== null;
 }
 
-/** A read of one node's own state. */
+/** Whether the call is a stale read, which returns one node's local state. */
 export function isLocal({ operation }: StoreCall): boolean {
   return operation.type === "read" && operation.mode.type === "local";
 }

@@ -2,16 +2,16 @@ import type { StoreCall } from "./operation.ts";
 import { describeCall, isAnsweredRead, isLocal, isWrite } from "./operation.ts";
 import type { Revisions } from "./revisions.ts";
 
-/** A call, and its index among all changes. */
+/** A call, with the log index at which it wrote or read. */
 interface Placed {
   readonly call: StoreCall;
   readonly index: number;
 }
 
 /**
- * Indexes rise over all keys together: a call that begins after another was answered does not have a lower index. Within
- * one incarnation of a node, the node's own state does not go back either. Returns why the history breaks this rule; null
- * when it does not.
+ * Checks that indexes respect real-time order across all keys. If a call begins after another call has returned, its index
+ * must not be lower. Stale reads must obey this rule only within one incarnation of a node. Returns a description of the
+ * violation, or null.
  */
 export function refuteOrder(calls: readonly StoreCall[], revisions: Revisions): string | null {
   const placed = calls.flatMap((call) => {

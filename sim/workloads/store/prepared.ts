@@ -6,7 +6,10 @@ import { isAnsweredRead, isLocal, isUnder, isWrite } from "./operation.ts";
 import type { Revisions } from "./revisions.ts";
 import { nameOf } from "./revisions.ts";
 
-/** A call, prepared for the search: a key is its place in the state, a value is a number. */
+/**
+ * A call in compact form for the linearizability search. Each key is replaced by its position (`place`) in the state string,
+ * and each value by a number.
+ */
 export type PreparedInput = PreparedWrite | PreparedRead;
 
 export type PreparedCall = Call<PreparedInput, StoreAnswer>;
@@ -31,9 +34,9 @@ export type PreparedCondition = null | { readonly value: number } | { readonly i
 
 interface PreparedRead {
   readonly type: "read";
-  /** The value at each place, as the answer shows it. */
+  /** The value that the response shows for each key. `place` is the key's position in the state string. */
   readonly seen: readonly { readonly place: number; readonly value: number }[];
-  /** How many changes with known revisions the read has seen; null: not in the answer. */
+  /** How many of the changes with known revisions precede the read. Null if the response has no index. */
   readonly upTo: number | null;
 }
 
@@ -69,7 +72,10 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
   const numbers = new Map<string, number>();
   addValue("nothing", null);
   addValue("a value that no answer shows", null);
-  /** For each known change, by its rank, the calls that cannot have taken effect after it. */
+  /**
+   * For each change with a known revision, the calls that must take effect before that change. The key is the change's
+   * position in `known`.
+   */
   const ofRank = Map.groupBy(calls.keys(), (at) => mustPrecede(calls[at]!));
   const prepared = calls.map(prepare);
   for (const call of calls) noteNeeds(call);
@@ -122,7 +128,7 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
   }
 
   function addValue(text: string, revision: number | null): number {
-    // A state is a string with a character for each value.
+    // A value's number must fit in 16 bits, because a state string stores it as one character.
     if (values.length > 0xffff) throw new Error("more values than a state can tell apart");
     return values.push({ text, revision, neededUntil: 0, neededAt: 0 }) - 1;
   }
@@ -147,7 +153,7 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
     const { answer } = call;
     if (isAnsweredRead(call)) return call.answer.index === null ? null : knownUpTo(call.answer.index);
     if (!isWrite(call) || answer?.type !== "write" || ranks.has(call)) return null;
-    // A rejected step returns its key's index, so it ran before the key's next change.
+    // A rejected put or delete returns its key's current index, so it ran before the key's next change.
     const changes = call.operation.steps.flatMap((step, at) => {
       const { ok = true, index = null } = answer.results[at] ?? {};
       if (ok || index === null || index === 0 || step.type === "delete-under") return [];
@@ -156,7 +162,10 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
     return changes.length === 0 ? null : Math.min(...changes);
   }
 
-  /** The rank of the first change from `rank` on that certainly changed a key; [] when there is none. */
+  /**
+   * Finds the first change in `known`, from position `rank` on, that certainly modified `key`. Returns its position as a
+   * one-item list, or an empty list.
+   */
   function nextChangeOf(key: string, rank: number): number[] {
     const changes = ({ operation, answer }: WriteCall) =>
       operation.steps.some((step, at) => {

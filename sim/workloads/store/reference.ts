@@ -17,7 +17,7 @@ interface ReferenceKey extends ReferenceValue {
 
 interface KeyVersion {
   readonly revision: number;
-  /** null: deleted. */
+  /** The key's value in this version, or null if the key was deleted. */
   readonly stored: ReferenceValue | null;
 }
 
@@ -33,8 +33,8 @@ const encoder = new TextEncoder();
  */
 export class ReferenceStore {
   /**
-   * Whether a single unconditional put is a no-op if the key already has its value and flags. This depends on the cluster's
-   * level.
+   * Whether a single unconditional put is a no-op if the key already has the same value and flags. The cluster's feature
+   * level decides this behaviour.
    */
   skipsUnchanged = false;
   readonly #versions = new Map<string, KeyVersion[]>();

@@ -2,8 +2,8 @@ import type { StoreCall, WriteCall } from "./operation.ts";
 import { describeCall, isAnsweredRead, isWrite } from "./operation.ts";
 
 /**
- * The index (revision) of each change, as far as answers show it: answers to the writes, and to reads of the written values. A
- * value that was written once belongs to its write.
+ * Infers the revision (log index) of each write, from the write's own response and from reads of its values. A value that
+ * was written only once identifies its write.
  */
 export class Revisions {
   readonly #ofWrite = new Map<WriteCall, number>();
@@ -23,12 +23,15 @@ export class Revisions {
     return this.#ofWrite.get(call) ?? null;
   }
 
-  /** The only write that can have written this value; null where there are several, or none. */
+  /** Returns the write that wrote `value` to `key`. Returns null if no write or several writes did. */
   writerOfValue(key: string, value: string): WriteCall | null {
     return this.#byValue.get(nameOf(key, value)) ?? null;
   }
 
-  /** The revision of a value, where only one write can have written it, and its revision is known. */
+  /**
+   * Returns the revision at which `value` was written to `key`. Returns null unless exactly one write wrote it, and that
+   * write's revision is known.
+   */
   ofValue(key: string, value: string): number | null {
     const writer = this.writerOfValue(key, value);
     return writer === null ? null : this.of(writer);

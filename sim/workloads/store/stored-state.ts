@@ -17,7 +17,7 @@ const KEYS = `SELECT *, CAST(key AS TEXT) AS key, value_offset AS valueOffset, v
 /** A prefix, and the entry that deleted all keys that begin with it. */
 type StoredRangeTombstone = readonly [prefix: string, revision: number];
 
-/** The first key whose value is in none of the log's entries; null: all values are there. */
+/** Describes the first key whose value is missing from the stored log entries. Returns null if every value is present. */
 export function keyWithoutValue(sql: SqlStorage): string | null {
   const rows = sql.exec<{ idx: number; schema: number; body: ArrayBuffer }>(
     "SELECT idx, schema, body FROM entries",
@@ -33,8 +33,8 @@ export function keyWithoutValue(sql: SqlStorage): string | null {
 }
 
 /**
- * The data in these tables: the newest state of every key. Deleted keys are omitted, as each node forgets them by
- * itself.
+ * Returns the newest state of every key in the store's tables. Deleted keys are omitted, because each node purges them on
+ * its own schedule.
  */
 export function storedState(sql: SqlStorage): StoredKeyRow[] {
   const [written] = sql.exec<{ segment: number }>("SELECT segment FROM keys_written").toArray();
