@@ -51,7 +51,8 @@ async function followRole(
     if (own === undefined) continue;
     const { role, lag } = own;
     const now = performance.now();
-    // While clients write, a learner always lacks the entries that are not committed yet.
+    // A healthy learner counts as caught up even with some lag, because it always lacks the uncommitted entries while
+    // clients write.
     const hasCaughtUp = lag === 0 || node.health().healthy;
     if (lag === 0) caughtUpAt = Math.min(caughtUpAt, now);
     // A node that joined with --learner stays a learner, even if it is restarted without that flag.

@@ -22,17 +22,17 @@ import type { TlsSettings } from "./tls/settings.ts";
 
 /** The options of a node that runs inside a program. Only `id` and `dataDir` are required. */
 export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> {
-  /** 1 to 32 of A-Z a-z 0-9 _ -, and not the name of a route. */
+  /** The node's id: 1 to 32 characters from A-Z, a-z, 0-9, _ and -. It must not be the name of a route. */
   readonly id: string;
   /** Where the node keeps its state. No other node may ever use the directory. It is created if it is missing. */
   readonly dataDir: string;
   /** The maximum size of the node's data, in bytes (docs/operating/disks.md). Default: the size of its file system. */
   readonly quota?: number | undefined;
-  /** Default: 8000. 0: any free port. */
+  /** The port to listen on, or 0 for any free port. Default: 8000. */
   readonly port?: number | undefined;
   /**
-   * A second port for clients, on which the nodes' own routes are closed (403 `raft-routes-closed`): a firewall can then
-   * keep `port` to the nodes. 0: any free one. Default: clients come to `port`.
+   * A second port for clients, or 0 for any free port. The Raft routes are closed on it (403 `raft-routes-closed`), so a
+   * firewall can restrict `port` to the nodes. By default, clients use `port`.
    */
   readonly clientPort?: number | undefined;
   /**
@@ -41,16 +41,20 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    */
   readonly host?: string | undefined;
   /**
-   * The other nodes: `http://host:port`, `host:port` or `ID=host:port`. An entry that names this node is ignored.
-   * Default: a cluster of one. They form the cluster when it begins, and supply addresses afterwards.
+   * The other nodes: `http://host:port`, `host:port` or `ID=host:port`. An entry that names this node is ignored. The list
+   * defines the members when the cluster is founded, and only supplies addresses afterwards. Default: a single-node cluster.
    */
   readonly peers?: readonly string[] | undefined;
   /**
-   * With the same `peers` at every node, at least three: a node without a cluster joins the cluster that it finds there. It
-   * founds one only while all listed nodes answer and none has a cluster. Otherwise it waits.
+   * Lets a node without a cluster join the cluster that it finds among `peers`. The node founds a new cluster only if all
+   * peers respond and none has a cluster. Otherwise it waits. Every node needs the same `peers`, with at least three
+   * entries.
    */
   readonly autoJoin?: boolean | undefined;
-  /** Any nodes of a running cluster that this node is to join. It then never founds one. Use it instead of `peers`. */
+  /**
+   * The addresses of one or more nodes of a running cluster to join. With this option, the node never founds a cluster. Use
+   * it instead of `peers`.
+   */
   readonly join?: readonly string[] | undefined;
   /**
    * With `join`: the member that this node replaces. Give the node's own id if it has lost its data and returns with an
@@ -59,16 +63,17 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly replace?: string | undefined;
   /** With `join`: the node stays a learner, and never votes. */
   readonly learner?: boolean | undefined;
-  /** URL under which this node is reached, if not the one in the other nodes' lists. */
+  /** The URL at which other nodes reach this node, if it differs from the address in their peer lists. */
   readonly advertise?: string | undefined;
   /**
-   * A missing timing follows from the others, or from `defaultTimings`. Give both election timeouts or neither.
-   * `labTimings` also make the first election wait for a timeout.
+   * The heartbeat interval and the election timeouts. A missing value is derived from the given ones, or taken from
+   * `defaultTimings`. Give both election timeouts or neither. With `labTimings`, even the first election waits for a
+   * timeout.
    */
   readonly timings?: Partial<Timings> | undefined;
   /**
-   * A cluster that this node leads becomes quiet after this many milliseconds without proposals and reads. The next
-   * request wakes it. Default: 0, which means never.
+   * While this node leads, the cluster quiesces (stops its heartbeats) after this many milliseconds without proposals and
+   * reads. The next request wakes it. Default: 0, which means never.
    */
   readonly quiesceAfterMs?: number | undefined;
   /** `low`: this node leads only if no other can, and transfers leadership as soon as one can. Default: `normal`. */
@@ -80,7 +85,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    * (docs/operating/security.md).
    */
   readonly secret?: string | (() => string) | undefined;
-  /** Both ports serve HTTPS, and peers are called over it (docs/operating/security.md). */
+  /** If set, `port` and `clientPort` serve HTTPS, and RPCs to peers use HTTPS too (docs/operating/security.md). */
   readonly tls?: TlsSettings | undefined;
   /** The token that clients must present, also on the program's own routes. */
   readonly token?: string | (() => string) | undefined;
@@ -90,8 +95,8 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    */
   readonly allowOrigins?: readonly string[] | undefined;
   /**
-   * Names under which browsers may reach this node, e.g. that of a proxy in front, beside IP addresses, localhost and
-   * what the nodes advertise.
+   * Additional host names under which browsers may reach this node, such as the name of a proxy. IP addresses, localhost and
+   * the nodes' advertised names are always allowed.
    */
   readonly hostNames?: readonly string[] | undefined;
   /**
@@ -110,14 +115,15 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
       ) => Response | undefined | Promise<Response | undefined>)
     | undefined;
   /**
-   * Runs at the leader while the `alarmAt` of an object (`defineObject`) is due, at least once. It may do I/O, and must send
-   * a command that moves the time. Otherwise, and if it throws, it runs again after 1 s, rising to an hour.
+   * Runs on the leader, at least once, when the `alarmAt` of an object (`defineObject`) is due. The callback may do I/O, and
+   * must send a command that changes `alarmAt`. If it does not, or if it throws, it runs again with a backoff from 1 s to an
+   * hour.
    */
   // biome-ignore lint/suspicious/noExplicitAny: with `unknown`, a result that uses the constant being defined has a circular type.
   readonly alarm?: ((node: EmbeddedNode<Machine>) => any) | undefined;
   /**
-   * Receives the log lines that `raft-lite node` prints. Without it and `onEvent`, the errors of an object's functions go to
-   * stderr.
+   * Receives the log lines that `raft-lite node` prints. If neither `log` nor `onEvent` is set, errors thrown by the
+   * functions given to `defineObject` go to stderr.
    */
   readonly log?: ((line: string) => void) | undefined;
   /** Receives the node's events. It is called synchronously by the node, so it must be quick and must not throw. */

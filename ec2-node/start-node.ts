@@ -16,7 +16,7 @@ import type { StartNodeOptions } from "./start-node-options.ts";
 import { readStartNodeOptions } from "./start-node-options.ts";
 import { NodeTls } from "./tls/node-tls.ts";
 
-/** How often the logger is polled for its summary of entries that were too many to log one by one. */
+/** How often the logger is polled for its summary line. It summarises entries when there are too many to log individually. */
 const POLL_MS = 250;
 
 /** A node in this process, with its HTTP server. */

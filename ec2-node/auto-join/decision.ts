@@ -16,7 +16,10 @@ export type SurveyResult = { readonly address: string; readonly clusterId: strin
 export type Decision =
   | { readonly type: "found" }
   | { readonly type: "join"; readonly clusterId: string }
-  /** `address`: a member that can be asked for the removal. */
+  /**
+   * The node waits until the member that has its id is removed. `address` is a member to which the removal request can be
+   * sent.
+   */
   | { readonly type: "wait-for-removal"; readonly address: string }
   | { readonly type: "wait"; readonly reason: string };
 

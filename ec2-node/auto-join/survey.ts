@@ -6,7 +6,7 @@ import type { Introduction } from "../../shared/node/wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../shared/node/wire/wire.ts";
 import type { SurveyResult } from "./decision.ts";
 
-/** Asks all listed addresses which cluster they are in, without asking to join. Never rejects. */
+/** Asks every address in the peer list which cluster it is in, without asking to join. Never rejects. */
 export function survey(node: SurveyingNode): Promise<SurveyResult[]> {
   const { joins: _joins, ...self } = node.introduction();
   return Promise.all(

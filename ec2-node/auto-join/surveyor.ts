@@ -5,7 +5,10 @@ import { decide } from "./decision.ts";
 import { survey } from "./survey.ts";
 
 const PAUSE_MS = 250;
-/** For this long after a survey starts, its result permits founding a cluster. A slow network gets up to one RPC timeout more. */
+/**
+ * How long a survey's result permits founding a cluster, counted from the survey's start. On a slow network, the time is
+ * extended by up to one RPC timeout.
+ */
 const PERMISSION_MS = 1000;
 const LOG_AGAIN_AFTER_MS = 60_000;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -21,7 +24,10 @@ export interface SurveyorOptions {
   readonly commandLine?: ((words: readonly string[]) => string) | undefined;
 }
 
-/** Repeats the survey while a node has no cluster, and turns each decision into the node's plan. */
+/**
+ * Repeatedly surveys the addresses in the peer list while this node has no cluster. Each survey updates the node's plan: to
+ * found a cluster, join one or wait.
+ */
 export class ListSurveyor implements Surveyor {
   hasAskedToJoin = false;
   readonly #node: SurveyingNode;

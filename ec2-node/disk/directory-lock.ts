@@ -6,7 +6,7 @@ import { createServer } from "node:net";
 import { fieldsOf } from "../../shared/util/json.ts";
 import { directoryInUse, explainError } from "./data-directory.ts";
 
-/** open(2) on macOS: takes flock(2) with the descriptor. Node has no name for this flag. */
+/** The macOS flag that makes open(2) also take an exclusive flock(2) lock. Node has no constant for this flag. */
 const O_EXLOCK = 0x20;
 
 /** What this file uses of `Deno.FsFile`. */
@@ -19,12 +19,13 @@ const deno = (globalThis as { Deno?: { openSync(path: string): DenoFile } }).Den
 /**
  * Locks an existing directory, and returns the function that unlocks it. Throws `directory-in-use`.
  *
- * SQLite's POSIX lock ends when the process closes any descriptor of the database, as every copy does (fcntl(2)). This lock
- * belongs to one descriptor, and ends with that or with the process. It is on the directory's inode and stores nothing, so it
- * holds for every path to the directory, and a copy does not have it.
+ * SQLite's POSIX lock is not enough: it is released when the process closes any descriptor of the database, for example
+ * after copying the file (fcntl(2)). The directory lock is released only when its own descriptor is closed or the process
+ * ends. It is on the directory's inode and stores nothing, so it applies to every path to the directory, and a copy of the
+ * directory is not locked.
  */
 export function lockDirectory(directory: string, platform = process.platform): () => void {
-  // On Windows SQLite's lock belongs to its handle already.
+  // Windows needs no directory lock, because SQLite's lock there is tied to SQLite's own file handle.
   if (platform === "win32") return () => undefined;
   const undo: (() => void)[] = [];
   const unlock = (): void => {
@@ -34,7 +35,7 @@ export function lockDirectory(directory: string, platform = process.platform): (
     const fd = platform === "darwin" && deno === undefined ? openLocked(directory) : openSync(directory, "r");
     undo.push(() => closeSync(fd));
     if (deno !== undefined) {
-      // Deno does not pass the descriptor to a child, but has flock(2) itself.
+      // Use Deno's built-in flock(2), because Deno does not pass the descriptor to a child process such as flock(1).
       const file = deno.openSync(directory);
       undo.push(() => file.close());
       if (file.tryLockSync?.(true) === false) throw directoryInUse(directory);
@@ -54,34 +55,39 @@ function openLocked(directory: string): number {
   } catch (error) {
     const { code } = fieldsOf(error);
     if (code === "EAGAIN") throw directoryInUse(directory, error);
-    // The file system has no flock(2). SQLite's lock remains.
+    // If the file system has no flock(2), open the directory without a lock. SQLite's own lock still applies.
     if (code === "ENOTSUP" || code === "EOPNOTSUPP") return openSync(directory, "r");
     throw error;
   }
 }
 
 /**
- * The second lock on Linux: an abstract socket (unix(7)). flock(2) reaches every container with the volume, but needs a program that
- * an image may lack. The socket needs nothing, but reaches only its network namespace.
+ * Takes a second lock on Linux, by binding an abstract socket (unix(7)) named after the directory's inode. Neither lock is
+ * enough alone. flock(2) works across all containers that share the volume, but needs a program that an image may lack. The
+ * socket needs no program, but works only within one network namespace.
  */
 function bindInode(directory: string, fd: number): Server | null {
   // The open descriptor keeps the inode's number from being reused, even if the directory is deleted.
   const { dev, ino } = fstatSync(fd, { bigint: true });
   const server = bind(`${dev}:${ino}`);
   if (server !== null) return server;
-  // The error's code arrives only in a later tick. So this tries a random name: if that fails too, the process may not
-  // use such sockets.
+  // The bind has failed, but its error code arrives only in a later tick. So try a random name: if that fails too, the
+  // process is not allowed to use abstract sockets.
   const probe = bind(randomUUID());
   if (probe === null) return null;
   probe.close();
   throw directoryInUse(directory);
 }
 
-/** Node has no flock(2). flock(1) locks the descriptor that it inherits, and the lock stays with ours when the program exits. */
+/**
+ * Tries to lock `fd`, and returns true if the lock is already held. Node has no flock(2), so the program flock(1) locks the
+ * inherited descriptor. The lock stays on `fd` after the program exits.
+ */
 function isFlockRefused(fd: number): boolean {
   try {
     const { status, stderr } = spawnSync("flock", ["-x", "-n", "0"], { stdio: [fd, "ignore", "pipe"] });
-    // BusyBox exits with 1 after other errors too, but it prints those.
+    // Status 1 means "already locked" only if stderr is empty, because BusyBox also exits with 1 after printing other
+    // errors.
     return status === 1 && stderr.length === 0;
   } catch {
     // The runtime's permissions forbid child processes.

@@ -11,7 +11,8 @@ export function diskSpace(storage: NodeStorage, quota: number | null): DiskSpace
   return {
     used,
     quota: Math.min(quota ?? size, size),
-    // The file still has to grow by the pages that are in the write-ahead log alone.
+    // Pages that are only in the write-ahead log reduce the free space, because the database file must still grow to hold
+    // them.
     free: Math.max(0, available + fileSize - used),
     allocated: Math.max(fileSize, used),
   };
@@ -31,7 +32,8 @@ function fileSystemOf(directory: string): { readonly size: number; readonly avai
   try {
     const stats: StatsFs & { readonly frsize?: number } = statfsSync(directory);
     const { blocks, bavail } = stats;
-    // Blocks are counted in frsize, which older Nodes do not give. On Docker Desktop's mounts bsize is 256 times as much.
+    // Prefer `frsize`, the unit of the block counts, although older Node versions lack it. On Docker Desktop's mounts,
+    // `bsize` is 256 times too large.
     const unit = stats.frsize || stats.bsize;
     // Some network file systems report no size.
     return blocks === 0 ? UNKNOWN_SIZE : { size: blocks * unit, available: bavail * unit };

@@ -8,7 +8,7 @@ import { closeSync, openSync, readSync } from "node:fs";
  * The format: sqlite.org/fileformat2.html#the_write_ahead_log.
  */
 
-/** The most transactions that are written and not yet synced (write-ahead-log.ts). */
+/** The maximum number of transactions that may be written but not yet synced (write-ahead-log.ts). */
 export const MAX_UNSYNCED = 4;
 /**
  * The number of transactions after a bad frame that indicates corruption. It is twice `MAX_UNSYNCED`, because frames left by
@@ -42,7 +42,10 @@ export function findLogDamage(path: string): string | null {
   }
 }
 
-/** `read` fills a buffer from a position on, and returns false if the file ends before. */
+/**
+ * Describes the damage in a write-ahead log, or returns null. `read` fills a buffer from a file position, and returns false
+ * if the file is too short.
+ */
 function findDamage(read: (into: Buffer, at: number) => boolean): string | null {
   const header = Buffer.alloc(HEADER_BYTES);
   // A header of zeros: the whole log has been copied into the database.
@@ -61,7 +64,7 @@ function findDamage(read: (into: Buffer, at: number) => boolean): string | null 
     else if (damagedAt > 0 && frame.readUInt32BE(4) > 0) transactionsBehind++;
     if (transactionsBehind === PROVES_DAMAGE)
       return `its write-ahead log does not match its checksum at byte ${damagedAt}, and goes on behind that`;
-    // The checksum of a frame continues from the stored one of the frame before.
+    // Each frame's checksum is computed starting from the stored checksum of the previous frame.
     sum = [frame.readUInt32BE(16), frame.readUInt32BE(20)];
   }
   return null;

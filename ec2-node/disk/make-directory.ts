@@ -2,9 +2,9 @@ import { mkdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 
 /**
- * Makes a directory and its missing parents, by default for this user alone. Returns the topmost one that it made, or undefined
- * if all existed. `mkdirSync` with `recursive` does not do: with Node 24.21 it never returned where the file system refuses a
- * new name with ENOENT, as /proc does.
+ * Creates a directory and its missing parents, by default with access for the current user only. Returns the topmost
+ * directory that was created, or undefined if all existed. `mkdirSync` with `recursive` is avoided: in Node 24.21 it hangs
+ * if the file system refuses a new name with ENOENT, as /proc does.
  */
 export function makeDirectory(directory: string, mode = 0o700): string | undefined {
   const outcome = make(directory, mode);
@@ -15,20 +15,20 @@ export function makeDirectory(directory: string, mode = 0o700): string | undefin
   const top = makeDirectory(parent, mode);
   const second = make(directory, mode);
   if (second instanceof Error) {
-    // Windows says ENOENT also where the parent is a file.
+    // Windows also reports ENOENT if the parent is a file, so that case is converted to ENOTDIR.
     throw statSync(parent).isDirectory() ? second : Object.assign(second, { code: "ENOTDIR" });
   }
   return top ?? (second === "made" ? directory : undefined);
 }
 
-/** Returns the error if a parent is missing. Throws all other errors. */
+/** Creates one directory. If its parent is missing, the error is returned. Other errors are thrown. */
 function make(directory: string, mode: number): "made" | "there" | Error {
   try {
     mkdirSync(directory, { mode });
     return "made";
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    // Several nodes that start at the same time may make their common parent at the same time.
+    // An existing directory is not an error, because nodes that start together may race to create their common parent.
     if (code === "EEXIST") return "there";
     if (code === "ENOENT") return error as Error;
     throw error;

@@ -12,7 +12,7 @@ export class PosixLockWatch {
   readonly #directory: string;
   readonly #path: string;
   readonly #stamp: bigint | null;
-  /** The file that describes SQLite's descriptor. */
+  /** The path of the fdinfo file in /proc that describes SQLite's file descriptor. */
   #info: string | null = null;
   #timer: NodeJS.Timeout | undefined;
   #checkedAt = 0;
@@ -24,7 +24,7 @@ export class PosixLockWatch {
     this.#stamp = holderStamp(directory);
   }
 
-  /** Calls `onLost` once, when the lock has ended. */
+  /** Starts polling the lock. Calls `onLost` once, when the lock has been lost. */
   start(onLost: () => void): void {
     this.#info = findLockInfo(this.#path);
     if (this.#info !== null) this.#poll(onLost);

@@ -16,7 +16,7 @@ export function defaultMaxConnections(): number {
   try {
     files = Number(/^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "latin1"))?.[1]);
   } catch {
-    // Only Linux reports the number.
+    // Only Linux has /proc/self/limits. Other systems use `MAX_CONNECTIONS`.
   }
   return files > 0 ? Math.min(MAX_CONNECTIONS, Math.max(OTHER_FILES, files - OTHER_FILES)) : MAX_CONNECTIONS;
 }

@@ -13,8 +13,8 @@ export function isLivenessProbe(method: string | undefined, target: string | und
 }
 
 /**
- * GET /livez: 200 in every state of the node. A program's own route at this path answers instead, for callers that may use
- * the program's routes. A 404 from the program means that it has no such route.
+ * Creates the route GET /livez, which returns 200 in every state of the node. If the embedding program has a custom route at
+ * this path and the caller may use it, that route responds instead. A 404 from the program means that it has no such route.
  */
 export function livenessRoute(
   { node, host, accessOf }: RouteContext,

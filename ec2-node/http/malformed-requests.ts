@@ -5,9 +5,9 @@ import type { ErrorCode } from "../../shared/error-codes.ts";
 import type { NodeExchange } from "./http-host.ts";
 
 /**
- * Answers requests that are not HTTP, or too slow or too long in their headers, in the same form as every other error.
- * The error is sent only if the client is sure to match it to the malformed request. Extra bytes after a write arrive while
- * the write is under way, and the client would read "certainly not executed" as the response to the write.
+ * Responds, in the usual error format, to requests that are not valid HTTP or whose headers are too slow or too long. The
+ * error is sent only if the client is sure to match it to the malformed request. For example, stray bytes may follow a write
+ * that is still in progress. The client would mistake the error, which says "not executed", for the response to that write.
  */
 export class MalformedRequests {
   /** By connection: the requests that were read and are not answered yet, in their order. */
@@ -49,7 +49,7 @@ function malformed(code: string | undefined): readonly [status: number, code: Er
     return [431, "headers-too-large", "the request's headers are too large"];
   if (code === "ERR_HTTP_REQUEST_TIMEOUT")
     return [408, "request-timeout", "the request took too long to arrive"];
-  // curl sends its URL unescaped, except for spaces.
+  // An invalid URL gets a hint about percent-encoding, because curl escapes nothing in a URL except spaces.
   if (code === "HPE_INVALID_URL")
     return [400, "bad-url", "the URL must be percent-encoded, e.g. /v1/kv/%C3%A4 for the key \u00e4"];
   return [400, "bad-http", "this is not an HTTP/1.1 request"];

@@ -12,7 +12,7 @@ export class PeerConnections {
   readonly #open = new Map<string, number>();
   #closed = false;
 
-  /** `onLastClosed` is called for every peer whose last connection ended, whichever side ended it and why. */
+  /** `onLastClosed` is called when a peer's last connection ends, no matter which side ended it or why. */
   constructor(onLastClosed: (peer: string) => void) {
     this.#onLastClosed = onLastClosed;
   }
@@ -41,7 +41,7 @@ export class PeerConnections {
     });
   }
 
-  /** Stops the reports, because this node itself is shutting down. */
+  /** Stops calling `onLastClosed`, because this node itself is shutting down. */
   close(): void {
     this.#closed = true;
   }

@@ -3,10 +3,10 @@ import { listItems, wrongItem } from "../../shared/config/lists.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 
-/** One entry of a peer list. The id is null where the list gives none: the peer sends it once it is connected. */
+/** One entry of a peer list. The id is null if the entry has none; the peer then sends its id once it is connected. */
 export interface PeerAddress {
   readonly id: string | null;
-  /** Normalised base URL: scheme, host, port where it is not the scheme's own, path prefix; no slash at the end. */
+  /** The normalised base URL: scheme, host, port (unless it is the scheme's default) and path prefix, without a trailing slash. */
   readonly address: string;
 }
 
@@ -23,9 +23,9 @@ const ID_COLON_BRACKET = /^([^:/[\]]+):(\[.*)$/;
 const ID_COLON_HOST = /^([^:/[\]]*):([^:/[\]]*:[^:/[\]]*(?:\/.*)?)$/;
 
 /**
- * Reads a list of peers in every notation that the lab allows. `words` are the values of the setting `name` and the
- * words after them; each may hold several peers, with commas and spaces between. An address that is listed twice counts
- * once. Throws a usage error that names the bad piece.
+ * Parses a peer list in any notation that the Raft lab exercise allows. `words` are the values of the setting `name` and the
+ * arguments after them. Each may hold several peers, separated by commas or spaces. A repeated address counts once. Throws a
+ * usage error that names the invalid entry.
  */
 export function parsePeers(words: readonly string[], name = "--peers"): PeerAddress[] {
   const pieces = listItems(words);

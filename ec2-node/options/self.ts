@@ -17,9 +17,9 @@ export interface SelfDescription {
 }
 
 /**
- * The list without entries that clearly name the node itself: its id, its advertised URL, or an address of this machine
- * with its port. Any other is recognised on connection. Throws a usage error when such an address has another node's
- * id.
+ * Returns the peer list without the entries that clearly name this node: by its id, by its advertised URL, or by an address
+ * of this machine with the node's port. Other entries that lead to this node are detected when it connects. Throws a usage
+ * error if this node's address is listed with another id.
  */
 export function withoutSelf(
   peers: readonly PeerAddress[],
@@ -37,7 +37,8 @@ export function withoutSelf(
 }
 
 function isOwnAddress(url: URL, self: SelfDescription): boolean {
-  // A node serves at the root, and HTTPS only with a certificate. Any other URL with its port belongs to a proxy in front of it.
+  // A node serves only at the root path, and serves HTTPS only if it has a certificate. So any other URL belongs to a proxy,
+  // even if it has the node's port.
   if ((url.protocol !== "http:" && !self.hasTls) || url.pathname !== "/") return false;
   if (Number(url.port || (url.protocol === "http:" ? 80 : 443)) !== self.port) return false;
   return boundTo(self.host, url.hostname.replace(/^\[|\]$/g, ""), self.interfaces);

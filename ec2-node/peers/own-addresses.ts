@@ -13,8 +13,9 @@ export interface Listening {
 }
 
 /**
- * The addresses at which other nodes may reach this node's Raft routes, the most likely first. `:PORT` stands for the
- * machine that its RPCs come from. If `--advertise` is set, only that counts, unless it may lead to the clients' port.
+ * Returns the addresses at which other nodes may reach this node's Raft routes, the most likely first. `:PORT` means that
+ * port at the source address of this node's RPCs. If `--advertise` is set, only that URL is returned, unless it may lead to
+ * the client port.
  */
 export function ownPeerAddresses({
   host,
@@ -47,7 +48,8 @@ export function ownPeerAddresses({
   const isBoundNamed = isEverywhere(host)
     ? interfaces.some((one) => !isLocalhost(one) && isNamed(one))
     : isNamed(host);
-  // One certificate may name all nodes. The leader finds out which name leads here.
+  // All names in the certificate are candidates, because one certificate may name all nodes. The leader finds out which name
+  // leads to this node.
   const byName = [...beside, ...names.filter((name) => !isLocalhost(name)).map(at)];
   const ordered = isBoundNamed ? [...bound, ...byName] : [...byName, ...bound];
   return [...new Set([...mapped, ...ordered, ...names.filter(isLocalhost).map(at)])];

@@ -1,6 +1,6 @@
 import type { NodeEvent } from "../../shared/node/observe/events.ts";
 
-/** Requests to connect come in bursts. They are collected for this time, and one round serves them all. */
+/** Calls of `connectSoon` come in bursts, so they are collected for this long, and then handled together. */
 const GATHER_MS = 50;
 
 /**

@@ -8,7 +8,7 @@ import { decodeUtf8 } from "../../shared/util/decode-text.ts";
  * byte: text or bytes), and the body; numbers are big-endian.
  */
 
-/** Name of the protocol in the `upgrade` header; another layout of frames needs another number. */
+/** The protocol's name in the `upgrade` header. A change of the frame layout requires a new version number. */
 export const PEER_PROTOCOL = "raft-lite-exchange/1";
 
 /**

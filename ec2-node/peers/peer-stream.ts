@@ -46,11 +46,11 @@ export interface UpgradedSocket {
 }
 
 /**
- * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. Its RPCs are answered in order, so it serves
- * one lane at a time. Compared with HTTP it saves the headers of requests and replies, and the objects that are built from
- * them.
+ * A persistent connection for RPCs to one peer: an HTTP upgrade, followed by frames. Its RPCs are answered in order, so it
+ * serves one RPC queue (`Lane`) at a time. Compared with HTTP, it saves sending and parsing headers for each request and
+ * reply.
  *
- * An RPC times out when nothing has come from the peer for its timeout: no receipt, and no byte of a reply.
+ * An RPC times out if the peer sends nothing for the whole timeout: no progress receipt, and no byte of a reply.
  */
 export class PeerStream {
   readonly pipelines: boolean;

@@ -21,9 +21,9 @@ import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
 export interface PeerStreamsInOptions {
   /** The cluster secret. If set, a peer must present it to open a stream. */
   readonly secret: CredentialText | undefined;
-  /** Handles the body of one exchange, which came from that IP address; never rejects. */
+  /** Handles the body of one RPC. `from` is the sender's IP address. Never rejects. */
   readonly exchange: (body: ExchangeBody, from: string | undefined) => Promise<ExchangeReply>;
-  /** Called for every exchange that a member of the cluster sends on this connection. */
+  /** Called for every RPC that a member of the cluster sends on `socket`. */
   readonly onPeer: (socket: Socket, peer: string) => void;
   /** Called for every new stream. */
   readonly onStream?: () => void;
@@ -55,7 +55,7 @@ export class PeerStreamsIn {
   readonly #guard: Guard;
   /** The authorization header with which each connection was opened. */
   readonly #shown = new WeakMap<Socket, string>();
-  /** The connections whose senders have asked for receipts. */
+  /** The connections whose senders have asked for progress receipts, which report how much of a large RPC has arrived. */
   readonly #wantReceipts = new WeakSet<Socket>();
   #closed = false;
 
@@ -64,7 +64,7 @@ export class PeerStreamsIn {
     this.#guard = guards(options).raft;
   }
 
-  /** Whether this request asks for a stream and may have one. Any other is handled as a normal request. */
+  /** Whether the request is an authorised upgrade to a peer stream. Other requests are handled as normal HTTP. */
   accepts(request: IncomingMessage): boolean {
     if (request.headers.upgrade?.toLowerCase() !== PEER_PROTOCOL) return false;
     if (request.method !== "GET" || request.url !== "/raft") return false;
@@ -96,8 +96,8 @@ export class PeerStreamsIn {
     const { secret } = this.#options;
     let checked: string | null = null;
     /**
-     * When a secret is withdrawn, the connections that were opened with it end. A member then reconnects with its new
-     * secret.
+     * Whether the secret that opened this connection is no longer valid. The connection then ends, and a member reconnects
+     * with its new secret.
      */
     const isWithdrawn = () => {
       if (typeof secret !== "function" || secret() === checked) return false;
@@ -108,7 +108,8 @@ export class PeerStreamsIn {
     /** The RPCs whose replies have not been written, oldest first. */
     const rpcs: UnansweredRpc[] = [];
     const writeReplies = () => {
-      // A sender that does not read its replies gets no further ones.
+      // Replies are written in order, and only while the socket's buffer has room, so a peer that does not read gets no
+      // more.
       while (rpcs[0]?.reply && !socket.destroyed && !socket.writableNeedDrain) {
         const { status, body, peer } = rpcs[0].reply;
         if (peer !== null) this.#options.onPeer(socket, peer);
@@ -125,7 +126,8 @@ export class PeerStreamsIn {
       frame: (_status, body) => {
         clearTimeout(timer);
         timer = undefined;
-        // A sender that exceeds the announced limit speaks some other protocol.
+        // Close the connection if the sender exceeds the announced limit of RPCs in flight, because it then does not follow
+        // this protocol.
         if (rpcs.length >= MAX_PIPELINED_RPCS || socket.destroyed || isWithdrawn()) {
           socket.destroy();
           return;
@@ -154,13 +156,13 @@ export class PeerStreamsIn {
       if (!reader.isMidFrame) return;
       timer = timer?.refresh() ?? setTimeout(() => socket.destroy(), FRAME_SILENCE_MS);
       if (!wantsReceipts || isReceiptDue) return;
-      // One receipt covers all chunks that have arrived together.
+      // The progress receipt is deferred, so that one receipt covers all chunks that have arrived together.
       isReceiptDue = true;
       setImmediate(writeReceipt);
     };
     socket.setTimeout(0).setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     socket.on("data", read).on("drain", writeReplies).on("drain", writeReceipt);
-    // A server's connections may stay half open. This one is closed, because its sender has gone.
+    // Close the socket when the peer ends its side, because a server's connection would otherwise stay half open.
     socket.on("end", () => socket.destroy());
     socket.on("error", () => socket.destroy());
     socket.on("close", () => {

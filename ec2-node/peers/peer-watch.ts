@@ -11,9 +11,9 @@ export interface KnownLeader {
 }
 
 /**
- * Distinguishes a crashed leader from a connection that merely closed (docs/internals/consensus.md, "Elections"): its process
- * is gone when the connection of the *current* leader closed and one immediate redial is refused. A silent host, a
- * reset or an idle close prove nothing, nor does a refusal by a proxy.
+ * Distinguishes a crashed leader from a connection that merely closed (docs/internals/consensus.md, "Elections"). The
+ * *current* leader counts as crashed if its connection has closed and an immediate reconnect is refused. A silent host, a
+ * reset, an idle close or a refusal by a proxy is not proof of a crash.
  */
 export class PeerWatch {
   readonly #leader: () => KnownLeader | null;
@@ -46,8 +46,8 @@ export class PeerWatch {
     this.#redialling.add(peer);
     try {
       let outcome = await this.#probe(before.address);
-      // The kernel closes a dying process's files one by one, its connections often before the port it listens at
-      // (seen on Linux at every second kill -9): a connection that it accepts in between is dropped at once.
+      // Probe again after a dropped connection. The kernel often closes a dying process's connections before its listening
+      // socket (on Linux, at every second kill -9). A connection that is accepted in between is dropped at once.
       for (let again = 0; outcome === "dropped" && again < MAX_REDIALS; again++) {
         outcome = await this.#probe(before.address);
       }

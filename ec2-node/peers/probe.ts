@@ -2,8 +2,8 @@ import { connect } from "node:net";
 import { peerNames } from "./name-lookup.ts";
 
 /**
- * `refused`: no process listens at that port of a living machine. `dropped`: the connection was taken and closed again
- * at once. `unknown`: no answer in time, or no route.
+ * The result of probing a port. `refused`: the machine is up, but no process listens on the port. `dropped`: the connection
+ * was accepted and closed at once. `unknown`: a timeout, or no route.
  */
 export type ProbeOutcome = "refused" | "accepted" | "dropped" | "unknown";
 export type PortProbe = (address: string) => Promise<ProbeOutcome>;
@@ -38,9 +38,9 @@ export function probe(address: string, deadlineMs: number = PROBE_DEADLINE_MS): 
     });
     // A socket notices that the other side has closed it only while it is read.
     socket.resume().once("end", () => settle("dropped"));
-    // The listener stays: a socket that is being destroyed may still fail.
+    // The error listener is never removed, because a socket may still emit an error while it is being destroyed.
     socket.on("error", ({ code }: NodeJS.ErrnoException) => {
-      // A reset may arrive before the "connect" event.
+      // ECONNRESET counts as `dropped` even without a "connect" event, because the reset may arrive first.
       if (code === "ECONNREFUSED") settle("refused");
       else settle(connected || code === "ECONNRESET" ? "dropped" : "unknown");
     });

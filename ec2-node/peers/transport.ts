@@ -12,13 +12,13 @@ import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
 
-/** A reply may be a little larger than the largest request: it carries a batch of its own. */
+/** The size limit of a reply. It is a little above the limit of a request, because a reply carries its own batch of messages. */
 export const REPLY_LIMIT_BYTES = RAFT_BODY_LIMIT_BYTES + 1_048_576;
 /** The TCP keep-alive delay, chosen so that a silently dropped connection is noticed before the next heartbeat's timeout. */
 export const TCP_KEEP_ALIVE_MS = 5_000;
 /**
- * The connect timeout. It also applies to a large message with a longer timeout, because later messages wait behind that
- * one. It allows for two lost packets.
+ * The connect timeout, long enough for two lost packets. It applies even to a large RPC with a longer timeout, because later
+ * messages are queued behind that RPC.
  */
 export const CONNECT_WITHIN_MS = 3_000;
 
@@ -54,7 +54,7 @@ export class HttpTransport implements Transport {
   readonly #secret: (() => string) | undefined;
   #closed = false;
 
-  /** Throws `bad-credential` for a secret that no header can carry. */
+  /** Throws `bad-credential` if the secret cannot be sent in an HTTP header. */
   constructor({ secret, secureContext }: HttpTransportOptions = {}) {
     this.#tlsAgent = new TlsAgent({
       keepAlive: true,
@@ -67,7 +67,7 @@ export class HttpTransport implements Transport {
     if (secret !== undefined) this.#secret = followed(secret, (text) => parseSecrets("secret", text)[0]);
   }
 
-  /** The header with the cluster's secret, where there is one. */
+  /** The authorization header with the cluster's secret. Empty if there is no secret. */
   get credentials(): Readonly<Record<string, string>> {
     return this.#secret === undefined ? {} : { authorization: authorization(this.#secret()) };
   }
@@ -118,7 +118,7 @@ export class HttpTransport implements Transport {
         });
       });
       request.on("error", (cause) => reject(classify(address, cause)));
-      // This is always the last event, and the only one if a reply broke off in the middle.
+      // Clean up on "close", which is always the last event, and is the only event if a reply is truncated.
       request.on("close", () => {
         clearTimeout(timer);
         this.#open.delete(request);
@@ -139,7 +139,10 @@ export class HttpTransport implements Transport {
   }
 }
 
-/** Options of node:tls for a node with TLS. NODE_TLS_REJECT_UNAUTHORIZED=0 must not make it connect to unverified peers. */
+/**
+ * Returns the node:tls options for connecting to a peer. They set `rejectUnauthorized`, so that
+ * NODE_TLS_REJECT_UNAUTHORIZED=0 cannot disable verification.
+ */
 export function verifiedBy(secureContext: SecureContext | undefined): {
   secureContext?: SecureContext;
   rejectUnauthorized?: true;

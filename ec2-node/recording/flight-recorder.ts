@@ -11,7 +11,7 @@ export interface FlightRecorderOptions {
   readonly directory: string;
   readonly clock: Clock;
   readonly release: string;
-  /** Called with one line when recording stops, and when it resumes. */
+  /** Called with a one-line message when recording stops, and when it resumes. */
   readonly onNotice: (message: string) => void;
   /** The limit on the total size of the node's files. */
   readonly limitBytes?: number;
@@ -29,7 +29,7 @@ export interface FlightRecorder extends NodeRecorder {
 const LIMIT_BYTES = 64_000_000;
 const SEGMENT_BYTES = 4_000_000;
 const RETRY_MS = 5000;
-/** Progress is batched for this long: at most ten records a second, at any load. */
+/** Records of the node's progress are batched for this long, so there are at most ten a second under any load. */
 const GATHER_MS = 100;
 /** How long `close` waits for the disk at most. */
 const CLOSE_WITHIN_MS = 300;
@@ -56,7 +56,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
   let writing: Promise<void> | null = null;
   let isFailing = false;
   let closed: Promise<void> | null = null;
-  /** The recorder itself has thrown: nothing more is recorded. */
+  /** True after the recorder itself has thrown an error. Nothing more is recorded then. */
   let isBroken = false;
 
   const relay = relayRecorder(recorder, guard);
@@ -182,7 +182,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
 
   async function fail(error: unknown, lost: number): Promise<void> {
     recorder.pause(lost);
-    // A part of the last write may be in the file.
+    // Forget the position and the total size, because the failed write may have reached the file in part.
     lines = null;
     total = null;
     await closeFile().catch(() => {});

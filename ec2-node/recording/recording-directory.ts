@@ -9,7 +9,10 @@ import { parseSegmentFileName, segmentFileName, shortStore } from "../../shared/
  * may leave a long unfinished tail.
  */
 const TAIL_BYTES = 1 << 23;
-/** Limits the number of files too, because each start creates one, however small. */
+/**
+ * The maximum number of recording files. A size limit alone is not enough, because each start of the node creates a file,
+ * however small.
+ */
 const MAX_FILES = 256;
 const NEWLINE = 0x0a;
 
@@ -29,7 +32,7 @@ export class RecordingDirectory {
     return join(this.#path, segmentFileName(this.#node, this.#store, segment));
   }
 
-  /** Where the next record belongs: after the last whole line. Makes the directory if it is missing. */
+  /** Returns the position of the next record, which is after the last complete line. Creates the directory if it is missing. */
   async position(): Promise<Position> {
     await makeMissing(this.#path);
     const segments = await this.#segments();
@@ -41,7 +44,10 @@ export class RecordingDirectory {
     return { segment, seq: 0, crc: null };
   }
 
-  /** Removes the oldest files until the others take `bytes` at most; never the newest. Returns how much is left. */
+  /**
+   * Deletes the oldest files until the total size is at most `bytes`. The newest file is never deleted. Returns the
+   * remaining size.
+   */
   async prune(bytes: number): Promise<number> {
     const segments = await this.#segments();
     const sizes = await Promise.all(segments.map(async (segment) => (await stat(this.fileOf(segment))).size));

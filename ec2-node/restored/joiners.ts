@@ -7,7 +7,10 @@ import { LOCAL_HOST } from "../defaults.ts";
 import { ownAddresses } from "../options/self.ts";
 import type { RestoredCluster } from "./restored-cluster.ts";
 
-/** Derives the settings for the nodes that must join a restored node from that node's own settings. */
+/**
+ * After a restore from a backup, the other nodes must join the restored node. This file derives their settings from the
+ * restored node's settings.
+ */
 
 /** A part of `NodeSettings`. */
 export interface StartedNode {
@@ -31,7 +34,10 @@ export interface Joiner extends Omit<StartedNode, "peers" | "joins" | "tls"> {
 
 const EVERYWHERE = ["0.0.0.0", "::"];
 
-/** Returns the settings with which each of `peers` can join. `ownAddress` is a listed address that leads to the restored node. */
+/**
+ * Returns the settings with which each of `peers` can join. `ownAddress` is an address in the peer list that leads to the
+ * restored node.
+ */
 export function joinersFor(
   peers: readonly ListedPeer[],
   node: StartedNode,
@@ -41,7 +47,8 @@ export function joinersFor(
   const taken = new Set([node.id, ...[...joined, ...peers].flatMap(({ id }) => id ?? [])]);
   const formerAt = (address: string) => former.find((one) => isSamePlace(one.address, address));
   const formerIds = peers.map(({ id, address }) => id ?? take([formerAt(address)?.id], taken));
-  // If the nodes have kept their addresses, the old cluster's members show which name this node has.
+  // If all peers still have their addresses from before the backup, this node's address is taken from the old member list
+  // too.
   const formerOwn = peers.every(({ address }) => formerAt(address))
     ? former.find(({ id, address }) => id === node.id && portOf(address) === node.port)?.address
     : undefined;
@@ -65,8 +72,8 @@ export function joinersFor(
 }
 
 /**
- * Returns an id that is not in `taken`, and adds it there. A joining node may have any id, so those of `former` are
- * preferred.
+ * Returns an id that is not in `taken`, and adds it to `taken`. Any id would work, but the ids of the backed-up cluster
+ * (`former`) are preferred.
  */
 export function newId(taken: Set<string>, former: RestoredCluster["former"] = []): string {
   const names = [...former.map(({ id }) => id), ..."ABCDEFGHIJKLMNOPQRSTUVWXYZ"];
@@ -126,7 +133,7 @@ export function portOf(address: string): number {
   return Number(URL.parse(address)?.port || (address.startsWith("https:") ? 443 : 80));
 }
 
-/** Whether two base URLs differ in their scheme at most. */
+/** Whether two base URLs are equal, ignoring the difference between http and https. */
 export function isSamePlace(one: string, other: string): boolean {
   return one.replace(/^https?:/, "") === other.replace(/^https?:/, "");
 }

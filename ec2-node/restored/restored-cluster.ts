@@ -8,7 +8,7 @@ import { existingTables } from "../../shared/storage/schema.ts";
 
 export type NamedAddress = Pick<Member, "id" | "address">;
 
-/** The nodes that a restored directory knows of. */
+/** The nodes that are recorded in a data directory that was restored from a backup. */
 export interface RestoredCluster {
   /** The nodes that have ever joined, also those that were removed since. */
   readonly joined: readonly NamedAddress[];

@@ -14,7 +14,7 @@ const LOOKUP_WITHIN_MS = 3000;
 
 /** Thrown when a restored directory is started as one of several nodes. The message is worded for a caller of `startNode`. */
 export class RestoredStartError extends RaftLiteError {
-  /** The settings with which the listed non-members can join. Empty if this node itself was started to join. */
+  /** The settings with which the non-members in the peer list can join. Empty if this node itself was started with `join`. */
   readonly joiners: readonly Joiner[];
 
   constructor(message: string, joiners: readonly Joiner[]) {
@@ -25,8 +25,8 @@ export class RestoredStartError extends RaftLiteError {
 
 /**
  * Throws `RestoredStartError` if a restored directory is configured with peers that have not joined it. Each restore creates
- * a separate cluster, so the node must not serve as if it were one of them. Must be called before the node opens its log or
- * a port.
+ * a separate cluster, so the node must not serve as if it shared a cluster with those peers. Must be called before the node
+ * opens its log or a port.
  */
 export async function checkRestoredStart(sql: SqlStorage, node: StartedNode): Promise<void> {
   const { id, peers, dataDirectory } = node;
@@ -55,9 +55,9 @@ export async function checkRestoredStart(sql: SqlStorage, node: StartedNode): Pr
 }
 
 /**
- * The listed nodes that have never joined. A list may spell an address differently from the log, and a member that is
- * down cannot be asked. So each member that the list does not name is assumed to be one of its unknown addresses
- * without an id.
+ * Returns the entries of the peer list that have never joined. The list may spell a member's address differently from the
+ * log, and a member that is down cannot be asked. So if a member matches no entry, one unmatched entry without an id is
+ * assumed to be that member.
  */
 function nonMembers(peers: readonly ListedPeer[], joined: readonly NamedAddress[]): ListedPeer[] {
   const names = (peer: ListedPeer, node: NamedAddress) =>
@@ -68,12 +68,13 @@ function nonMembers(peers: readonly ListedPeer[], joined: readonly NamedAddress[
     const likeliest = unnamed.find((peer) => portOf(peer.address) === portOf(address)) ?? unnamed[0];
     if (likeliest !== undefined) left.splice(left.indexOf(likeliest), 1);
   }
-  // One address may lead to this node itself, through a proxy. That must not keep a member of a full cluster from starting.
+  // If enough nodes have joined, one unmatched address is tolerated, because it may lead to this node itself through a
+  // proxy.
   const mayBeOwn = left.length === 1 && left[0]!.id === null && joined.length + 1 >= DEFAULT_NODES;
   return mayBeOwn ? [] : left;
 }
 
-/** Whether the peer is listed by a name of this machine, with this node's port. */
+/** Whether an entry of the peer list has this node's port and a host name that resolves to this machine. */
 async function resolvesToSelf({ id, address }: ListedPeer, node: StartedNode): Promise<boolean> {
   if (id !== null || portOf(address) !== node.port) return false;
   const [found, bound] = await Promise.all([addressesOf(hostOf(address)), addressesOf(node.host)]);

@@ -14,7 +14,7 @@ export async function fetchTrusting(
   const { url, method, signal } = request;
   const headers = Object.fromEntries(request.headers);
   const body = Buffer.from(await request.arrayBuffer());
-  // Without `rejectUnauthorized` a variable of the environment could turn the check off.
+  // `rejectUnauthorized` is set explicitly, so that an environment variable cannot disable certificate verification.
   const options = { method, signal, ca, headers, rejectUnauthorized: true };
   try {
     const reply = await sendRequest(url, options, body);

@@ -4,14 +4,15 @@ const MIN_SPAN_MS = 3000;
 const MAX_PAUSE_MS = 15_000;
 
 /**
- * Counts TLS handshakes that their callers ended without an alert. A node does that when it refuses the certificate,
- * and also when a busy machine answers too late. Only a refusal keeps recurring.
+ * Counts TLS handshakes that the remote side aborted without an alert. A node aborts a handshake if it rejects the
+ * certificate, but also if a busy machine responds too late. The count tells the two cases apart, because only a rejection
+ * keeps recurring.
  */
 export class HangUps {
   /** The current series of aborted handshakes for each remote address, ordered by the time of the last one. */
   readonly #series = new Map<string, { count: number; firstAt: number; lastAt: number }>();
 
-  /** Records a hang-up. Returns whether the caller's series is long enough to be reported. */
+  /** Records an aborted handshake. Returns whether the address `from` has aborted enough handshakes in a row to be reported. */
   record(from: string): boolean {
     const now = performance.now();
     for (const [address, { lastAt }] of this.#series) {

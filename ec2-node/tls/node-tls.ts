@@ -42,7 +42,10 @@ export class NodeTls {
     }, READ_EVERY_MS).unref();
   }
 
-  /** A refusal may happen with every connection, so the log shows it once a minute for each code and address. */
+  /**
+   * Reports a refused connection. Refusals may recur with every connection, so the log shows one a minute for each code and
+   * address.
+   */
   reportRefusal(code: ErrorCode, address: string, message: string): void {
     this.#report({ type: "refused", peer: null, address, code, message });
   }
@@ -60,7 +63,8 @@ export class NodeTls {
     try {
       const files = readTlsFiles(this.#settings);
       const text = JSON.stringify(files);
-      // The files are written one after the other, so they count only after two equal reads.
+      // Changed files are used only after two reads with equal content, because a renewal writes the files one after the
+      // other.
       const isSteady = text === this.#readLast;
       this.#readLast = text;
       if (!isSteady || (text === this.#inForce && this.#reportedProblem === "")) return;

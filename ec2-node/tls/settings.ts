@@ -8,9 +8,12 @@ export interface TlsSettings {
    * Node's own CAs are trusted.
    */
   readonly caFile?: string | undefined;
-  /** While a cluster changes to TLS: plain HTTP is served too, and spoken to peers that have no TLS yet. */
+  /**
+   * For migrating a cluster to TLS. If true, the node also serves plain HTTP, and uses plain HTTP for peers that have no TLS
+   * yet.
+   */
   readonly optional?: boolean | undefined;
 }
 
-/** macOS and iOS refuse a server's certificate that is valid for longer, regardless of its issuer. */
+/** The longest validity that macOS and iOS accept for a server certificate, regardless of its issuer. */
 export const APPLE_MAX_DAYS = 825;

@@ -30,7 +30,10 @@ export class TlsListener {
   readonly #arrivals = new Map<string, Arrival>();
   readonly #proven = new Set<Socket>();
   readonly #hangUps = new HangUps();
-  /** Whether the connection that closes next had a TLS error. Its TLS socket no longer knows the caller's address. */
+  /**
+   * Set by a TLS error, and read by the "close" handler that follows. That handler reports the error, because the TLS socket
+   * no longer knows the remote address.
+   */
   #hasSslError = false;
   readonly #problems = new WeakMap<Socket, string>();
 
@@ -82,7 +85,10 @@ export class TlsListener {
     return socket instanceof TLSSocket || this.#tls.isOptional;
   }
 
-  /** Refuses plain HTTP, and an untrusted caller's request for a peer's stream; null for other requests. */
+  /**
+   * Returns the error for a plain HTTP request if TLS is required, or for an untrusted caller that requests a peer stream.
+   * Returns null for other requests.
+   */
   refusalOf({ socket, headers }: IncomingMessage): RaftLiteError | null {
     const asksForStream = this.#asksForCertificates && headers.upgrade?.toLowerCase() === PEER_PROTOCOL;
     if (this.serves(socket)) return asksForStream ? this.peerRefusal(socket) : null;
@@ -118,7 +124,10 @@ export class TlsListener {
     this.#tls.reportRefusal(code, from, `Refused a caller at ${from} as a node: ${problem}`);
   }
 
-  /** A new server has new ticket keys, so no session that an earlier CA authenticated can be resumed. */
+  /**
+   * Replaces the TLS server after a certificate renewal. The new server has new ticket keys, so sessions that an earlier CA
+   * authenticated cannot be resumed.
+   */
   readonly #renew = (isWithdrawn: boolean): void => {
     this.#server = this.#newServer();
     if (isWithdrawn) for (const socket of this.#proven) socket.destroy();
@@ -147,7 +156,8 @@ export class TlsListener {
   }
 
   #checkCertificate(socket: TLSSocket): void {
-    // `authorized` alone is no proof: it can be true for a resumed session in which no certificate was shown.
+    // Require a certificate as well as `authorized`, which can be true for a resumed session in which no certificate was
+    // presented.
     const shown = socket.getPeerX509Certificate();
     if (shown === undefined) return;
     // A certificate is not verified again when its session is resumed, so its expiry is checked here.

@@ -10,7 +10,10 @@ export function speaksNoTls(error: unknown): boolean {
   return error instanceof Error && /wrong version number|packet length too long/.test(error.message);
 }
 
-/** Why the other side's certificate was refused, by Node's code; null for other codes. `caFlag` names the trusted CAs. */
+/**
+ * Explains Node's error code for a rejected certificate, or returns null for other codes. `caFlag` is the name of the flag
+ * that sets the trusted CAs.
+ */
 export function certificateProblem(code: string, caFlag: string): string | null {
   if (UNTRUSTED.test(code)) return `its certificate is not signed by a CA that ${caFlag} names`;
   if (code === "CERT_HAS_EXPIRED") return "its certificate has expired";
@@ -19,7 +22,7 @@ export function certificateProblem(code: string, caFlag: string): string | null 
   return null;
 }
 
-/** Why a handshake failed, so that nothing was sent; null for other errors. */
+/** Explains a failed TLS handshake, in which case no request was sent. Returns null for other errors. */
 export function tlsProblem(error: unknown, caFlag: string): string | null {
   if (speaksNoTls(error)) return "it speaks plain HTTP, not TLS";
   const { code, host, cert } = fieldsOf(error);

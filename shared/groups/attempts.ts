@@ -17,16 +17,19 @@ export interface MemberReply<Answer> {
   readonly answer: Answer;
   /** Absent unless the answer is an error. */
   readonly problem?: MemberProblem | undefined;
-  /** The log time of the call's entry, or the log time at which the call was refused. */
+  /**
+   * The timestamp of the call's log entry, or the time at which the call was refused. Both come from the replicated log's
+   * clock.
+   */
   readonly time?: number | undefined;
 }
 
 export interface MemberAttempt {
   readonly member: string;
-  /** Absent for a read. */
+  /** The write's call id (idempotency key). Absent for a read. */
   readonly call: CallId | undefined;
   readonly timeoutMs: number;
-  /** What is left of a blocking read's wait. */
+  /** The remaining wait time of a blocking read. */
   readonly waitMs: number;
   /** Aborted when the attempt's answer is no longer needed. */
   readonly signal: AbortSignal;
@@ -35,7 +38,7 @@ export interface MemberAttempt {
 export interface GroupRequest<Answer> {
   readonly name: string;
   readonly isWrite: boolean;
-  /** The call id that the client has sent with its write. Default: the Worker creates one. */
+  /** The call id (idempotency key) that the client sent with its write. By default, the routing Worker creates one. */
   readonly call?: CallId | undefined;
   readonly timeoutMs: number;
   /** How long a blocking read may wait, in addition to the timeout. */
@@ -48,7 +51,7 @@ export interface GroupRequest<Answer> {
   discard?(answer: Answer): void;
 }
 
-/** The attempts of one read or call, and the result that follows from them. */
+/** Tracks the attempts to send one read or write to a group's members, and derives the final result from their replies. */
 export class Attempts<Answer> {
   /** The answer for the client. */
   taken: MemberReply<Answer> | null = null;
@@ -58,8 +61,8 @@ export class Attempts<Answer> {
    */
   withoutResult: MemberReply<Answer> | null = null;
   /**
-   * A reply saying that the call's `until` does not fit the log's time, so a retry is useless. A pending attempt may still
-   * return a result.
+   * A reply saying that the call id's expiry time (`until`) is out of range for the replicated log's clock, so a retry is
+   * useless. A pending attempt may still return a result.
    */
   misdated: MemberReply<Answer> | null = null;
   readonly #request: GroupRequest<Answer>;
@@ -71,18 +74,18 @@ export class Attempts<Answer> {
   readonly #done = Promise.withResolvers<void>();
   /** The members whose newest attempt has ended with `no-leader`. */
   readonly #leaderless = new Set<string>();
-  /** The members whose newest attempt has ended with an error that outlasts this request. */
+  /** The members whose latest attempt failed with a persistent error, which will not clear during this request. */
   readonly #lasting = new Set<string>();
   /** The members that the platform has refused as overloaded or over a limit. They are not asked again. */
   readonly #barred = new Set<string>();
-  /** The backoff of each member whose latest attempts ended with other platform errors. `until` is a stopwatch time. */
+  /** The backoff of each member whose latest attempts failed with retryable platform errors. `until` is a time on `#stopwatch`. */
   readonly #pauses = new Map<string, { readonly nextMs: number; readonly until: number }>();
   readonly #refusers = new Set<string>();
   #isClosed = false;
   /** The latest error of an attempt that changed nothing (`#refused`), and of an attempt with an unknown outcome (`#unknown`). */
   #refused: MemberReply<Answer> | null = null;
   #unknown: MemberReply<Answer> | null = null;
-  /** An attempt that has ended may have executed the write, or may still arrive. */
+  /** True if a finished attempt may have executed the write, or if its request may still reach a member. */
   #mayHaveWritten = false;
   #platformError: unknown;
 
@@ -103,7 +106,10 @@ export class Attempts<Answer> {
     return this.taken === null && this.withoutResult === null && this.misdated === null;
   }
 
-  /** Whether a new call may replace this one: it was refused for its `until`, and can never take effect. */
+  /**
+   * Whether the write may be retried with a new call id. That is safe if the current id was refused for its expiry time
+   * (`until`), and can never take effect.
+   */
   get mayBeReplaced(): boolean {
     return (
       this.taken === null &&
@@ -126,7 +132,7 @@ export class Attempts<Answer> {
     return this.#leaderless.has(member);
   }
 
-  /** Resolves when the attempt has ended. */
+  /** Starts an attempt at `member`. Resolves when the attempt has ended. */
   start(member: string, timeoutMs: number, waitMs: number): Promise<void> {
     const abort = new AbortController();
     const attempt = {
@@ -167,7 +173,7 @@ export class Attempts<Answer> {
     return Promise.all([...this.#open.values()].map(({ ended }) => ended));
   }
 
-  /** Waits until an answer is taken, `until` resolves, or `limitMs` have passed. */
+  /** Waits until a response is accepted, `until` resolves, or `limitMs` have passed. */
   async wait(limitMs: number, until: Promise<unknown> = this.#done.promise): Promise<void> {
     if (this.taken === null)
       await this.#stopwatch.wait(Math.max(0, limitMs), Promise.race([this.#done.promise, until]));
@@ -214,7 +220,7 @@ export class Attempts<Answer> {
       this.#onFailure(member);
       return;
     }
-    // Once two members have refused the request, the cause is not in one member.
+    // Once two members have refused the request, the refusal can be final, because its cause is not specific to one member.
     this.#refusers.add(member);
     if (this.#refusers.size > 1 && (isUnknown || this.#hasNotWritten)) this.#take(reply);
   }

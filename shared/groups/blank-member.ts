@@ -14,9 +14,12 @@ export interface FoundingMember {
   readonly isBlank: boolean;
   /** Writes the tables and the group's first entry, unless they exist. */
   found(): Promise<void>;
-  /** Asks each member within reach whether it is blank. null: that member is stopped or cut off. */
+  /**
+   * Asks each reachable member whether it is blank (has no tables). A result of null means that the member is stopped or cut
+   * off.
+   */
   askOthers(): Promise<boolean | null>[];
-  /** Rejects if the node does not run. */
+  /** Returns the member's Raft node. Rejects if the node is not running. */
   node(): Promise<Pick<NodeApi, "execute">>;
 }
 
@@ -28,7 +31,10 @@ export async function isGroupEmpty(member: FoundingMember, host: GroupHost): Pro
   return false;
 }
 
-/** Returns whether the first other member to respond is blank. Throws `no-leader` if no member responds. */
+/**
+ * Asks the other members whether they are blank (have no tables), and returns the first answer. Throws `no-leader` if no
+ * member responds.
+ */
 async function isAnotherBlank(member: FoundingMember, host: GroupHost): Promise<boolean> {
   const answers = member.askOthers().map(async (asked) => (await asked) ?? Promise.reject(noAnswerError()));
   const answer = await host.withTimeout(

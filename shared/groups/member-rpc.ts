@@ -4,7 +4,7 @@ import type { MethodAnswer } from "../protocol/object-calls.ts";
 import type { CallId } from "../storage/entry.ts";
 import type { MemberReply } from "./attempts.ts";
 
-/** The RPCs that a member receives from the Worker and from other members. External clients cannot call them. */
+/** The RPCs that a group's member receives from the routing Worker and from other members. External clients cannot call them. */
 
 export interface CommandRequest {
   readonly command: Command;
@@ -13,24 +13,24 @@ export interface CommandRequest {
 
 export type HandleRequest =
   | CommandRequest
-  /** A read of the program's state machine, by its name. */
+  /** Runs the state machine's read function whose name is `read`. */
   | { readonly read: string; readonly argument: unknown; readonly isRemote?: true }
-  /** Reads whether the group's object has an alarm. */
+  /** Reads whether the group's replicated object (`defineObject`) has an alarm set. */
   | { readonly hasAlarm: true };
 
-/** An error travels as plain data, because RPC does not keep its class. */
+/** A member's response: a value or an error. The error is sent as plain data, because Workers RPC does not preserve its class. */
 export type MemberAnswer = (
   | { readonly value: unknown; readonly error?: undefined }
   | { readonly error: Pick<RaftLiteError, "code" | "message" | "status" | "details"> }
 ) & {
-  /** The log's time, if the answer is the result of an entry. */
+  /** The timestamp of the log entry that produced this answer, if there is such an entry. */
   readonly time?: number | undefined;
   /** Replaces `value` for a read with `isRemote`. Members of earlier releases ignore `isRemote` and set `value`. */
   readonly remote?: MethodAnswer;
 };
 
 export interface MemberRpc {
-  /** Rejects only when the platform fails. */
+  /** Executes a command or a read. Errors are returned in the answer; the promise rejects only if the platform fails. */
   raftAsk(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer>;
   /** Returns whether the member has no tables, or null if it is stopped or cut off. `depth` is this RPC's nesting depth. */
   raftIsBlank(depth: number): Promise<boolean | null>;
@@ -46,7 +46,8 @@ export function replyOf(answer: MemberAnswer): MemberReply<MemberAnswer> {
   if (error === undefined) return { answer, time };
   const { outcome, applied, time: refusedAt } = error.details;
   const problem = { code: error.code, status: error.status, outcome, applied };
-  // A handler's details may have a `time` of their own.
+  // Use `details.time` only from a 503 whose command was not applied, because a handler's own error may also have a `time`
+  // in its details.
   const isMisdated = error.status === 503 && applied !== true && typeof refusedAt === "number";
   return { answer, problem, time: isMisdated ? refusedAt : time };
 }

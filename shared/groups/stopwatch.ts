@@ -1,11 +1,11 @@
 import type { GroupHost } from "./host.ts";
 
-/** A timer may fire this much later than it was set for. */
+/** How late a timer may fire. If a wait appears to take longer than that, the wall clock is assumed to have jumped. */
 const TIMER_SLACK_MS = 500;
 
 /**
- * The monotonic clock of one request. A Worker has only the time of day, which may step in both directions. So this clock
- * adds up the request's waits, and checks the length of each against its timer.
+ * The monotonic clock of one request. A Cloudflare Worker has only a wall clock, which may jump in both directions. So this
+ * class adds up the request's waits, and ignores a measured duration that is impossible for the wait's timer.
  */
 export class Stopwatch {
   elapsedMs = 0;

@@ -4,7 +4,10 @@ const V8Error = Error as { captureStackTrace?: (holder: object, below: Callable)
 
 const FORMATTER = "prepareStackTrace";
 
-/** Bun has `captureStackTrace` but is not V8. It needs no check, because it never terminates a script and then continues. */
+/**
+ * Whether V8's stack traces are available. Bun has `captureStackTrace` but is not V8. Bun needs no stack check, because it
+ * never continues after terminating a script.
+ */
 const hasV8Traces = V8Error.captureStackTrace !== undefined && !("Bun" in globalThis);
 
 /**

@@ -16,13 +16,16 @@ export interface Moment {
  * replay. They are not secret.
  */
 export interface CommandMoment extends Moment {
-  /** As `Math.random`. */
+  /** A deterministic replacement for `Math.random`. */
   readonly random: () => number;
-  /** As `crypto.randomUUID`. */
+  /** A deterministic replacement for `crypto.randomUUID`. */
   readonly randomUUID: () => string;
 }
 
-/** The clock moves on by a millisecond after this many readings in one run, so that a loop that waits for it ends. */
+/**
+ * A handler's deterministic clock advances by one millisecond after this many readings, so that a loop that waits for the
+ * clock terminates.
+ */
 const READINGS_PER_MS = 100_000;
 
 /** The time and the random numbers of one call of a handler or of `initial`. */
@@ -47,8 +50,8 @@ class Run {
   }
 
   /**
-   * The generator behind the global random functions. It is separate, because a logger or another library may draw from it
-   * on only one node.
+   * The generator behind the global random functions. It is separate from the generator of `CommandMoment`, because a logger
+   * or another library may call the globals on only one node.
    */
   get ofGlobals(): SeededRandom {
     this.#ofGlobals ??= this.#random("globals");
@@ -67,8 +70,9 @@ const realNow = Date.now;
 let runningAt = 0;
 
 /**
- * The run that is executing. A platform that terminates a script, as Workers do at the CPU limit, runs no `finally` and
- * keeps the isolate. So a replaced global checks that its run still exists: once per millisecond, because the check is slow.
+ * Returns the handler run that is executing, or null. `running` may be stale: Cloudflare Workers terminate a script at the
+ * CPU limit without running `finally`, and keep the isolate. So this function checks that the run is still on the stack. The
+ * check is slow, and is done at most once per millisecond.
  */
 function currentRun(): Run | null {
   if (running !== null && realNow() !== runningAt) endTerminatedRun();
@@ -107,8 +111,9 @@ function randomOfMoment(): SeededRandom {
 type Method = (...given: never[]) => unknown;
 
 /**
- * Replaces one global function while a run lasts. It puts back what it found, so fake timers and spies survive. A
- * library may keep the replacement, which therefore calls the original outside a run.
+ * Replaces one global function while a handler runs. Afterwards it restores the previous function, so fake timers and spies
+ * survive. Outside a handler the replacement calls the original, because a library may have kept a reference to the
+ * replacement.
  */
 class ReplacedGlobal {
   readonly #name: string;
@@ -124,7 +129,8 @@ class ReplacedGlobal {
 
   install(object: object | undefined): void {
     const name = this.#name;
-    // The method is replaced where it is defined: adding and deleting a property is slow.
+    // Find the object in the prototype chain that owns the method, and replace it there, because adding and deleting a
+    // property is slow.
     let holder = (object ?? null) as Record<string, Method> | null;
     while (holder !== null && !Object.hasOwn(holder, name)) holder = Object.getPrototypeOf(holder);
     const original = holder?.[name];
@@ -136,7 +142,8 @@ class ReplacedGlobal {
       holder[name] = this.#replacement!;
     } catch {
       this.#holder = null;
-      // The object is frozen, as under Node's --frozen-intrinsics. Deterministic handlers still work.
+      // The global cannot be replaced, because it is frozen, as under Node's --frozen-intrinsics. Handlers that are
+      // deterministic by themselves still work.
     }
   }
 
@@ -181,7 +188,7 @@ function proxyOfDate(original: Method): Method {
   return proxy;
 }
 
-/** What `Date()` returns in UTC. The nodes' own time zones may differ. */
+/** Formats `time` as `Date()` does, but always in UTC, because the nodes' time zones may differ. */
 function dateText(time: number): string {
   const [weekday, day, month, year, clock] = new Date(time).toUTCString().split(/,? /);
   return `${weekday} ${month} ${day} ${year} ${clock} GMT+0000 (Coordinated Universal Time)`;
@@ -209,8 +216,8 @@ const REPLACEMENTS = [
 ];
 
 /**
- * Calls `work` while the global clocks and random numbers follow from `entry`. With null the time is 0, and the numbers are
- * always the same. `work` is synchronous, so no other code sees the replacements.
+ * Calls `work` with the global clocks and random numbers derived from `entry`. If `entry` is null, the time is 0 and the
+ * random sequence is fixed. `work` is synchronous, so no other code sees the replaced globals.
  */
 export function runDeterministically<Result>(entry: LogEntry | null, work: () => Result): Result {
   if (running !== null) endTerminatedRun();

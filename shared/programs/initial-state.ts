@@ -49,7 +49,7 @@ function holdsCode(value: object): boolean {
   );
 }
 
-/** Frozen objects of classes cannot be changed, so sharing them needs no warning. */
+/** Whether `object` is a frozen class instance. Such an instance cannot be changed, so sharing it needs no warning. */
 function isFrozenInstance(object: object): boolean {
   return Object.isFrozen(object) && blankCopy(object) === null;
 }
@@ -61,7 +61,7 @@ function partsOf(object: object): unknown[] {
 
 function objectsIn(state: unknown): ReadonlySet<object> {
   const found = new Set<object>(isObject(state) ? [state] : []);
-  // The loop also visits what it adds.
+  // Iterating a Set also visits the objects added during the loop, so nested objects are found too.
   for (const object of found) for (const part of partsOf(object)) if (isObject(part)) found.add(part);
   return found;
 }
@@ -69,7 +69,7 @@ function objectsIn(state: unknown): ReadonlySet<object> {
 class ConstantCopier {
   /** A constant that was not copied, and needs a warning. */
   shared: object | null = null;
-  /** The state has a function, or an object of a class. */
+  /** True if the state contains a function or a class instance, whose closure or private fields may refer to constants. */
   mayHideConstants = false;
   readonly #constants: ReadonlySet<unknown>;
   readonly #root: unknown;
@@ -127,7 +127,7 @@ class ConstantCopier {
 
 /** Returns an empty object of the same kind for `#fill`, or null for an instance of the program's own class. */
 function blankCopy(value: object): object | null {
-  // Not `value.slice()`, which for a Buffer shares the memory.
+  // Use Uint8Array's `slice` to copy the bytes, because a Buffer's own `slice` shares the memory.
   if (ArrayBuffer.isView(value) && !(value instanceof DataView))
     return Uint8Array.prototype.slice.call(value);
   const prototype = prototypeOf(value);

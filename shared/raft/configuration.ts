@@ -1,7 +1,7 @@
 import { FIRST_LEVEL } from "./level.ts";
 import type { Configuration, Learner, Member, NodeId } from "./types.ts";
 
-/** Functions of a configuration that have nothing to do with majorities (quorum.ts has those). */
+/** Helper functions for a cluster configuration. The functions that compute majorities are in quorum.ts. */
 
 /** Builds a configuration with a fixed field order and no empty fields, so that all nodes encode it to the same bytes. */
 export function makeConfiguration(parts: Configuration): Configuration {
@@ -29,12 +29,12 @@ export function findNode({ slots, learners }: Configuration, id: NodeId): Member
   return learners?.find((one) => one.id === id);
 }
 
-/** All voters that have been identified, and all learners. */
+/** Returns all voters and learners. Unclaimed voter slots are left out. */
 export function nodesOf({ slots, learners = [] }: Configuration): Member[] {
   return [...slots, ...learners].filter((one): one is Member => one.id !== null);
 }
 
-/** Whether this data directory is the voter or learner with that id. */
+/** Whether the configuration has a voter or learner with this id and this store id (the id of a data directory). */
 export function hasNode(
   configuration: Configuration,
   { id, storeId }: Pick<Member, "id" | "storeId">,

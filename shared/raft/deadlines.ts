@@ -8,7 +8,7 @@ import { excludePause, onLeaderDeadline, quorumContactDeadline } from "./replica
 import { deferredUntil } from "./thrifty.ts";
 import { onTransferDeadline } from "./transfer.ts";
 
-/** The host keeps one timer for the core. This file says when that timer is due, and what happens then. */
+/** The host keeps one timer for a Raft instance. This file computes when that timer is due, and handles it when it fires. */
 
 export function nextDeadline(core: Core): number {
   const { role, quiet, giveUpAt } = core.state;
@@ -17,7 +17,10 @@ export function nextDeadline(core: Core): number {
   return Math.min(promised, role.commitNoticeAt, deferredUntil(core, role), quiescenceAt(core, role));
 }
 
-/** The earliest of the deadlines that peers rely on. Only a delay of one of these shows that this node was paused. */
+/**
+ * Returns the earliest deadline that peers rely on: election, heartbeat, check-quorum or transfer. Only these deadlines are
+ * used to detect that this node was paused.
+ */
 function promisedDeadline(core: Core): number {
   const { state } = core;
   if (state.quiet) return Number.POSITIVE_INFINITY;
@@ -32,7 +35,7 @@ function promisedDeadline(core: Core): number {
 export function onDeadline(core: Core): void {
   const { state, settings } = core;
   if (giveUpIfDue(core)) return;
-  // The leader sends its request to become quiet in a heartbeat, so the next heartbeat is due now.
+  // If it is time to quiesce, send a heartbeat now, because heartbeats carry the leader's request to quiesce.
   if (state.role.type === "leader" && quiescenceAt(core, state.role) <= state.now)
     state.role.heartbeatDeadline = Math.min(state.role.heartbeatDeadline, state.now);
   const lateMs = state.now - promisedDeadline(core);

@@ -27,7 +27,7 @@ const moments = new Set([
 /** These fields hold the end of a period. Once it has ended, the exact time does not affect behaviour. */
 const periodEnds = new Set(["leaderLostUntil", "leaderAskedUntil", "handOverAt", "hasClientsUntil"]);
 
-/** Writes times relative to now, so that the same situation at another time gives the same text. */
+/** Serializes the state with all times relative to now, so that the same situation at another time gives the same text. */
 export function encodeState(state: RaftState): string {
   const { now } = state;
   return JSON.stringify(state, (key, value: unknown) => {
@@ -35,7 +35,7 @@ export function encodeState(state: RaftState): string {
     if (typeof value !== "number") return value;
     if (periodEnds.has(key)) return Math.max(0, value - now);
     if (!moments.has(key)) return value;
-    // A quiet node has no deadlines, so time makes no difference to it.
+    // A quiesced node ignores its deadlines, so all its times are encoded as 0.
     return state.quiet ? 0 : value - now;
   });
 }

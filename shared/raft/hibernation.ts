@@ -29,12 +29,18 @@ export interface StoredLeader {
 }
 
 export const roundsPerStart = 2 ** 30;
-/** After this many starts the leader needs a new term, so that round numbers stay below 2^53. */
+/**
+ * The maximum number of restarts across which a leader may resume one term. The limit keeps heartbeat round numbers below
+ * 2^53.
+ */
 const maxStarts = 2 ** 22;
-/** The safety margin at the end of a start's range of rounds. It is far more than can be used between two heartbeats. */
+/**
+ * Each restart of a leader has its own range of heartbeat round numbers, and this many stay unused at its end as a safety
+ * margin. Far fewer can be used between two heartbeats.
+ */
 const spareRounds = 2 ** 20;
 
-/** A member without a leader and without clients becomes quiet after this time. */
+/** A member that has no leader and no client requests stops campaigning and quiesces after this time. */
 const leaderlessMs = 10_000;
 
 export function mayResume(core: Core, { id, starts }: StoredLeader): boolean {
@@ -43,12 +49,15 @@ export function mayResume(core: Core, { id, starts }: StoredLeader): boolean {
   return state.commitIndex > 0 && lastTerm(state.log) === state.term && isPromotable(core);
 }
 
-/** Whether the leader must step down, because its round numbers approach the range reserved for its next start. */
+/** Whether the leader must step down, because its heartbeat round numbers approach the range reserved for its next restart. */
 export function hasUsedUpRounds({ settings }: Core, leader: LeaderState): boolean {
   return settings.hibernates === true && leader.round % roundsPerStart >= roundsPerStart - spareRounds;
 }
 
-/** The last entry of a leader's log that its followers may hold. */
+/**
+ * Returns the last index that the leader may send to followers. With `hibernates`, it may send only entries that are durable
+ * locally.
+ */
 export function lastSendable({ settings, state }: Core): LogIndex {
   return settings.hibernates ? state.log.durableIndex : state.log.lastIndex;
 }
@@ -78,15 +87,15 @@ export function confirmsLeader(
 
 // ---- without a leader ----
 
-/** Updates the time at which a node without a leader gives up and becomes quiet. Called after the events of each turn. */
+/** Updates the time at which a node without a leader gives up and quiesces. Called after the events of each loop turn. */
 export function trackLeaderless({ settings, state }: Core): void {
   if (!settings.hibernates || state.leader !== null) state.giveUpAt = Number.POSITIVE_INFINITY;
   else if (!state.quiet) state.giveUpAt = Math.min(state.giveUpAt, state.now + leaderlessMs);
 }
 
 /**
- * Makes a member quiet if it has found no leader in time, and returns whether it did. A client's request or the leader's RPC
- * wakes it.
+ * Quiesces a member that has found no leader in time, and returns whether it did so. A client's request or the leader's RPC
+ * wakes the member again.
  */
 export function giveUpIfDue(core: Core): boolean {
   const { state } = core;
@@ -98,8 +107,8 @@ export function giveUpIfDue(core: Core): boolean {
 }
 
 /**
- * Whether a quiet node answers a candidate without waking. A node that knows no leader wakes only if its log makes it
- * the better candidate. Otherwise the members of a minority would keep waking each other.
+ * Whether a quiesced node answers a vote request without waking. A node that knows no leader wakes only if its log is more
+ * up to date than the candidate's. Otherwise the members of a minority would keep waking each other.
  */
 export function staysQuietFor(
   { settings, state }: Core,

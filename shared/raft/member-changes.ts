@@ -24,7 +24,7 @@ import type { ChangeRefusal, Configuration, Learner, Member, NodeId } from "./ty
  * The next step follows from the configuration alone, so a new leader continues where the last one stopped.
  */
 
-/** A member that has not answered for this many election timeouts counts as away. */
+/** For membership changes, a member counts as unreachable after this many election timeouts without a response. */
 const AWAY_TIMEOUTS = 5;
 
 /** Adds a learner. Returns why that is not possible, or null if the node was added or is already a member. */
@@ -34,7 +34,8 @@ export function addLearner(core: Core, learner: Learner): ChangeRefusal | null {
   if (findNode(configuration, learner.id) !== undefined) return null;
   if (generationOf(configuration, learner.id) > 0 && configuration.level! < LEVEL_WITH_REUSED_IDS)
     return "older-members";
-  // Drops the open slots. They are part of no majority after the founding, so the same entry may remove them.
+  // Also drop the unclaimed voter slots. That is safe in the same entry, because they count towards no majority once the
+  // cluster is founded.
   const slots = members(configuration);
   change(core, { ...configuration, slots, learners: [...(configuration.learners ?? []), learner] });
   return null;
@@ -65,7 +66,7 @@ export function setAddress(core: Core, id: NodeId, address: string): ChangeRefus
   return null;
 }
 
-/** The configuration that is to be changed, or why that cannot be done now. */
+/** Returns the current configuration if it may be changed now, or else the reason why it may not. */
 function configurationFor(core: Core): Configuration | ChangeRefusal {
   const { role } = core.state;
   if (role.type !== "leader") return "not-leader";
@@ -106,8 +107,9 @@ function remove(
 }
 
 /**
- * Checks that a majority of the remaining voters is alive. Returns null once it is. The voters must answer a message
- * that is sent now: an earlier response proves nothing, and a new or just woken leader has none.
+ * Checks that a majority of the remaining voters is alive. Returns null once that is confirmed, and otherwise a refusal. The
+ * voters must respond to a new heartbeat: an earlier response proves nothing, and a new or just woken leader has received
+ * none.
  */
 function rollCall(core: Core, leader: LeaderState, left: readonly Member[]): ChangeRefusal | null {
   const isMajority = (answers: (id: NodeId) => boolean) =>
@@ -122,8 +124,8 @@ function rollCall(core: Core, leader: LeaderState, left: readonly Member[]): Cha
   const { round } = leader.rollCall;
   const hasAnswered = (id: NodeId) => leader.progress.some((one) => one.id === id && one.ackedRound >= round);
   if (isMajority(hasAnswered)) return null;
-  // Keep a hibernating cluster awake during the check. Each wake restarts the wait for a silent voter, so the check would
-  // otherwise never end.
+  // Keep a cluster of Durable Objects from quiescing during the liveness check. Each wake restarts the wait for a silent
+  // voter, so the check would otherwise never end.
   if (core.settings.hibernates) recordActivity(core);
   return "busy";
 }
@@ -145,7 +147,8 @@ function takeNextStep(core: Core, leader: LeaderState): void {
   if (configuration === null || core.state.quiet) return;
   const replacement = members(configuration).find(({ replaces }) => replaces !== undefined);
   if (replacement?.replaces !== undefined) {
-    // The new voter may have died before the old one was removed. Its own replacement must not wait for that removal.
+    // If the old voter cannot be removed for lack of a majority, go on to promote a learner. The new voter may have died,
+    // and the learner that replaces it must not wait for that removal.
     if (remove(core, leader, configuration, replacement.replaces) !== "no-majority") return;
   }
   const learner = configuration.learners?.find((one) => !one.stays && hasCaughtUp(core, leader, one.id));

@@ -25,7 +25,8 @@ export function considerHandOver(core: Core, leader: LeaderState): void {
   if (state.commitIndex < leader.firstIndex || state.now < state.handOverAt) return;
   const successor = leader.progress.find((progress) => mayLead(core, progress, caughtUp));
   if (successor === undefined) return;
-  // Backoff: leadership returned quickly from a slow or unstable successor, which now gets more time to recover.
+  // Double the backoff if leadership came back soon after the last transfer, so that a slow or unstable successor gets more
+  // time to recover.
   const isSoon = state.now < state.handOverAt + 2 * state.handOverWaitMs;
   const minWaitMs = minWaitTimeouts * electionTimeoutMinMs(core);
   state.handOverWaitMs = isSoon ? Math.min(maxWaitMs, 2 * state.handOverWaitMs) : minWaitMs;

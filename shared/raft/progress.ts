@@ -9,11 +9,14 @@ export interface Progress {
   state: "probe" | "replicate";
   /** The last index up to which the follower's log is durable and equal to the leader's. */
   matchIndex: LogIndex;
-  /** The leader's round when `matchIndex` last rose. Messages of later rounds were sent after that. */
+  /**
+   * The leader's heartbeat round number when `matchIndex` last rose. A message with a higher round number was sent after
+   * that acknowledgement.
+   */
   matchRound: number;
   /**
-   * The follower rejected the entry at `index` in round `round`, although it had acknowledged that entry. Until it has
-   * the entry again, its responses do not count and it gets no entries. null: it has lost nothing.
+   * Set if the follower has lost data: in heartbeat round `round` it rejected the entry at `index`, which it had
+   * acknowledged before. Until it has the entry again, its responses do not count and it gets no entries.
    */
   lost: { readonly index: LogIndex; readonly round: number } | null;
   /** First index of the next message with entries. */
@@ -27,9 +30,9 @@ export interface Progress {
   ackedRound: number;
   sentRound: number;
   sentCommit: LogIndex;
-  /** A client of the follower waits until the log is committed up to here. */
+  /** The commit index that a client of this follower is waiting for. The leader sends that commit index without delay. */
   awaitedCommit: LogIndex;
-  /** Until this time the follower counts as having clients of its own (thrifty.ts). */
+  /** Until this time the follower is assumed to serve clients, so its entries are not deferred (thrifty.ts). */
   hasClientsUntil?: number;
   /**
    * When the follower last acknowledged entries, or was sent some while none were in flight. Used to detect lost
@@ -38,9 +41,12 @@ export interface Progress {
   movedAt: number;
   /** The follower has low election priority (priority.ts). */
   lowPriority: boolean;
-  /** The follower has become quiet, as the leader asked. */
+  /** The follower has quiesced at the leader's request. */
   quiet: boolean;
-  /** The follower has not answered for so long that the cluster may become quiet without it. Its next answer ends this. */
+  /**
+   * True if the follower has been silent for so long that the cluster may quiesce without it. Its next response clears the
+   * flag.
+   */
   away: boolean;
   /** The most bytes in one message. Halved by every loss, so that a message gets through a slow link in time. */
   maxBytes: number;
@@ -51,7 +57,7 @@ export interface Progress {
 interface CatchUpRound {
   /** The round ends when the learner holds the log up to here. */
   readonly index: LogIndex;
-  /** The heartbeats that this round has taken so far, and those of the round before. */
+  /** The duration of this catch-up round so far, and of the previous round, in heartbeats. */
   readonly beats: number;
   readonly beatsBefore: number;
   readonly keepsPace: boolean;
@@ -61,8 +67,8 @@ interface CatchUpRound {
 const minBytes = 16 << 10;
 
 /**
- * The window of a pipelined follower holds this many times more messages, because each node's clients add about eight
- * in a round trip. Any other follower gets fewer and fuller messages, which cost less.
+ * The factor by which a follower with a pipelined connection may have more messages in flight. It is needed because each
+ * node's clients add about eight messages per round trip. Other followers get fewer, larger messages, which cost less.
  */
 const pipelinedWindows = 16;
 
@@ -91,8 +97,8 @@ export function createProgress(id: NodeId, nextIndex: LogIndex, now: number, max
 }
 
 /**
- * Whether another message may be sent. After a loss the byte limit of the window shrinks in proportion to the message
- * size.
+ * Whether another message may be sent to the follower. When lost messages have reduced `maxBytes`, the limit on bytes in
+ * flight shrinks in proportion.
  */
 export function windowIsOpen(
   progress: Progress,
@@ -105,7 +111,7 @@ export function windowIsOpen(
     return false;
   let bytes = 0;
   for (const message of progress.inflight) bytes += message.bytes;
-  // A limit of 0 or Infinity would make the quotient NaN.
+  // Compare before dividing, because a `maxMessageBytes` of 0 or Infinity would make the quotient NaN.
   const share = progress.maxBytes < limits.maxMessageBytes ? progress.maxBytes / limits.maxMessageBytes : 1;
   return bytes < share * limits.maxInflightBytes;
 }
@@ -141,7 +147,8 @@ export function recordAcknowledged(
     progress.movedAt = now;
   }
   if (progress.state === "probe") {
-    // A stale response. Any other response shows where the logs agree, even if it does not belong to this probe.
+    // Ignore a stale response. Any other response ends the probing, because it shows where the logs agree, even if it
+    // answers another message.
     if (!advanced && matchIndex + 1 < progress.nextIndex) return false;
     progress.state = "replicate";
     progress.paused = false;

@@ -29,14 +29,14 @@ import type { AppendEntries, AppendEntriesResponse, EntryRange, NodeId } from ".
  * all peers before it campaigns. Durable Objects have further rules, in hibernation.ts.
  */
 
-/** A node that wakes without a leader asks for votes within this time. */
+/** A node that wakes from the quiesced state without a leader requests votes after a random delay of up to this time. */
 const wakeJitterMs = 20;
 /** The read id with which a waking follower probes its leader. No client read has this id. */
 export const probeReadId = 0;
 
 // ---- the leader ----
 
-/** Records activity that keeps the cluster awake. */
+/** Records activity, which postpones quiescing the cluster. */
 export function recordActivity({ state }: Core): void {
   state.giveUpAt = Number.POSITIVE_INFINITY;
   if (state.role.type !== "leader") return;
@@ -44,12 +44,15 @@ export function recordActivity({ state }: Core): void {
   state.role.quiescing = null;
 }
 
-/** Called at each heartbeat: starts the request that followers become quiet, or ends one that took too long. */
+/**
+ * Called at each heartbeat. Starts asking the followers to quiesce if the cluster is idle, or cancels such an attempt if it
+ * has timed out.
+ */
 export function considerQuiescence(core: Core, leader: LeaderState): void {
   const { state } = core;
   const { hibernates, heartbeatMs: beatMs } = core.settings;
   if (leader.quiescing !== null) {
-    // A follower that has agreed to be quiet sends nothing more, so check-quorum must count it as in contact.
+    // A follower that has agreed to quiesce sends nothing more, so check-quorum must count it as in contact.
     for (const progress of leader.progress) if (hibernates && progress.quiet) progress.contactAt = state.now;
     if (leader.quiescing.until <= state.now) recordActivity(core);
     return;
@@ -58,9 +61,9 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
   for (const progress of leader.progress) if (isAway(core, leader, progress)) progress.away = true;
   if (!areSettled(core, leader)) return;
   for (const progress of leader.progress) progress.quiet = false;
-  // A follower that has agreed sends nothing more. So the last follower must agree before check-quorum counts the first
-  // as silent. A hibernating cluster waits for two round trips of any length, because the request may queue behind a
-  // heartbeat.
+  // Choose the timeout for all followers to agree to quiesce. A follower that has agreed sends nothing more, so the last one
+  // must agree before check-quorum counts the first as silent. A cluster of Durable Objects allows two slow round trips,
+  // because the request may queue behind a heartbeat.
   const timeoutMs = electionTimeoutMinMs(core);
   const roundTimeoutMs = hibernates ? 2 * timeoutMs : timeoutMs - 2 * beatMs;
   leader.quiescing = { round: leader.round + 1, until: state.now + roundTimeoutMs };
@@ -68,8 +71,8 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
 }
 
 /**
- * Returns when the leader of a hibernating cluster asks its followers to become quiet, or Infinity if it cannot ask yet. It
- * does not wait for its next heartbeat, because the time awake is billed.
+ * Returns when the leader of a cluster of Durable Objects asks its followers to quiesce, or Infinity if it cannot ask yet.
+ * The leader does not wait for its next heartbeat, because the time awake is billed.
  */
 export function quiescenceAt(core: Core, leader: LeaderState): number {
   const { settings, state } = core;
@@ -78,7 +81,7 @@ export function quiescenceAt(core: Core, leader: LeaderState): number {
   return leader.activeAt + settings.quiesceAfterMs;
 }
 
-/** Whether the leader itself has nothing to do, and may become quiet at all. */
+/** Whether quiescing is enabled and the leader has no pending work. */
 function isIdle({ settings, state }: Core, leader: LeaderState): boolean {
   if (settings.quiesceAfterMs === 0 || leader.reads.length > 0 || leader.transfer || state.stalled)
     return false;
@@ -92,7 +95,10 @@ function isAway(core: Core, leader: LeaderState, { contactAt }: Progress): boole
   return Math.max(contactAt, leader.awakeSince) + electionTimeoutMinMs(core) <= state.now;
 }
 
-/** Whether each follower is away, or answers and holds the whole log. */
+/**
+ * Whether every follower is responsive and has the whole log. Followers that are marked `away` (silent for a long time) are
+ * ignored.
+ */
 function areSettled(core: Core, leader: LeaderState): boolean {
   const { commitIndex, now } = core.state;
   const since = now - electionTimeoutMinMs(core);
@@ -102,7 +108,8 @@ function areSettled(core: Core, leader: LeaderState): boolean {
       (state === "replicate" &&
         matchIndex === commitIndex &&
         contactAt > since &&
-        // In a hibernating cluster the request to become quiet carries the commit index, which saves a round trip.
+        // With `hibernates`, the follower need not have the commit index yet: the request to quiesce carries it, which saves
+        // a round trip.
         (sentCommit === commitIndex || core.settings.hibernates)),
   );
 }
@@ -114,7 +121,7 @@ export function isAnyBehind({ state }: Core): boolean {
   return hasOpenSlot || state.role.progress.some(({ away }) => away);
 }
 
-/** Whether a message asks its follower to become quiet. */
+/** Whether an AppendEntries with this range should ask the follower to quiesce. */
 export function isAskedForQuiet(
   leader: LeaderState,
   progress: Progress,
@@ -123,14 +130,14 @@ export function isAskedForQuiet(
   return leader.quiescing !== null && !progress.away && last < first;
 }
 
-/** A follower that has agreed to be quiet gets no heartbeats, which would wake it. */
+/** Whether the follower has agreed to quiesce. It then gets no heartbeats, because they would wake it. */
 export function isQuietFollower(leader: LeaderState, progress: Progress): boolean {
   return leader.quiescing !== null && progress.quiet;
 }
 
 /**
- * Records from a response whether the follower is quiet. A rejection, or a response from a member that was away, wakes
- * the leader.
+ * Records from a response whether the follower has quiesced. A rejection wakes the leader, and so does a response from a
+ * member that was marked `away`.
  */
 export function recordQuiet(
   core: Core,
@@ -149,7 +156,7 @@ export function recordQuiet(
   becomeQuietAfterFollowers(core, leader);
 }
 
-/** The leader becomes quiet when all followers are quiet or away. */
+/** Quiesces the leader once every follower has quiesced or is marked `away` (silent for a long time). */
 function becomeQuietAfterFollowers(core: Core, leader: LeaderState): void {
   const { state } = core;
   if (leader.transfer || !leader.progress.every(({ quiet, away }) => quiet || away)) return;
@@ -162,7 +169,10 @@ function becomeQuietAfterFollowers(core: Core, leader: LeaderState): void {
 
 // ---- the follower ----
 
-/** Becomes quiet if the leader asks for it, and nothing is left to write or to commit. Returns whether it did. */
+/**
+ * Quiesces this follower if the leader requests it and nothing is left to write or commit. Returns whether the follower has
+ * quiesced.
+ */
 export function onQuiesce(core: Core, message: AppendEntries): boolean {
   const { state } = core;
   const { lastIndex, durableIndex } = state.log;
@@ -176,8 +186,8 @@ export function onQuiesce(core: Core, message: AppendEntries): boolean {
 }
 
 /**
- * Whether a quiet follower of a hibernating cluster stays quiet for this message, because it repeats committed entries.
- * Entries have a lane of their own, so the request to become quiet may have overtaken them.
+ * Whether `message` only repeats committed entries to a quiesced follower with `hibernates`, which then need not wake.
+ * Entries and heartbeats travel in separate RPC queues, so the request to quiesce may have overtaken the entries.
  */
 export function isLateRepetition({ settings, state }: Core, message: AppendEntries): boolean {
   if (!settings.hibernates || !state.quiet || message.term !== state.term) return false;
@@ -189,7 +199,7 @@ export function isLateRepetition({ settings, state }: Core, message: AppendEntri
 
 // ---- waking ----
 
-/** Ends the quiet state. Does nothing if the node is awake. */
+/** Leaves the quiet (quiesced) state. Does nothing if the node is awake. */
 export function wake(core: Core): void {
   const { state, settings } = core;
   if (!state.quiet) return;
@@ -211,7 +221,7 @@ function askLeader(core: Core, leader: NodeId): void {
   const { state, settings, out } = core;
   const beatMs = heartbeatMs(core);
   state.leaderAskedUntil = state.now + Math.max(beatMs, electionTimeoutMinMs(core) / 2);
-  // Low priority adds no delay here: this node's pre-vote is what wakes the others.
+  // Even a low-priority node gets no extra delay here, because the other nodes stay quiesced until its pre-vote wakes them.
   state.electionDeadline = state.leaderAskedUntil + randomBelow(core, beatMs);
   state.leaderLostUntil = state.leaderAskedUntil + electionTimeoutMinMs(core);
   state.leaderLostBy = "wake";
@@ -238,9 +248,9 @@ export function onLeaderDoubted(core: Core): void {
 }
 
 /**
- * Whether this follower probes its leader at the first sign that the leader is gone. Both followers of a group have low
- * priority, so their election timeouts are longer than a client waits. If the leader is alive, the pre-vote protects
- * it.
+ * Whether this follower probes its leader at the first sign that the leader is gone. The followers of a Durable Object group
+ * need this: both have low priority, so their election timeouts are longer than a client waits. A false alarm is harmless,
+ * because pre-vote protects a live leader.
  */
 function distrustsLeader({ settings, state }: Core): boolean {
   return (

@@ -5,8 +5,8 @@ export function seedRandom(seed: number): number {
 }
 
 /**
- * A random number without hidden state: xorshift32 (Marsaglia 2003). Takes a 32-bit state, and returns a value that is
- * uniform in [0, 1) and the next state. The core keeps the state, so the same events give the same bytes.
+ * Generates a random number with xorshift32 (Marsaglia 2003). Takes a 32-bit state, and returns the next state and a value
+ * that is uniform in [0, 1). The state is part of the Raft state, which keeps a Raft instance deterministic.
  */
 export function draw(state: number): { value: number; state: number } {
   let next = state;

@@ -42,7 +42,8 @@ function registerRead(core: Core, leader: LeaderState, read: Omit<PendingRead, "
   const pending: PendingRead = { ...read, readIndex: 0, round: 0 };
   leader.reads.push(pending);
   recordActivity(core);
-  // Until the term's first entry is committed, the commit index may be lower than what an earlier leader acknowledged.
+  // The read waits until the term's first entry is committed. Before that, the commit index may not cover writes that an
+  // earlier leader acknowledged.
   if (core.state.commitIndex < leader.firstIndex) return;
   startConfirmation(core, leader, pending);
   answerConfirmedReads(core);
@@ -56,10 +57,7 @@ export function registerWaitingReads(core: Core): void {
   answerConfirmedReads(core);
 }
 
-/**
- * Assigns a read its index and the heartbeat round that confirms it. All reads of one turn share a round, which `takeWork`
- * sends.
- */
+/** Assigns a read its index and the heartbeat round that confirms it. All reads until the next `takeWork` share one round. */
 function startConfirmation(core: Core, leader: LeaderState, read: PendingRead): void {
   if (!leader.roundOpen && !read.isConfirmed) {
     leader.round++;

@@ -2,8 +2,8 @@ import { invariant } from "../errors.ts";
 import type { Entry, EntryRange, LogIndex, Term, TermRun } from "./types.ts";
 
 /**
- * What the core keeps of the log: the term of each index, how far it is durable, and the sizes of the newest entries. No
- * payloads. It is plain data, so it is cloned and encoded with the rest of the core's state.
+ * The log metadata that a Raft instance keeps: the term of each index, the durable index, and the sizes of the newest
+ * entries. It has no payloads. It is plain data, so it is cloned and encoded with the rest of the Raft state.
  */
 export interface TermLog {
   runs: TermRun[];
@@ -94,7 +94,7 @@ export function bytesOf(log: TermLog, range: EntryRange): number | undefined {
   return bytes;
 }
 
-/** Position in `runs` of the run that holds `index`; -1 before the first. */
+/** Returns the position in `runs` of the `TermRun` that contains `index`, or -1 if `index` is before the first one. */
 function runAt(log: Pick<TermLog, "runs">, index: LogIndex): number {
   let low = 0;
   let high = log.runs.length - 1;

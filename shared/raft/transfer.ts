@@ -22,7 +22,10 @@ export function startTransfer(core: Core, to: NodeId | undefined): void {
   advanceTransfer(core);
 }
 
-/** The voter that was named, or the one with the longest log. It must have answered within an election timeout. */
+/**
+ * Returns the target of a leadership transfer: the voter `to`, or by default the voter with the longest log. The target must
+ * have responded within an election timeout.
+ */
 function pickTarget(core: Core, leader: LeaderState, to: NodeId | undefined): Progress | undefined {
   const since = core.state.now - electionTimeoutMinMs(core);
   const configuration = configurationOf(core.state);
@@ -48,7 +51,8 @@ export function advanceTransfer(core: Core): void {
   if (state.role.type !== "leader" || !state.role.transfer || state.role.transfer.sent) return;
   const { transfer, progress } = state.role;
   const target = progress.find(({ id }) => id === transfer.to);
-  // A leader whose disk has stopped does not wait for the last entries. The target may still win without them.
+  // Wait until the target has the whole log, unless the leader's disk has stalled. The target may win even without the last
+  // entries.
   if (!target || (target.matchIndex < state.log.lastIndex && !state.stalled)) return;
   transfer.sent = true;
   out.send.push({ type: "TimeoutNow", from: settings.id, to: transfer.to, term: state.term });
@@ -70,7 +74,7 @@ export function onTransferDeadline(core: Core): void {
 export function onStorageStalled(core: Core): void {
   const { state } = core;
   state.stalled = true;
-  // Winning the pre-vote would raise the term for an election that this node cannot finish.
+  // Abandon a pre-vote, because winning it would raise the term for an election that this node cannot finish.
   if (state.role.type === "pre-candidate") state.role = { type: "follower" };
   if (state.role.type !== "leader") return;
   startTransfer(core, undefined);

@@ -16,7 +16,7 @@ export interface Member {
   readonly storeId: string;
   /** Base URL at which the leader that wrote this entry reaches the member. */
   readonly address: string;
-  /** The voter that this node replaces. It is removed next. */
+  /** The id of the voter that this node replaces. Removing that voter is the next membership change. */
   readonly replaces?: NodeId;
 }
 
@@ -27,8 +27,8 @@ export interface Learner extends Member {
 }
 
 /**
- * A listed voter that has not been identified yet. It never votes, but counts towards the quorum size until the first entry
- * is committed.
+ * An unclaimed voter slot: an address in the peer list whose node has not been identified yet. It never votes, but counts
+ * towards the quorum size until the first entry is committed.
  */
 export interface OpenSlot {
   readonly id: null;
@@ -41,23 +41,23 @@ export type Slot = Member | OpenSlot;
 export interface Configuration {
   readonly clusterId: string;
   readonly slots: readonly Slot[];
-  /** The level that all members understand (level.ts). Absent: the first level. */
+  /** The cluster's feature level, which all members support (level.ts). Default: 1. */
   readonly level?: number;
   /** The version of the state machine that all members run. Absent: 1. */
   readonly stateMachineVersion?: number;
   readonly learners?: readonly Learner[];
-  /** Removed nodes. Their data directories must never take part again. From level 5 on their ids may be reused. */
+  /** Removed nodes. Their data directories must never rejoin. From feature level 5 on, their ids may be reused. */
   readonly removed?: readonly Pick<Member, "id" | "storeId">[];
 }
 
 export type EntryKind = "noop" | "configuration" | "command";
 
-/** What the core knows of an entry. It passes `data` on to `Work.persist` unchanged and does not keep it. */
+/** A log entry as the `Raft` class sees it. `Raft` passes `data` on to `Work.persist` unchanged, and does not keep it. */
 export interface Entry {
   readonly index: LogIndex;
   readonly term: Term;
   readonly kind: EntryKind;
-  /** Bytes that this entry counts for in windows and limits. */
+  /** The entry's size in bytes, for flow control and size limits. */
   readonly size: number;
   /** Present exactly when `kind` is `configuration`. */
   readonly configuration?: Configuration;
@@ -89,7 +89,10 @@ export interface RequestVote extends Envelope {
   readonly lastLogIndex: LogIndex;
   readonly lastLogTerm: Term;
   readonly preVote: boolean;
-  /** The leader told this candidate to start (thesis 3.10), so voters do not refuse because that leader is alive. */
+  /**
+   * True if the leader requested this election (thesis 3.10). Voters then consider the request even though their leader is
+   * alive.
+   */
   readonly leadershipTransfer: boolean;
   /** The candidate has low election priority (priority.ts). */
   readonly lowPriority?: true;
@@ -114,9 +117,12 @@ interface AppendEntriesHeader extends Envelope {
   readonly heartbeatMs: number;
   /** The cluster id in the first entry of the leader's log. Absent only from hand-written messages. */
   readonly logClusterId?: string;
-  /** The leader's confirmation round. The answer repeats it, so the leader knows which answers are newer than a read. */
+  /**
+   * The leader's heartbeat round number. The response echoes it, so the leader can tell which responses were sent after a
+   * read arrived.
+   */
   readonly round: number;
-  /** The leader asks the follower to become quiet (quiescence.ts). Only in messages without entries. */
+  /** The leader asks the follower to quiesce (quiescence.ts). Set only in messages without entries. */
   readonly quiesce?: true;
   /** The leader no longer has the entries that the follower needs next, and offers a snapshot. Only without entries. */
   readonly snapshot?: true;
@@ -134,12 +140,18 @@ export interface AppendEntries extends AppendEntriesHeader {
   readonly differsAt?: LogIndex;
 }
 
-/** AppendEntries as the leader's core emits it, with an index range. The node loop replaces the range with the entries at once. */
+/**
+ * AppendEntries as the `Raft` class emits it, with an index range. The node's loop immediately replaces the range with the
+ * entries.
+ */
 export interface AppendEntriesRange extends AppendEntriesHeader {
   readonly range: EntryRange;
-  /** The core does not know the sizes of these entries, so the loop may send a shorter, non-empty prefix of the range. */
+  /**
+   * True if `Raft` does not know the sizes of these entries. The node's loop may then send a shorter, non-empty prefix of
+   * the range.
+   */
   readonly upTo: boolean;
-  /** The most bytes that such a prefix may have. Its first entry may be larger. */
+  /** The byte limit for the entries that are sent if `upTo` is set. The first entry is sent even if it exceeds the limit. */
   readonly maxBytes: number;
 }
 
@@ -154,7 +166,7 @@ export interface AppendEntriesResponse extends Envelope {
   /** `prevLogIndex` of the request. The leader recognises an outdated refusal by it. */
   readonly prevLogIndex: LogIndex;
   readonly round: number;
-  /** The follower has become quiet, as the leader asked. */
+  /** The follower has quiesced at the leader's request. */
   readonly quiet?: true;
   /** The follower has low election priority (priority.ts). */
   readonly lowPriority?: true;
@@ -187,7 +199,7 @@ export type Message =
   | ReadIndexRequest
   | ReadIndexResponse;
 
-/** A message as the core emits it: AppendEntries names a range instead of carrying entries. */
+/** A message as the `Raft` class emits it: AppendEntries has an index range instead of entries. */
 export type OutgoingMessage = Exclude<Message, AppendEntries> | AppendEntriesRange;
 
 export interface Proposal {
@@ -202,19 +214,19 @@ export type RaftEvent =
   | { readonly type: "deadline" }
   /** Proposes entries. `awaitedBy` is the follower whose client waits for them. */
   | { readonly type: "propose"; readonly proposals: readonly Proposal[]; readonly awaitedBy?: NodeId }
-  /** Appends an empty entry. It is refused like a proposal. */
+  /** Appends an empty entry. It can be rejected for the same reasons as a proposal. */
   | { readonly type: "noop" }
   /** Asks for a read index. The answer is in `Work.reads` under the same id, which must not be 0. */
   | { readonly type: "read"; readonly readId: number }
-  /** Ends the quiet state, because a client needs the cluster. Proposals and reads do so by themselves. */
+  /** Wakes a quiesced node, because a client needs the cluster. Proposals and reads wake the node without this event. */
   | { readonly type: "wake" }
   /** The `Work.persist` with this number, and all before it, are durable. */
   | { readonly type: "persisted"; readonly number: number }
   /** Hands leadership to `to`, or to the voter with the longest log. */
   | { readonly type: "transfer"; readonly to?: NodeId }
-  /** Gives this node low election priority, or ends that. */
+  /** Switches this node's temporary low election priority on or off. */
   | { readonly type: "demote"; readonly isDemoted: boolean }
-  /** Fills an open slot with a listed node that has now been identified. Leader only. */
+  /** Assigns an unclaimed voter slot to a node from the peer list that has now been identified. Leader only. */
   | { readonly type: "claim"; readonly member: Member }
   /** Adds a learner. Leader only. */
   | { readonly type: "join"; readonly learner: Learner }
@@ -222,13 +234,16 @@ export type RaftEvent =
   | { readonly type: "remove"; readonly id: NodeId }
   /** Stores the address at which a voter or a learner has answered. Leader only. */
   | { readonly type: "address"; readonly id: NodeId; readonly address: string }
-  /** Raises the cluster's level if enough members support it. `knownBy` lists those members, including this node. Leader only. */
+  /**
+   * Raises the cluster's feature level if enough members support it. `knownBy` lists those members, including this node.
+   * Leader only.
+   */
   | { readonly type: "level"; readonly level: number; readonly knownBy: readonly NodeId[] }
-  /** A client needs the next level, so the leader raises it without waiting for open slots. Leader only. */
+  /** A client needs the next feature level, so the leader raises it without waiting for unclaimed voter slots. Leader only. */
   | { readonly type: "level-needed" }
-  /** The cluster, or this node if it has no leader, must not become quiet yet. */
+  /** Postpones quiescing: of the whole cluster on a leader, or of this node if it has no leader. */
   | { readonly type: "stay-awake" }
-  /** As `level`, for the version of the state machine. */
+  /** Raises the cluster's state machine version if enough members support it. `knownBy` lists those members. Leader only. */
   | { readonly type: "state-machine-version"; readonly version: number; readonly knownBy: readonly NodeId[] }
   /** The storage is about to remove entries up to `index`, all of them applied. */
   | { readonly type: "shortened"; readonly index: LogIndex }
@@ -254,7 +269,7 @@ export type ProposeRefusal = "not-leader" | "founding" | "transferring" | "overl
  */
 export type ChangeRefusal = "not-leader" | "busy" | "older-members" | "last-voter" | "no-majority";
 
-/** What `step` returns. It has a meaning for proposals, claims and changes of members only. */
+/** The result of `Raft.step`. It is meaningful only for proposals and membership changes, including `claim`. */
 export type StepResult =
   | { readonly accepted: true; readonly first: LogIndex; readonly term: Term }
   | { readonly accepted: false; readonly reason: ProposeRefusal | ChangeRefusal };
@@ -269,20 +284,23 @@ export interface Persist {
   readonly number: number;
   /** Present when term or vote changed. */
   readonly hardState?: HardState;
-  /** The term's leader. Set once per term, and only in a hibernating cluster. It must be written atomically with the entries. */
+  /**
+   * The term's leader. Set once per term, and only if all members are Durable Objects (hibernation.ts). It must be written
+   * atomically with the entries.
+   */
   readonly leader?: NodeId;
   /** Consecutive entries to write. They replace all log entries from the first one's index on. */
   readonly entries: readonly Entry[];
 }
 
 /**
- * Why an election began. `wake`: a node that was quiet woke and found no leader. `founding`: all listed nodes have
- * answered, and none has a cluster.
+ * Why an election began. `wake`: a quiesced node woke and found no leader. `founding`: all nodes in the peer list have
+ * responded, and none has a cluster.
  */
 export type CampaignCause = "timeout" | "peer-lost" | "wake" | "founding" | "transfer";
 export type StepDownCause = "higher-term" | "no-quorum" | "storage-stalled" | "removed";
 
-/** What happened in the core. Log lines, metrics and recordings are made from these. */
+/** An event that a Raft instance reports. Log lines, metrics and recordings are made from these events. */
 export type RaftTrace =
   | { readonly type: "pre-candidate"; readonly term: Term; readonly cause: CampaignCause }
   | { readonly type: "candidate"; readonly term: Term; readonly cause: CampaignCause }
@@ -316,7 +334,10 @@ export type RaftTrace =
   | { readonly type: "truncated"; readonly from: LogIndex; readonly last: LogIndex }
   | { readonly type: "committed"; readonly index: LogIndex; readonly previous: LogIndex }
   | { readonly type: "configuration"; readonly index: LogIndex; readonly configuration: Configuration }
-  /** A follower refused the entry at `index`, which it had acknowledged. It does not count until it has the entry again. */
+  /**
+   * A follower rejected the entry at `index`, which it had acknowledged before. The follower does not count towards a quorum
+   * until it has the entry again.
+   */
   | { readonly type: "follower-lost-entries"; readonly peer: NodeId; readonly index: LogIndex }
   /** A leader's log differs from this node's committed entries. This node ignores its messages. */
   | { readonly type: "committed-contradicted"; readonly leader: NodeId; readonly term: Term }
@@ -325,7 +346,7 @@ export type RaftTrace =
   | { readonly type: "peer-lost"; readonly peer: NodeId }
   | { readonly type: "late-wake"; readonly lateMs: number }
   | { readonly type: "quiet"; readonly term: Term; readonly leader: NodeId }
-  /** This node has found no leader, and is quiet until it is needed. */
+  /** This node has found no leader, and stays quiesced until a request wakes it. */
   | { readonly type: "gave-up"; readonly term: Term }
   | { readonly type: "awake"; readonly term: Term };
 
@@ -335,7 +356,7 @@ export interface ReadOutcome {
   readonly readIndex: LogIndex | null;
 }
 
-/** Everything that the core asks for after the events since the last call of `takeWork`. */
+/** Everything that the host must do as a result of the events since the last call of `takeWork`. */
 export interface Work {
   /** Messages that may be sent at once, in parallel with the write. */
   readonly send: readonly OutgoingMessage[];
@@ -347,19 +368,22 @@ export interface Work {
   /** Reads that may be answered once the state machine has applied their index. */
   readonly reads: readonly ReadOutcome[];
   readonly trace: readonly RaftTrace[];
-  /** When to step a `deadline` event, by the clock of `now`. */
+  /** When the host must pass a `deadline` event to `Raft.step`, on the same clock as that method's `now`. */
   readonly deadline: number;
 }
 
 /** A node's role, in the words of the paper. A pre-candidate is still a follower. */
 export type RoleName = "Follower" | "Candidate" | "Leader";
 
-/** The state of the core at one moment, for /status and metrics. */
+/** The state of a Raft instance at one moment, for /status and metrics. */
 export interface RaftView {
   readonly role: RoleName;
   readonly term: Term;
   readonly leader: NodeId | null;
-  /** This node has no deadline until something wakes it. `leader` is the one that led when it became quiet. */
+  /**
+   * True if this node is quiesced: it has no deadline until something wakes it. `leader` is then the leader at the time of
+   * quiescing.
+   */
   readonly quiet: boolean;
   readonly lastIndex: LogIndex;
   readonly durableIndex: LogIndex;

@@ -12,7 +12,7 @@ export interface Environment {
   readonly config: Config;
   /** The cluster's Durable Objects. Each is named by its node id. */
   readonly durableObjects: PlatformNamespace;
-  /** Logs a warning about the settings, unless it was logged for this `env`. */
+  /** Logs a warning about the settings. Each warning is logged only once for this `env`. */
   warn(message: string): void;
 }
 

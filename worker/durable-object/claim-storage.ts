@@ -1,7 +1,7 @@
 import { RELOAD_REASON } from "../../shared/groups/reload.ts";
 import type { PlatformState } from "../platform/platform-types.ts";
 
-/** A registered symbol, because a hot reload may evaluate this module again. */
+/** `Symbol.for` keeps this key the same when a hot reload evaluates the module again. */
 const ON_RELOAD = Symbol.for("raft-lite.on-reload");
 
 /**

@@ -20,14 +20,15 @@ export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore>
    */
   readonly stateMachine?: (() => Machine) | undefined;
   /**
-   * The program's own routes at every node. Called for requests that no route of the node takes, without the node's
-   * name and the Worker's path in the URL. Return undefined for an unknown route: the answer is 404. A token guards
-   * these routes too. RaftLiteErrors are answered as problem details. The size of bodies is not limited.
+   * Custom HTTP routes at every node. Called for requests that match no built-in route, with the node's name and the
+   * Worker's path prefix removed from the URL. Return undefined to respond with 404. The token, if set, is required here
+   * too. RaftLiteErrors are sent as problem details. Request bodies have no size limit.
    */
   readonly fetch?: ProgramRoutes<Machine> | undefined;
   /**
-   * Runs at the leader while the `alarmAt` of an object (`defineObject`) is due, at least once. It may do I/O, and must send
-   * a command that moves the time. Otherwise, and if it throws, it runs again after 1 s, rising to an hour.
+   * Runs on the leader, at least once, when the `alarmAt` of an object (`defineObject`) is due. The callback may do I/O, and
+   * must send a command that changes `alarmAt`. If it does not, or if it throws, it runs again with a backoff from 1 s to an
+   * hour.
    */
   readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
 }
@@ -35,8 +36,8 @@ export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore>
 /** The members that `createRaftObject` adds to its base class. */
 export interface RaftObject<Machine extends StateMachine = KeyValueStore> extends PeerStub {
   /**
-   * The node, for methods of your own. Throws RaftLiteErrors where it does not run: `bad-configuration` (500),
-   * `unknown-node` (404), `failed` and `stopped` (503).
+   * The Raft node, for use in your own methods. Throws a RaftLiteError if the node is not running: `bad-configuration`
+   * (500), `unknown-node` (404), `failed` or `stopped` (503).
    */
   readonly node: EmbeddedNode<Machine>;
   /** Handles a request from the front Worker. Never rejects. */
@@ -52,7 +53,7 @@ export interface RaftObject<Machine extends StateMachine = KeyValueStore> extend
 
 /** The RPC that the front Worker sends to a Durable Object. Programs do not call it, so it is not part of `RaftObject`. */
 export interface LeaderSource {
-  /** Returns the leader's id, or null if it is unknown or the node is not running. Does not wake a quiet cluster. */
+  /** Returns the leader's id, or null if it is unknown or the node is not running. Does not wake a quiesced cluster. */
   raftLeader(): Promise<string | null>;
 }
 
@@ -87,7 +88,7 @@ export function createRaftObject<
   }
   if (fetch !== undefined && typeof fetch !== "function") throw usageError("fetch must be a function");
   if (alarm !== undefined && typeof alarm !== "function") throw usageError("alarm must be a function");
-  // Without a given state machine, `Machine` is its default type.
+  // The cast is safe: `Machine` defaults to `KeyValueStore` if no state machine is given.
   const createMachine =
     stateMachine ?? (() => new KeyValueStore(EDGE_STORE_LIMITS) as StateMachine as Machine);
 

@@ -1,8 +1,8 @@
 import type { DepthTracker } from "./request-depth.ts";
 
 /**
- * Tells a group's handle which Durable Object is calling it. The Worker and all Durable Objects of an isolate share the
- * handles, so only the asynchronous context can tell them apart.
+ * An AsyncLocalStorage that gives a group's handle the `DepthTracker` of the calling Durable Object. The Cloudflare Worker
+ * and all Durable Objects of an isolate share the handles, so only the asynchronous context identifies the caller.
  */
 
 interface DepthStorage {
@@ -18,7 +18,7 @@ interface NodeGlobals {
 
 let trackers: DepthStorage | undefined;
 
-/** Runs `work`, whose calls to groups then carry the depth of `tracker`. */
+/** Runs `work` in a context in which requests to groups take their nesting depth from `tracker`. */
 export function runWithDepth<Result>(tracker: DepthTracker, work: () => Result): Result {
   // Load the module dynamically: with an import, a Worker without Node.js compatibility would not start.
   const hooks = (globalThis as NodeGlobals).process?.getBuiltinModule?.("node:async_hooks");
@@ -26,7 +26,10 @@ export function runWithDepth<Result>(tracker: DepthTracker, work: () => Result):
   return trackers === undefined ? work() : trackers.run(tracker, work);
 }
 
-/** Sends an RPC without exceeding the depth limit. `depth` is undefined if the caller is the Worker. */
+/**
+ * Sends an RPC without exceeding Cloudflare's limit on nested requests. `depth` is undefined if the caller is the routing
+ * Worker and not a Durable Object.
+ */
 export function sendWithDepth<Result>(send: (depth: number | undefined) => Promise<Result>): Promise<Result> {
   const tracker = trackers?.getStore();
   return tracker === undefined ? send(undefined) : tracker.withinDepthLimit(() => send(tracker.next));

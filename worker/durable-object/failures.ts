@@ -60,7 +60,7 @@ export class Failures {
     this.#change(name, { state: "running", since: now, hasRun: true });
   }
 
-  /** Records that the node is quiet, so that an eviction does not count as a failure. */
+  /** Records that the node has quiesced, so that an eviction does not count as a failure. */
   idle(name: string): void {
     if (this.#histories.get(name)?.count) this.#change(name, { state: "ended" });
     else this.forget(name);
@@ -89,7 +89,7 @@ export class Failures {
     return history !== undefined && history.count > 0 && isWithin(FORGET_FAILURES_MS, history.failedAt, now);
   }
 
-  /** Earlier failures no longer count, for example because the user has stopped or crashed the node on purpose. */
+  /** Clears the node's failure history, for example because the user has stopped or crashed the node on purpose. */
   forget(name: string): void {
     this.#histories.delete(name);
   }

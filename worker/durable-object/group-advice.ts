@@ -3,13 +3,13 @@ import { GROUP_ADVICE } from "../../shared/node/peers/identity/out-text.ts";
 import { damaged } from "../../shared/storage/entry-row.ts";
 
 /**
- * The storage's error advises to replace a damaged node, which a group does not allow. This replaces that advice, and
- * returns other errors unchanged.
+ * Rewrites the advice in a `storage-damaged` error for a group's member. The usual advice is to replace the node, which a
+ * group does not allow. Returns other errors unchanged.
  */
 export function withGroupAdvice(error: unknown): unknown {
   if (!(error instanceof RaftLiteError) || error.code !== "storage-damaged") return error;
   const { table, row, problem } = error.details;
-  // A program may throw this code too, with its own message and without these details.
+  // Leave an error without these details unchanged, because a program may throw `storage-damaged` with its own message.
   if (!problem) return error;
   return damaged(`${table}`, `${row}`, `${problem}`, error.cause, `Nothing was changed. ${GROUP_ADVICE}`);
 }

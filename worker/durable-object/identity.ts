@@ -14,13 +14,13 @@ export interface EdgeIdentity {
   stubOf(id: string): PlatformStub;
   /** The backoff state for all RPCs to peers. */
   readonly backoff: PeerBackoff;
-  /** The options in which a group's member differs from a node of the single cluster. */
+  /** Set only for a group's member: the node options that differ from those of a standalone cluster. */
   readonly group?: Partial<NodeOptions> & Required<Pick<NodeOptions, "founding">>;
 }
 
 export const NO_RETRY = { maxRetries: 0 } as const;
 
-/** Returns the identity of a node of the single cluster, where a Durable Object's name is its node id. */
+/** Returns the identity of a node in a standalone cluster (not a group). Its node id is the Durable Object's name. */
 export function identifyNode({ config, durableObjects }: Environment, name: string): EdgeIdentity {
   return {
     id: name,

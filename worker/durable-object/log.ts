@@ -23,13 +23,14 @@ export function durableObjectLog(
   if (log === "verbose" || chaos) return lines;
   return {
     report: (event) => lines.report(withoutKey(event)),
-    // Reports every command as counted. The node then creates no event for it, so its text is never built.
+    // Returning true tells the node that the command needs no log line. The node then creates no event for the command, and
+    // never builds its text.
     count: () => true,
     poll: (now) => lines.poll(now),
   };
 }
 
-/** These events occur at every wake. With thousands of groups they would flood the log. */
+/** The events that a group's member does not log. They occur at every wake, so thousands of groups would flood the log. */
 const ROUTINE: ReadonlySet<string> = new Set(["started", "quiet", "awake"]);
 
 /** Creates the logger of a group's member, which logs only elections and problems unless RAFT_LOG=verbose. */

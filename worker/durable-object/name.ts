@@ -10,10 +10,10 @@ import type { GroupNamespace, PlatformState } from "../platform/platform-types.t
  * the single cluster can work out its name. A group's member learns its name from its next caller.
  */
 
-/** A key in the Durable Object's key-value storage. */
+/** The storage key under which a group's member keeps its name, if it had to learn the name from a caller. */
 const LEARNED_NAME = "name";
 
-/** Returns the name of a node of the single cluster, or undefined if this Durable Object is not such a node. */
+/** Returns the name of a node in a standalone cluster (not a group), or undefined if this Durable Object is not such a node. */
 export function nameOfNode(
   { id, storage }: PlatformState,
   { config, durableObjects }: Environment,
@@ -30,8 +30,8 @@ export function nameOfMember({ id, storage }: PlatformState): string | undefined
 }
 
 /**
- * Stores the learned name. An alarm that a nameless instance sets may start the next instance without a name, and without a
- * caller to supply it.
+ * Stores the name that a caller supplied, if the Durable Object has no `id.name`. An alarm may later start a new instance
+ * that has no name either, and no caller to supply it.
  */
 export function keepLearnedName(state: PlatformState, name: string): void {
   if (nameOfMember(state) === undefined) state.storage.kv.put(LEARNED_NAME, name);

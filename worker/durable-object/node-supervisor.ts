@@ -33,8 +33,8 @@ import { errorLine, openNode } from "./running-node.ts";
 const ALARM_FAILURES_KEY = "alarm-failures";
 
 /**
- * Shared by all Durable Objects in this isolate, which outlives them. Losing it with the isolate is harmless, because
- * starting a new isolate takes longer than a backoff.
+ * The failure history of all Durable Objects in this isolate, which outlives them. Losing the history with the isolate is
+ * harmless, because starting a new isolate takes longer than a backoff.
  */
 const failures = new Failures();
 
@@ -50,7 +50,7 @@ type NodeStart = Pick<RunningNodeParts<StateMachine>, "quiet" | "resumesTerm">;
 export interface SupervisorOptions<Machine extends StateMachine> {
   readonly createMachine: () => Machine;
   readonly fetch: ProgramRoutes<Machine> | undefined;
-  /** Runs at the leader while the alarm of an object is due. */
+  /** Runs on the leader while the `alarmAt` of a `defineObject` object is due. */
   readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
   /** Called when a chaos route has stopped the node, or the node has failed. */
   readonly onEnded?: (how: "is stopped" | "has failed") => void;
@@ -59,7 +59,10 @@ export interface SupervisorOptions<Machine extends StateMachine> {
 /** Opens the node of one Durable Object, and opens it again after a stop or a failure. */
 export class NodeSupervisor<Machine extends StateMachine> {
   readonly identity: EdgeIdentity;
-  /** null without RAFT_CHAOS. A stored fault is ignored then, because no route could end it. */
+  /**
+   * The fault injector, or null without RAFT_CHAOS. In that case a stored injected fault is ignored, because no route could
+   * clear it.
+   */
   readonly chaos: DurableObjectChaos | null = null;
   readonly #state: PlatformState;
   readonly #alarm: DurableObjectAlarm;
@@ -67,7 +70,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
   #running: RunningEdgeNode<Machine> | null = null;
   /** Why the node is not running. */
   #refusal: RaftLiteError | null = null;
-  /** The refusal of a node that was removed from its cluster. It is not opened again. */
+  /** The error for requests to a node that was removed from its cluster. Once it is set, the node is never opened again. */
   #removal: RaftLiteError | null = null;
   /** Settles when the node has been opened. */
   #opening: Promise<void> | null = null;
@@ -121,7 +124,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     return this.stopped ?? this.#refusal ?? this.#failed();
   }
 
-  /** Settles when the node knows whether it has a slot in the cluster. null once that is known. */
+  /** Settles when a new node has learned whether the cluster has a voter slot for it. null afterwards. */
   get discovery(): Promise<void> | null {
     return this.#discovery;
   }
@@ -149,11 +152,12 @@ export class NodeSupervisor<Machine extends StateMachine> {
       const why = "the object died without a word, over opening its node or soon after: is its storage full?";
       this.#log("error", `${why} ${nextAttempt(backoffMs)}`);
     }
-    // Without a pending alarm the node was quiet. If the alarm itself has just fired, `ring` wakes the node.
+    // Start quiesced if no wake-up alarm is pending, because the node was then quiesced before its eviction. If the alarm
+    // has just fired, `ring` wakes the node.
     await this.#openSoon({ quiet: !this.#alarm.isPending, resumesTerm: true });
   }
 
-  /** Initializes a blank member: creates its tables and writes the group's first entry. */
+  /** Initializes a group's member that has no tables yet: creates the tables and writes the group's first entry. */
   async found(): Promise<void> {
     if (!this.#isBlank) return;
     this.#isBlank = false;
@@ -167,8 +171,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
   }
 
   /**
-   * Handles the Durable Object's alarm. The node has been started, so this only wakes it. The program's alarm runs only from
-   * here.
+   * Handles the Durable Object's alarm: wakes the node, which has already been started. This is the only place that runs the
+   * program's `alarm` callback.
    */
   async ring(): Promise<void> {
     if (!this.#alarm.ring(this.#dueSince())) return await this.#alarm.awaitRun(this.#run);
@@ -203,7 +207,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     return existingTables(this.#state.storage.sql).size > 0;
   }
 
-  /** Identifies the node in `failures`. Not its name, which is unique only within a namespace. */
+  /** The node's key in `failures`. It is the Durable Object's id, because a name is unique only within a namespace. */
   get #key(): string {
     return this.#state.id.toString();
   }
@@ -216,8 +220,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
   #obstacle(): RaftLiteError | null {
     const { id, config } = this.identity;
     const listed = config.nodes.find((node) => node.id === id);
-    // A node stays a member even if RAFT_NODES no longer lists it. A Durable Object that has never been a node has no
-    // tables.
+    // A Durable Object that RAFT_NODES does not list is still a node if it has tables, because removal from the list does
+    // not end a membership.
     const isNode = listed === undefined ? this.#hasTables : listed.url === null;
     if (!isNode) return httpError(404, "unknown-node", `RAFT_NODES has no object of the name "${id}"`);
     return this.stopped ?? this.#removal ?? failures.refusal(this.#key, Date.now());
@@ -239,7 +243,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     await withTimeout(HOLD_BACK_MS, this.#opening);
   }
 
-  /** Never rejects. */
+  /** Opens and starts the node. Never rejects: an error is recorded in `#refusal`. */
   async #open(start: NodeStart): Promise<void> {
     const { createMachine, fetch, alarm } = this.#options;
     const { identity } = this;
@@ -271,7 +275,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
         alarmFailures: alarmFailuresIn(this.#state.storage),
         onFatal: (error) => this.fail(error),
       });
-      // The user may have stopped the node in the meantime.
+      // Check again, because the user may have stopped the node while it was opening.
       this.#refusal = this.#obstacle();
       if (this.#refusal !== null) return;
       this.#running = running;
@@ -286,7 +290,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     }
   }
 
-  /** Makes clients wait while a new node asks its peers whether they have a slot for it. */
+  /** Makes clients wait while a new node asks its peers whether the cluster has a voter slot for it. */
   #discover({ node }: RunningEdgeNode<Machine>): void {
     this.#discovery = withTimeout(DISCOVERY_WAIT_MS, node.discoveryDone).then(() => {
       this.#discovery = null;
@@ -315,7 +319,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     return refusal;
   }
 
-  /** Records whether the node is quiet or running. A quiet node may be evicted at any time, which is not a failure. */
+  /** Records whether the node is quiesced or running. A quiesced node may be evicted at any time, which is not a failure. */
   #recordQuietOrRunning(): void {
     if (this.#running === null) return;
     if (this.#running.node.isQuiet) failures.idle(this.#key);
@@ -331,8 +335,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
     const { node } = this.#running;
     const { kv } = this.#state.storage;
     if (!this.#alarm.knowsProgramTime && kv.get(UNANSWERED_SINCE) !== undefined) kv.delete(UNANSWERED_SINCE);
-    // If the stored alarm was the node's own, wake the node: it started quiet although its peers expect it to run. A
-    // hibernating node waits for its alarm instead.
+    // Wake the node if the stored alarm turns out to be its own wake-up and not the program's: the node started quiesced,
+    // although its peers expect it to run. A node with `hibernates` waits for that alarm instead.
     if (this.#alarm.setProgramTime(time) && !node.hibernates) node.wake();
   }
 

@@ -1,7 +1,10 @@
 import type { RequestDepth } from "../../shared/node/ports.ts";
 import { DEPTH_RESET_THRESHOLD, MAX_REQUEST_DEPTH } from "../config/defaults.ts";
 
-/** An alarm is the first event of its chain, while a request has already passed through the Worker. */
+/**
+ * The nesting depth at which each kind of event starts. An alarm begins a new chain of requests, whereas a client's request
+ * has already passed through the routing Worker.
+ */
 const DEPTH_OF_ALARM = 1;
 const DEPTH_OF_REQUEST = 2;
 
@@ -13,7 +16,7 @@ const DEPTH_OF_REQUEST = 2;
 export class DepthTracker implements RequestDepth {
   readonly #requestAlarm: () => void;
   #depth = DEPTH_OF_REQUEST;
-  /** The functions that resume the requests that wait for a depth reset. */
+  /** One resume callback for each outgoing request that is waiting for the nesting depth to be reset. */
   readonly #heldRequests: (() => void)[] = [];
 
   /** `requestAlarm` makes the Durable Object's alarm fire at once. */
@@ -41,7 +44,10 @@ export class DepthTracker implements RequestDepth {
     if (depth > DEPTH_RESET_THRESHOLD) this.#requestAlarm();
   }
 
-  /** A request has a `depth` if it comes from a program's alarm. */
+  /**
+   * Records the nesting depth of an incoming request. `depth` is given only if the request comes from a program's `alarm`
+   * callback.
+   */
   recordRequest(depth = DEPTH_OF_REQUEST): void {
     this.record(depth);
   }

@@ -19,21 +19,21 @@ export interface RaftWorkerOptions<Binding extends string = string> {
   /** Name of the binding of the cluster's Durable Objects in wrangler.toml. Default: `RAFT`. */
   readonly binding?: Binding | undefined;
   /**
-   * The path under which your Worker serves the cluster. With `/raft`, `/raft/A/status` is `/status` of node A. It must
-   * begin with a slash and not end with one. Without it the cluster has all paths.
+   * The path prefix under which your Worker serves the cluster. With `/raft`, `/raft/A/status` is `/status` of node A. The
+   * prefix must begin with a slash and must not end with one. By default, the cluster is served at the root.
    */
   readonly path?: string | undefined;
   /**
-   * First segments of the paths that the option `fetch` of `createRaftObject` answers. With `["tally"]` the Worker
-   * picks a node for `/tally`, as it does for `/status`. A path that is not named here needs a node's name: `/A/tally`.
+   * The first path segments of your custom routes (the option `fetch` of `createRaftObject`). With `["tally"]`, the Worker
+   * picks a node for `/tally`, as it does for `/status`. Other custom routes need a node's name in the path: `/A/tally`.
    */
   readonly routes?: readonly string[] | undefined;
 }
 
 export interface MethodOptions {
   /**
-   * Call another node also when the first one may have executed the call. Only for methods that may run twice, for
-   * example because the state machine recognises repeated requests by their numbers.
+   * Retries on another node even if the first node may have executed the method. Use it only for methods that are safe to
+   * run twice, for example because the state machine deduplicates requests by their numbers.
    */
   readonly retryUnknown?: boolean | undefined;
 }
@@ -58,7 +58,7 @@ export interface RaftWorker<Binding extends string = typeof DEFAULT_BINDING> {
   ): Promise<Result>;
 }
 
-/** The platform repeats a call only when it certainly did not arrive. */
+/** The retry options for stubs. A retry is safe, because the platform retries only a request that certainly did not arrive. */
 const retry = { maxRetries: 1, timeoutMs: 2000 };
 
 /**
@@ -80,7 +80,7 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
   checkRoutes(routes);
   const fronts = new WeakMap<object, Front | RaftLiteError>();
 
-  /** All requests share one front, because it remembers the leader. */
+  /** Returns the cached `Front` (request router) for `env`. All requests share it, because it remembers the leader. */
   function frontOf(env: object): Front | RaftLiteError {
     const front = fronts.get(env) ?? createFront(env);
     fronts.set(env, front);

@@ -8,8 +8,8 @@ export class NodeChoice {
   #leader: string | null = null;
   #leaderHeardAt = 0;
   /**
-   * The failed nodes, oldest failure first. A failure does not expire, because another try at that node could cost a
-   * client its write.
+   * The failed nodes, oldest failure first. A failure does not expire with time, because trying that node again could make a
+   * client's write fail.
    */
   readonly #failed = new Set<string>();
   #probedAt = Number.NEGATIVE_INFINITY;
@@ -24,7 +24,7 @@ export class NodeChoice {
     return [...preferred].sort((a, b) => rank(a) - rank(b));
   }
 
-  /** The node itself has served a call or a probe. */
+  /** Clears a node's failure after the node itself has served a request or a probe. */
   recordSuccess(id: string): void {
     this.#failed.delete(id);
   }
@@ -36,8 +36,8 @@ export class NodeChoice {
   }
 
   /**
-   * Records the leader that node `from` reports; null if it knows none. A leader that has failed is still tried last,
-   * because a quiet follower does not notice that its leader is down.
+   * Records the leader that node `from` reports, or null if it knows none. A failed node is still tried last even if it is
+   * reported as leader, because a quiesced follower does not notice that its leader is down.
    */
   recordLeader(from: string, leader: string | null, now: number): void {
     if (leader === null && from !== this.#leader) return;
@@ -45,7 +45,7 @@ export class NodeChoice {
     this.#leaderHeardAt = now;
   }
 
-  /** Whether the leader is unknown, or was last named too long ago. */
+  /** Whether the leader should be looked up, because it is unknown or no node has reported it recently. */
   needsLeader(now: number): boolean {
     return this.#leader === null || !isRecent(this.#leaderHeardAt, now);
   }
@@ -62,7 +62,10 @@ export class NodeChoice {
   }
 }
 
-/** A time far in the future is not recent: the clock was set back since. */
+/**
+ * Whether `time` is within `LEADER_RECHECK_MS` of now. A time far in the future is not recent, because it means that the
+ * clock was set back.
+ */
 function isRecent(time: number, now: number): boolean {
   return Math.abs(now - time) < LEADER_RECHECK_MS;
 }

@@ -4,7 +4,10 @@ import { acceptSocket, useSockets } from "./sockets.ts";
 
 const TAG = "changes";
 
-/** The sockets of `v1/changes` at one member. A message has the applied index alone: the client reads what it needs. */
+/**
+ * The WebSockets of `v1/changes` at one member. Each message contains only the applied index, and the client then reads the
+ * data that it needs.
+ */
 export class ChangeSockets {
   readonly #state: SocketState;
 

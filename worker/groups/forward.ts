@@ -29,12 +29,13 @@ import { isRead, WATCH_PATH, waitOf } from "./requests.ts";
 export async function forwardToGroup(target: GroupTarget, request: Request, base: string): Promise<Response> {
   const parameters = parametersOf(request.url);
   const timeoutMs = timeoutOf({ parameters }, GROUP_TIMEOUT_MS);
-  // Keep a timeout without a unit as it is: members recognise our own client by that (`wantsStoreIndex` in
-  // kv-parameters.ts).
+  // If the client's timeout has no unit, forward it without one, because members recognise Raft Lite's own client by the
+  // missing unit (`wantsStoreIndex` in kv-parameters.ts).
   const unit = /^\d+$/.test(splitTimeout(parameters.get("timeout") ?? "").timeout) ? "" : "ms";
   const waitMs = waitOf(request);
   const init = await repeatable(request, base);
-  // A member would give some clients 500 in place of 503 (retry-status.ts), and the Worker needs to see the 503.
+  // Remove the user agent, because a member responds to some clients with 500 instead of 503 (retry-status.ts), and failover
+  // needs to see the 503.
   init.headers.delete("user-agent");
   const send = async ({ member, call, signal, ...limits }: MemberAttempt) => {
     const url = withParameters(request.url, {
@@ -81,7 +82,10 @@ async function withStatus(reply: Response, status: number): Promise<Response> {
   });
 }
 
-/** Forwards the request to one member only. There is only one attempt, so the Worker gives a write no call id. */
+/**
+ * Forwards the request to one member only. No call id (idempotency key) is created for a write, because there is only one
+ * attempt.
+ */
 export async function forwardToMember(
   { stubs }: GroupTarget,
   member: string,
@@ -118,7 +122,7 @@ async function repeatable(
   headers.set(PATH_HEADER, base);
   headers.delete(CALL_HEADER);
   if (isRead(request)) {
-    // The body of a read has no meaning, and fetch allows none.
+    // Discard the body of a GET or HEAD request, because it has no meaning and fetch does not allow one.
     await drain(request);
     return init;
   }
@@ -127,7 +131,7 @@ async function repeatable(
   return { ...init, body };
 }
 
-/** Replaces these parameters, and leaves all others as the client has written them. */
+/** Returns the URL with the query parameters in `times` replaced. All other parameters stay exactly as the client wrote them. */
 function withParameters(address: string, times: Readonly<Record<string, string>>): string {
   const url = new URL(address);
   const isKept = (pair: string) =>
@@ -138,8 +142,8 @@ function withParameters(address: string, times: Readonly<Record<string, string>>
 }
 
 /**
- * Converts a member's response. An error's body is read at once, because failover depends on it, and the Worker may keep it
- * while trying other members.
+ * Converts a member's response for `Failover`. An error's body is read at once, because failover depends on its content, and
+ * the error may be kept while other members are tried.
  */
 async function readReply(given: Response): Promise<MemberReply<Response>> {
   const { status, headers } = given;

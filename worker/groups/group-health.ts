@@ -7,8 +7,8 @@ import { forwardToGroup, forwardToMember } from "./forward.ts";
 import type { GroupTarget } from "./handle.ts";
 
 /**
- * GET /g/NAME/health: the answer of a healthy member, with a warning that names each member that is not healthy. The
- * members of a quiet group do not call each other, so the Worker asks all of them.
+ * Handles GET /g/NAME/health. Returns a healthy member's response, with a warning that names each unhealthy member. All
+ * members are queried, because the members of a quiesced group do not contact each other.
  */
 export async function groupHealth(target: GroupTarget, request: Request, base: string): Promise<Response> {
   const reply = await forwardToGroup(target, request, base);

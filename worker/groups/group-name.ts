@@ -4,7 +4,7 @@ import { percentDecoded } from "../../shared/http/percent-decoded.ts";
 
 const MAX_BYTES = 128;
 
-/** Returns the name. Throws `bad-group-name` 400. */
+/** Validates a group's name and returns it. Throws `bad-group-name` 400. */
 export function checkGroupName(name: unknown): string {
   if (typeof name !== "string") throw badName("is no text");
   if (name === "") throw badName("is empty");

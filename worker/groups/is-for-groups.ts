@@ -3,7 +3,10 @@ import { DEFAULT_BINDING } from "../config/defaults.ts";
 import { loadEnvironment } from "../config/load-environment.ts";
 import { GROUPS_BINDING, GROUPS_PATH } from "./defaults.ts";
 
-/** Whether a Worker that also serves the single cluster gives this request to its groups. A node called `g` keeps its path. */
+/**
+ * Whether a request is for the groups, in a Worker that also serves a standalone cluster. If that cluster has a node named
+ * `g`, paths under /g go to the node.
+ */
 export function isForGroups(request: Request, env: object): boolean {
   if (!(GROUPS_BINDING in env) || !`${new URL(request.url).pathname}/`.startsWith(`${GROUPS_PATH}/`))
     return false;

@@ -45,7 +45,10 @@ export type PlaceGroup = (name: string) => GroupPlace;
 
 /** The three Durable Objects of one group. Member A of NAME is the Durable Object `A/NAME`. */
 export class MemberStubs {
-  /** The members that must not be asked again for the Worker's request, each with the platform's reason. */
+  /**
+   * The members that the platform has refused, each with the platform's reason. They are not retried during the current
+   * client request.
+   */
   readonly refusals = new Map<string, string>();
   readonly #name: string;
   readonly #namespace: GroupNamespace;
@@ -131,7 +134,7 @@ export class MemberStubs {
 
 function defaultPlace({ nodes }: Config): GroupPlace {
   const listed = (id: string) => nodes.find((node) => node.id === id)?.location ?? null;
-  // No location is null: two given hints leave at least one default region unused.
+  // The non-null assertions are safe: even two configured hints leave at least one default region for the third member.
   const [a, b, c] = fillLocations(MEMBER_IDS.map(listed));
   return { locations: [a!, b!, c!] };
 }

@@ -13,11 +13,11 @@ import type { GroupMachine, GroupTarget } from "./handle.ts";
 import { NORMAL_CLOSURE, useSockets } from "./sockets.ts";
 import { watchedText } from "./watched-read.ts";
 
-/** The Worker's part of `watch` of raft-lite/client. */
+/** The server side of raft-lite/client's `watch`, which runs in the routing Worker. */
 
 const PROTOCOL_HEADER = "sec-websocket-protocol";
 
-/** The Worker's end of a member's socket. */
+/** The routing Worker's end of a WebSocket to a group's member. */
 interface WorkerSocket extends PlatformSocket {
   accept(): void;
   addEventListener(type: string, listener: (event: { readonly data?: unknown }) => void): void;
@@ -59,7 +59,10 @@ export async function openRemoteSocket(
   return reply;
 }
 
-/** Waits for an answer whose digest is not `known`. The Worker waits on a socket, so the member can hibernate. */
+/**
+ * Waits until the digest of the watched result differs from `known`. The routing Worker waits on a WebSocket, so that the
+ * member's Durable Object can hibernate.
+ */
 export async function longPoll(
   target: GroupTarget,
   watched: string,

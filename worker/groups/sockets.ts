@@ -29,7 +29,7 @@ export function useSockets(sockets: readonly PlatformSocket[], use: (socket: Pla
     try {
       use(socket);
     } catch {
-      // The socket is closing, which must not fail the node.
+      // Ignore the error: the socket is closing, and that must not make the node fail.
     }
   }
 }

@@ -15,7 +15,7 @@ export function storedIndex(sql: SqlStorage): number | null {
   try {
     rows = sql.exec<IndexRow>(READ).toArray();
   } catch {
-    // A blank member has no tables.
+    // The query fails if the member has no tables yet.
     return null;
   }
   if (rows.some(({ key, value, checksum }) => rowChecksum(key, value) !== checksum)) return null;

@@ -18,7 +18,10 @@ export function bindRead(machine: GroupMachine | undefined, read: string, argume
   return machine.reads[read]!(argument as never) as BoundRead;
 }
 
-/** A read's name and argument as printable ASCII, which a header and a socket's attachment can hold. Throws as `bindRead`. */
+/**
+ * Encodes a read's name and argument as printable ASCII, for an HTTP header or a WebSocket attachment. Throws the same
+ * errors as `bindRead`.
+ */
 export function watchedText(machine: GroupMachine, read: string, argument: unknown, isTyped = false): string {
   bindRead(machine, read, argument);
   const text = [...stateToText([read, copyArgument(read, argument).value, ...(isTyped ? [true] : [])], true)]
@@ -29,13 +32,13 @@ export function watchedText(machine: GroupMachine, read: string, argument: unkno
   throw httpError(400, "bad-argument", message);
 }
 
-/** The read that `watchedText` has written. Throws as `bindRead`. */
+/** Parses the output of `watchedText` into a read. Throws the same errors as `bindRead`. */
 export function parseWatchedRead(machine: GroupMachine | undefined, text: string): BoundRead {
   const [read, argument] = stateFromText(text) as [string, unknown];
   return bindRead(machine, read, argument);
 }
 
-/** Whether the socket is one of raft-lite/client, whose messages are `MethodAnswer`s. */
+/** Whether the watch was opened by raft-lite/client, which expects its messages as `MethodAnswer`s. */
 export function isTypedWatch(text: string): boolean {
   return (JSON.parse(text) as unknown[])[2] === true;
 }

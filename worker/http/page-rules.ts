@@ -6,7 +6,7 @@ import type { Config } from "../config/config.ts";
 
 const VARIABLES = { "allow-origin": "RAFT_ALLOW_ORIGIN", "host-name": "RAFT_HOST_NAME" } as const;
 
-/** This Worker's rules for web pages. */
+/** Returns the rules that decide which browser requests this Worker accepts, by origin and host name. */
 export function pageRulesOf({ allowOrigins, hostNames, url, nodes }: Config): PageRules {
   const known = [url, ...nodes.map((node) => node.url)].filter((address) => address !== null);
   const refusals = new RefusalFilter();
@@ -16,7 +16,8 @@ export function pageRulesOf({ allowOrigins, hostNames, url, nodes }: Config): Pa
     isFromBrowser: (headers) => isMarked(headers) || hasBrowsersName(headers),
     members(request) {
       const { protocol, origin } = new URL(request.url);
-      // Over HTTPS the certificate has proven the name, so it is this Worker's own.
+      // Over HTTPS the request's origin is trusted too, because the TLS certificate proves that the host name belongs to
+      // this Worker.
       return protocol === "https:" ? [...known, origin] : known;
     },
     settingText: (setting, value) => `${VARIABLES[setting]} = "${value}"`,

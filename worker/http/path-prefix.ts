@@ -1,12 +1,12 @@
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 
-/** Serving under a path of the Worker. */
+/** Helpers for serving a cluster under a URL path prefix, such as /raft. */
 
-/** Throws `wrong-usage`. */
+/** Throws `wrong-usage` unless `path` is empty or a valid URL path prefix. */
 export function checkPath(path: unknown): void {
   const isPath = path === "" || (typeof path === "string" && /^(\/[\w.~-]+)+$/.test(path));
-  // A Worker never sees `.` or `..` in a path, because the URL is resolved before.
+  // Reject `.` and `..` segments. They could never match, because URLs are normalized before they reach the Worker.
   if (isPath && !/\/\.{1,2}(\/|$)/.test(path)) return;
   throw usageError(
     `path: ${JSON.stringify(path)} is no path to serve a cluster under: write e.g. "/raft", of the characters A-Z a-z ` +

@@ -11,8 +11,8 @@ export interface Disagreement {
 }
 
 /**
- * Returns the differences between RAFT_NODES and the members in the log, which takes precedence. Empty before the cluster is
- * founded, and while there is an open slot that a listed node may claim. `raft` is the status of the member `self`.
+ * Returns the differences between RAFT_NODES and the members in the log, which takes precedence. The result is empty before
+ * the cluster is founded, and while a voter slot is still unclaimed. `raft` is the status of the member `self`.
  */
 export function membershipMismatches(
   nodes: readonly ConfiguredNode[],

@@ -9,7 +9,7 @@ import { PeerBackoff } from "./peer-backoff.ts";
 
 export interface PeerTransportOptions {
   readonly addresses: Addresses;
-  /** Returns a new stub. After an error the old one may be permanently broken. */
+  /** Returns a new stub for a peer. It is called again after an error, because the previous stub may be permanently broken. */
   readonly stubOf: (id: string) => PeerStub;
   /** The cluster's secret, sent to external nodes. */
   readonly secret: string | undefined;
@@ -60,7 +60,7 @@ export class DurableObjectTransport implements Transport {
     let reply: TransportReply | null;
     let hasFailed = false;
     const { from, requestDepth } = this.#options;
-    // An RPC that timed out while it waited for a depth reset is not sent.
+    // Do not send an RPC that timed out while it was held back by the limit on nested requests.
     const send = () =>
       hasFailed
         ? Promise.resolve(null)
@@ -94,7 +94,8 @@ export class DurableObjectTransport implements Transport {
       return await withDeadline(address, timeoutMs, this.#connections.run(rpc));
     } catch (error) {
       abort.abort();
-      // The platform's errors do not show whether a connection was refused.
+      // Report the failure as `broken` and not as `refused`, because the platform's errors do not show whether a connection
+      // was refused.
       throw broken(address, error);
     }
   }
@@ -120,7 +121,7 @@ export function wholeBuffer(body: ExchangeBody): ExchangeBody {
   return typeof body === "string" || body.byteLength === body.buffer.byteLength ? body : body.slice();
 }
 
-/** Runs at most `count` calls at a time. Further ones wait in their order. */
+/** A semaphore that runs at most `count` tasks at a time. Further tasks wait in order of arrival. */
 class Permits {
   #free: number;
   readonly #waiting: (() => void)[] = [];

@@ -2,14 +2,14 @@ import type { Clock, Timer } from "../../shared/node/ports.ts";
 
 /** The platform's clock and timer. */
 export interface PlatformTime {
-  /** `Date.now()`. It may step forward or back. In production it stands still while code runs. */
+  /** Returns `Date.now()`, which may jump forward or back. On Cloudflare it does not advance while code runs. */
   now(): number;
   /** `setTimeout`. Returns a function that cancels the task. */
   after(delayMs: number, task: () => void): () => void;
 }
 
 const TICK_MS = 100;
-/** If a tick seems to end more than this late, the wall clock has stepped, and the tick counts as on time. */
+/** If a tick's timer appears to fire later than this, the wall clock is assumed to have jumped, and the tick counts as on time. */
 const MAX_LATENESS_MS = 50;
 
 /**
@@ -20,7 +20,7 @@ const MAX_LATENESS_MS = 50;
  * timeout would keep the Durable Object in memory. No session or lock-delay runs then.
  */
 export class DurableObjectClock implements Clock {
-  /** A wall clock step can distort the first and the last tick of a measured duration. */
+  /** The largest error of a measured duration. A jump of the wall clock can distort the duration's first and last tick. */
   readonly maxErrorMs: number = 2 * TICK_MS + MAX_LATENESS_MS;
   readonly #platform: PlatformTime;
   #lastWallTime: number;
@@ -45,7 +45,7 @@ export class DurableObjectClock implements Clock {
     return this.#platform.now();
   }
 
-  /** Wraps the node's timer, so that the clock ticks from a finite deadline on until the timer is cleared. */
+  /** Wraps the node's timer, so that this clock counts ticks only while the timer is set to a finite deadline. */
   tickingWith(timer: Timer): Timer {
     return {
       set: (at, wake) => {

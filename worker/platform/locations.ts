@@ -20,7 +20,10 @@ const DEFAULT_LOCATIONS: readonly Location[] = ["enam", "wnam", "weur", "eeur", 
 /** For these hints the platform creates the Durable Object in a nearby region. It documents that region only for `sam`. */
 const UNSERVED: readonly Location[] = ["sam", "afr", "me"];
 
-/** The regions in which a Durable Object with such a hint is likely to be made, where that is not the hint itself. */
+/**
+ * Maps a location hint to the regions in which the Durable Object is likely to be created. Only hints that lead to other
+ * regions are listed.
+ */
 const LIKELY_REGIONS: Partial<Record<Location, readonly Location[]>> = {
   sam: ["enam"],
   afr: ["weur", "eeur"],
@@ -39,7 +42,10 @@ function mayShareRegion(a: Location, b: Location): boolean {
   return (LIKELY_REGIONS[a] ?? [a]).some((region) => (LIKELY_REGIONS[b] ?? [b]).includes(region));
 }
 
-/** Gives each member without a hint an unused region: the default for its position, or else the first. null: none is left. */
+/**
+ * Assigns an unused region to each member that has no location hint: the default for its position, or else the first unused
+ * default. A hint stays null if no region is left.
+ */
 export function fillLocations(given: readonly (Location | null)[]): (Location | null)[] {
   const hints = [...given];
   const isUnused = (location: Location) =>

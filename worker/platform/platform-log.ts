@@ -3,7 +3,10 @@ import { printable } from "../../shared/text/printable.ts";
 
 /** Thousands of requests may meet the same error, so an isolate logs each reason once in this time. */
 const REPEATED_AFTER_MS = 10_000;
-/** Some reasons contain a unique reference. Beyond this number of reasons the oldest is forgotten. */
+/**
+ * How many error messages are remembered, before the oldest is dropped. A limit is needed because some messages contain a
+ * unique reference.
+ */
 const MAX_REASONS = 100;
 
 const loggedAt = new Map<string, number>();

@@ -3,8 +3,8 @@ import type { DurableStorage } from "../../shared/storage/port.ts";
 import type { Location } from "./locations.ts";
 
 /**
- * Types for the used part of the Workers platform. A program that imports the package needs no types of the platform,
- * and may have those of any release (test/types/durable-object.ts compiles only while these fit).
+ * Types for the subset of Cloudflare Workers that this package uses. With them, an importing program can use any version of
+ * Cloudflare's own types, or none. test/types/durable-object.ts checks that the two are compatible.
  */
 
 /** A Durable Object's storage, SQLite-backed. */
@@ -32,7 +32,10 @@ export type DurableObjectBase = abstract new (state: never, env: never) => objec
 
 /** The RPC method that a node's Durable Object offers to its peers. */
 export interface PeerStub {
-  /** Resolves with null when the node has not received the exchange. `from`: the caller's id, which older releases omit. */
+  /**
+   * Delivers a batch of messages to the node. Resolves with null if the node did not receive them. `from` is the caller's
+   * id, which older releases omit.
+   */
   exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null>;
 }
 
@@ -43,7 +46,7 @@ export interface PlatformStub extends PeerStub {
 
 export interface StubOptions {
   readonly locationHint?: Location;
-  /** How often the platform may repeat a failed call, and how long after its beginning. */
+  /** How many times the platform may retry a failed request, and for how long after the request began. */
   readonly retry?: { readonly maxRetries: number; readonly timeoutMs?: number };
 }
 

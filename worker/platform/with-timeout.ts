@@ -1,4 +1,7 @@
-/** Resolves as `work` does, or with undefined after `limitMs`. It leaves no timer behind, which would be billed. */
+/**
+ * Resolves with the result of `work`, or with undefined after `limitMs`. The timer is always cleared, because a pending
+ * timer would be billed.
+ */
 export async function withTimeout<Result>(
   limitMs: number,
   work: Promise<Result>,

@@ -6,13 +6,13 @@ import type { Mirror } from "./mirror.ts";
 const LARGE_RESULT_LENGTH = 8 << 10;
 const LARGE_MEMORY_BYTES = 64_000_000;
 
-/** Warns once of each cost that a programmer may not expect. */
+/** Warns about costs that a programmer may not expect: large command results and high memory use. Each warning is given once. */
 export class CostWarnings {
   readonly #waiting: string[] = [];
   readonly #warnedCommands = new Set<string>();
   #hasWarnedOfMemory = false;
 
-  /** `label` begins with the command's name. */
+  /** Warns if a command's result is large. `label` begins with the command's name. */
   checkResult(label: string, { result = "", isRefusal }: ChangeOutcome): void {
     if (isRefusal || result.length <= LARGE_RESULT_LENGTH) return;
     const [name] = partsOf(label);

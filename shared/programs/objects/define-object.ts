@@ -28,8 +28,8 @@ export type ObjectHandler<State> = (state: State, argument: never, at: CommandMo
 
 export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = NoReads> {
   /**
-   * Makes the state of a new object, which its first command stores. A state is made of JSON values, undefined, bigint,
-   * Map, Set, Date and Uint8Array.
+   * Creates the state of a new replicated object. The state is stored with the object's first command. It may contain JSON
+   * values, undefined, bigint, Map, Set, Date and Uint8Array.
    */
   readonly initial: () => State;
   /** The command handlers by name. A name must not contain spaces. */
@@ -37,7 +37,7 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
   // Without `& Record<…>` the compiler would infer the parameter types from the default, `NoReads`, which has no functions.
   /** The reads by name: functions that compute a result from the state. Any changes that they make are discarded. */
   readonly reads?: Reads & Record<string, ReadHandler<State>>;
-  /** When the host's option `alarm` is to run, in milliseconds since the epoch; null: never. */
+  /** Returns when the host's `alarm` callback should run, in milliseconds since the epoch, or null for no alarm. */
   readonly alarmAt?: (state: State) => number | Date | null | undefined;
   /** Migrations that upgrade existing states to the shape of `initial`, in this order. Only ever append to the list. */
   readonly migrations?: readonly Migration[];
@@ -62,8 +62,8 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
 export type DefinedObject<State, Handlers, Reads = NoReads> = DefinedStateMachine<State, Handlers, Reads>;
 
 /**
- * Rejects a schema that has no command or read of the same name. The second case covers the compiler's first inference pass,
- * which skips reads without type annotations.
+ * Makes it a type error if a schema has no command or read of the same name. The second member of the union is for the
+ * compiler's first inference pass, which skips reads without type annotations.
  */
 type SchemasOfMethods<Handlers, Reads, Schemas> =
   | { readonly schemas?: NoInfer<Record<Exclude<keyof Schemas, keyof Handlers | keyof Reads>, never>> }

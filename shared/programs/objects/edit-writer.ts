@@ -10,26 +10,29 @@ export const MAX_DEPTH = 500;
 /** A string of at least this length is written as a diff against the string that it replaces. */
 const LONG_TEXT = 256;
 
-/** A live object whose items are to be written. */
+/** A JavaScript object of the state that is queued to be encoded as an edit. */
 interface Job {
   readonly live: object;
-  /** The part that the live object mirrors or replaces. */
+  /** The stored `Part` that `live` was built from, or that `live` replaces. */
   readonly base: Part | null;
   readonly isInPlace: boolean;
   readonly depth: number;
-  /** Returns the live object's path in the state, for error messages. */
+  /** Returns the path of `live` within the state, for error messages. */
   readonly place: () => string;
 }
 
-/** Writes what a handler has done to the live objects as edits (edits.ts). */
+/** Encodes a handler's mutations of the state's JavaScript objects as edits (edits.ts). */
 export class EditWriter {
   readonly #partOf: (live: object) => Part | undefined;
   readonly #isLenient: boolean;
   readonly #jobs: Job[] = [];
-  /** The edit of each new object. */
+  /** For each new JavaScript object, the index of the edit that creates it. */
   readonly #numbers = new Map<object, number>();
 
-  /** `partOf`: the part of a live object, if the last walk has reached it. `isLenient`: as for `kindOf`. */
+  /**
+   * `partOf` returns the stored `Part` of a JavaScript object, if the last traversal of the state reached that part. For
+   * `isLenient`, see `kindOf`.
+   */
   constructor(partOf: (live: object) => Part | undefined, isLenient = false) {
     this.#isLenient = isLenient;
     this.#partOf = partOf;
@@ -45,7 +48,7 @@ export class EditWriter {
       this.#jobs.push({ live: part.live!, base: part, isInPlace: true, depth, place: () => placeOf(part) });
     }
     const edits: Edit[] = [];
-    // Writing one job adds others.
+    // `#jobs` grows during this loop, because encoding an object queues the new objects inside it.
     for (const job of this.#jobs) edits.push(this.#editOf(job));
     if (!this.#isLenient) this.#refuseSharedBytes(all);
     return edits;
@@ -96,8 +99,8 @@ export class EditWriter {
   }
 
   /**
-   * Converts a live value to an item: a known object becomes its Part, and other values stay. `likely` is the item that was
-   * at this position.
+   * Returns the `Part` for a JavaScript object that is already in the state, and any other value unchanged. `likely` is the
+   * item that was at this position before, and is tried first.
    */
   #itemOf(value: unknown, likely: unknown): unknown {
     if (typeof value !== "object" || value === null) return value;

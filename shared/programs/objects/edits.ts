@@ -40,17 +40,20 @@ export interface Swap {
   bytes: number;
 }
 
-/** Edits that were applied. */
+/** The result of applying a list of edits: the data to undo them, and their cost. */
 export interface AppliedEdits {
   readonly swaps: readonly Swap[];
-  /** The state's size and its memory have grown by this much at most. */
+  /** Upper bounds on how much the edits have increased the state's size and its memory use. */
   readonly addedBytes: number;
   readonly addedMemory: number;
-  /** The work needed to apply the edits (work.ts). */
+  /** The estimated cost of applying the edits, in the units of state-machine/work.ts. */
   readonly work: number;
 }
 
-/** Measuring a text is slower than copying it. */
+/**
+ * Measuring the size of this many bytes costs one unit of work (state-machine/work.ts). The number is low, because measuring
+ * a string is slower than copying it.
+ */
 const MEASURED_BYTES_PER_WORK = 2;
 
 const FITS = "a change fits the state that it is applied to";
@@ -65,8 +68,8 @@ export function writePrimitive(value: unknown): WrittenItem {
 }
 
 /**
- * Makes the new parts of a change, and returns the new lists of existing ones. It changes no existing part. Throws an
- * InvariantViolation if the state is not the one that the edits were made for.
+ * Decodes edits without modifying any existing `Part`. Creates the new parts, and returns the new item lists for the
+ * existing parts. Throws an InvariantViolation if the edits were made for a different state.
  */
 export function readEdits(root: Part, edits: readonly Edit[]): AppliedEdits {
   const bases = edits.map(([, base]) => base && findBase(root, base));
@@ -149,7 +152,8 @@ function readList(
       continue;
     }
     const [from, head, , tail] = text;
-    // One more character on each side, because the edit may split a surrogate pair.
+    // Measure the replaced middle of the string with one extra character on each side, because the edit may split a
+    // surrogate pair.
     const middleOf = (whole: string) => [whole.slice(Math.max(0, head - 1), whole.length - tail + 1)];
     countRun(from, from + 1);
     bytes += measure(middleOf(item as string)) - measure(middleOf(old[from] as string));
@@ -180,6 +184,6 @@ function readItem(
     FITS,
     () => `there is no such text at ${at}`,
   );
-  // `join` makes a flat string, which does not keep the old one alive.
+  // `join` creates a flat string. Concatenated slices would keep the old string from being garbage collected.
   return [before.slice(0, head), middle, before.slice(before.length - tail)].join("");
 }

@@ -2,7 +2,10 @@ import { fromBase64, toBase64 } from "../../util/base64.ts";
 import { joinBytes } from "../../util/join-bytes.ts";
 import { NativeDate, prototypeOf } from "../../util/prototype-of.ts";
 
-/** The kinds of objects in a state, each as a flat list of items. The numbers are stored, and must never change. */
+/**
+ * The kinds of JavaScript objects that a state may contain. Each is represented as a flat list of items. These numbers are
+ * persisted, so they must never change.
+ */
 export const FIELDS = 0;
 export const BARE_FIELDS = 1;
 export const ARRAY = 2;
@@ -49,7 +52,7 @@ export function kindOf(value: object, isLenient = false): Kind | string {
     return isDense ? kind : "an array with holes or with names";
   }
   if (kind > ARRAY) {
-    // Fake timers give each date its constructor as a field.
+    // Ignore the own property `constructor`, which fake timers add to each Date.
     const field = names.find((name) => name !== "constructor" || value.constructor !== NativeDate);
     return field === undefined ? kind : `a ${value.constructor.name} with a field, ${field}`;
   }
@@ -66,7 +69,7 @@ function hasField(bytes: Uint8Array): boolean {
   return Object.isExtensible(bytes) && Object.values(bytes).length > bytes.length;
 }
 
-/** Flattens a live object into items. For plain objects and Maps, each key precedes its value. */
+/** Flattens a JavaScript object into a list of items. For plain objects and Maps, each key precedes its value. */
 export function itemsOf(kind: Kind, live: object): unknown[] {
   const items: unknown[] = [];
   if (kind === FIELDS || kind === BARE_FIELDS) {
@@ -101,7 +104,10 @@ export function createEmpty(kind: Kind, items: readonly unknown[]): object {
   return new Uint8Array(bytesOf(items).length);
 }
 
-/** Gives `live` exactly these items, in their order. It removes only what is out of place. */
+/**
+ * Updates `live` in place so that it holds exactly `items`, in order. It removes only the entries that are extra or out of
+ * order.
+ */
 export function fill(kind: Kind, live: object, items: readonly unknown[]): void {
   if (kind === FIELDS || kind === BARE_FIELDS) fillFields(live as Fields, items);
   else if (kind === ARRAY) fillArray(live as unknown[], items);

@@ -10,8 +10,9 @@ export interface LegacyProgram {
 }
 
 /**
- * The state that `defineStateMachine` commands built before the object's first change. Only the program that logged those
- * commands can replay them. Without that program they are skipped, because a later change may replace the whole state.
+ * The state that `defineStateMachine` commands built before the program switched to `defineObject`. Only the program that
+ * logged those commands can replay them. Without that program they are skipped, because a later log entry may replace the
+ * whole state.
  */
 export class LegacyState {
   readonly #program: LegacyProgram | undefined;
@@ -19,7 +20,7 @@ export class LegacyState {
   /** The last snapshot, and the commands since then. */
   #base: Uint8Array[] | null = null;
   #commands: { readonly entry: LogEntry; readonly level: number }[] = [];
-  /** No command was logged, so the object is new. */
+  /** True if no `defineStateMachine` command was ever logged, so there is no legacy state to convert. */
   isEmpty = true;
   /** Why the legacy state is unavailable; null if it is available. */
   problem: string | null = null;
@@ -38,11 +39,12 @@ export class LegacyState {
     return this.#replica?.since?.(schema, bytes) ?? null;
   }
 
-  /** Applies a logged command. `level` is the cluster's level as of this entry. */
+  /** Applies a logged command. `level` is the cluster's feature level as of this entry. */
   apply(entry: LogEntry, level: number): unknown {
     const result = this.#use(`the command at Raft index ${entry.index}`, (machine) => {
       machine.followLevel?.(level);
-      // Members of the first level accept commands that they do not know (common-version.ts).
+      // An unknown command is an error only above feature level 1, because at level 1 members accept commands that they do
+      // not know (common-version.ts).
       if (level > 1 && this.since(entry.data) === null) throw new Error("it has no such command");
       this.#commands.push({ entry, level });
       return machine.apply(entry);
@@ -84,7 +86,7 @@ export class LegacyState {
     this.#commands = [];
   }
 
-  /** A copy that migrations may change. */
+  /** Returns a copy of the legacy state, which migrations may mutate. */
   copy(): unknown {
     try {
       const other = this.#program!.create();

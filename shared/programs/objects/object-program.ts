@@ -21,7 +21,10 @@ export interface ObjectProgram {
   readonly maxStateBytes: number;
 }
 
-/** Throws for a promise, which a function that is not `async` can return too. */
+/**
+ * Returns `value`, or throws if it is a promise. The value is checked because even a function without `async` can return a
+ * promise.
+ */
 export function refusePromise<Value>(what: string, value: Value): Value {
   if (!(value instanceof Promise)) return value;
   value.catch(() => undefined);

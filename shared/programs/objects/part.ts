@@ -1,20 +1,29 @@
 import type { Kind } from "./kinds.ts";
 import { ARRAY, BARE_FIELDS, BYTES, DATE, FIELDS, MAP, PROTOTYPES, SET } from "./kinds.ts";
 
-/** One object of the replicated state. The program never sees a part. It gets the part's live object. */
+/**
+ * The stored form of one JavaScript object in the replicated state. The program never sees a `Part`, only the ordinary
+ * object in `live`.
+ */
 export class Part {
   readonly kind: Kind;
-  /** Primitives and parts. A change replaces the list, so a snapshot or an undo can keep the old one. */
+  /**
+   * The part's content, as primitives and nested parts. A change replaces the list instead of mutating it, so a snapshot or
+   * an undo can keep the old list.
+   */
   items: readonly unknown[] = [];
   /** The approximate size of `items` as text, excluding nested parts. */
   bytes = 0;
   /** The JavaScript object that the program sees; null until it is needed. */
   live: object | null = null;
-  /** The mirror's generation when `live` was built. */
+  /** The value of the `Mirror`'s generation counter when `live` was built. If the counter has changed since, `live` is stale. */
   generation = 0;
-  /** For a live Uint8Array: its items, decoded. */
+  /** If `live` is a Uint8Array: a copy of its original bytes, used to detect mutations. */
   decoded: Uint8Array | null = null;
-  /** The number of the last walk that reached this part. `parent` and `position` record that walk's path. */
+  /**
+   * The number of the last traversal of the state that reached this part. `parent` and `position` record the path that the
+   * traversal took.
+   */
   walk = 0;
   parent: Part | null = null;
   position = 0;
@@ -33,14 +42,17 @@ export function liveOf(item: unknown): unknown {
   return isPart(item) ? item.live : item;
 }
 
-/** The positions that lead from the root to a part, as the last walk has found them. */
+/** Returns the path from the root to `part`, as item positions recorded by the last traversal of the state. */
 export function pathOf(part: Part): number[] {
   const path: number[] = [];
   for (let one = part; one.parent !== null; one = one.parent) path.push(one.position);
   return path.reverse();
 }
 
-/** The memory in bytes of a part with its live object, and of each item, indexed by kind. Pointers in workerd have four bytes. */
+/**
+ * Estimated memory in bytes, indexed by `Kind`: for a part together with its JavaScript object, and for each item. The
+ * estimates assume workerd's four-byte pointers.
+ */
 const PART_MEMORY = [150, 260, 150, 230, 210, 180, 420] as const;
 const ITEM_MEMORY = [8, 16, 8, 16, 20, 8, 16] as const;
 
@@ -49,7 +61,10 @@ export function memoryOf(kind: Kind, { items, bytes }: Pick<Part, "items" | "byt
   return PART_MEMORY[kind] + ITEM_MEMORY[kind] * items.length + (kind === BYTES ? 3 : 2) * bytes;
 }
 
-/** Listing the names of a longer array at every call would cost several times the rest of the comparison. */
+/**
+ * The longest array whose property names are listed to detect mutations. For a longer array, listing them would cost several
+ * times as much as the rest of the comparison.
+ */
 const MAX_LISTED_ELEMENTS = 16;
 
 const encoder = new TextEncoder();
@@ -67,8 +82,8 @@ export function sizeOfItems(items: readonly unknown[], from = 0, to = items.leng
 }
 
 /**
- * Whether the live object has the part's items and nothing else. Every command asks this of every object, so it
- * allocates next to nothing.
+ * Whether the part's JavaScript object (`live`) still holds exactly the part's items. The function avoids allocations,
+ * because every command calls it for every part.
  */
 export function isUnchanged({ kind, items, live, decoded }: Part): boolean {
   if (decoded !== null) return hasBytes(live as Uint8Array, decoded);

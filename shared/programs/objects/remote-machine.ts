@@ -4,7 +4,10 @@ import type { ObjectProgram } from "./object-program.ts";
 import type { RemoteMethods, RemoteObject } from "./remote.ts";
 import { REMOTE } from "./remote.ts";
 
-/** The state machine of an object with `remote: true`. It gives the route its methods, and reports changes to long polls. */
+/**
+ * The state machine of `defineObject` with `remote: true`. It exposes its methods to the route /v1/object, and notifies long
+ * polls of changes.
+ */
 export class RemoteMachine<State> extends ObjectMachine<State> {
   readonly [REMOTE]: RemoteObject;
 

@@ -12,7 +12,10 @@ export interface RemoteMethods {
 }
 
 export interface RemoteObject extends RemoteMethods {
-  /** Called within the node's turn whenever the state may change. They must not throw, or read the state. */
+  /**
+   * Listeners that the node's loop calls synchronously whenever the state may change. They must not throw, and must not read
+   * the state.
+   */
   readonly listeners: Set<() => void>;
 }
 

@@ -1,4 +1,7 @@
-/** `length` items of the earlier list from `start` on; with `start` -1, one item that is written out. */
+/**
+ * A range of `length` items copied from the old list, beginning at `start`. A `start` of -1 means one new item, which is
+ * encoded in full.
+ */
 export interface ListRun {
   readonly start: number;
   readonly length: number;
@@ -12,7 +15,7 @@ const NEW_ITEM: ListRun = { start: -1, length: 1 };
 const OFFSETS = [0, 1, 2, 4, -1, -2];
 /** A match of this length ends the search. */
 const LONG_MATCH = 6;
-/** Up to this many items are searched one by one. For more, an index is faster. */
+/** The number of linear searches before an index of the list is built. For more searches, the index is faster. */
 const PLAIN_SEARCHES = 8;
 
 /** Encodes `after` as ranges copied from `before`, plus new items. Greedy, in linear time. */
@@ -51,7 +54,7 @@ function matchLength(
   return length;
 }
 
-/** Whether an item is shorter than a run that refers to it. */
+/** Whether encoding an item in full is shorter than referring to its position in the old list. */
 function isCheap(item: unknown): boolean {
   return typeof item === "string" ? item.length < 10 : typeof item !== "object" || item === null;
 }

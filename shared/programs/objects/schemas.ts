@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import { refusePromise } from "./object-program.ts";
 
-/** The used part of a Standard Schema (https://standardschema.dev), which zod, valibot and arktype implement. */
+/** The subset of Standard Schema (https://standardschema.dev) that this package uses. zod, valibot and arktype implement it. */
 export interface ArgumentSchema {
   readonly "~standard": {
     readonly validate: (value: unknown) => Validation | Promise<Validation>;
@@ -19,7 +19,7 @@ interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-/** `Otherwise` is for a schema that declares no types. */
+/** The input or output type of a schema, or `Otherwise` if the schema declares no types. */
 type TypeAt<Schema, Side extends "input" | "output", Otherwise> = Schema extends ArgumentSchema
   ? "types" extends keyof Schema["~standard"]
     ? NonNullable<Schema["~standard"]["types"]>[Side]
@@ -52,11 +52,14 @@ type Taking<Handler, Input> = Handler extends (...rest: never[]) => infer Result
 
 /** Limits the reported issues: a command's refusal is stored in the log, and a long array can have an issue for each item. */
 const MAX_ISSUES = 100;
-/** Length limits in characters, because every issue can repeat a long key or value of the argument. */
+/**
+ * Length limits, in characters, for the message and the path keys of a validation issue. They are needed because every issue
+ * can repeat a long key or value of the argument.
+ */
 const MAX_MESSAGE_LENGTH = 1_000;
 const MAX_KEY_LENGTH = 200;
 
-/** The same handlers. Each one that has a schema validates its argument first. */
+/** Wraps each handler that has a schema, so that its argument is validated first. Other handlers are returned unchanged. */
 export function withSchemas<Handlers extends object>(
   handlers: Handlers,
   schemas: Readonly<Record<string, ArgumentSchema>> = {},
