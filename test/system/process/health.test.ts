@@ -39,7 +39,7 @@ test("`raft-lite health` needs no arguments in a TLS node's environment, and ver
 }) => {
   const [port, absent] = await sandbox.ports(2);
   await sandbox.raftLite("certs", ["certs", "tls", "--hosts", "node.test"]).ended();
-  writeFileSync(join(sandbox.directory, "tokens"), "admin sesame-sesame-sesame all\n");
+  writeFileSync(join(sandbox.directory, "tokens"), "admin sesame-sesame-sesame-sesame all\n");
   const env = {
     ...process.env,
     RAFT_ID: "A",

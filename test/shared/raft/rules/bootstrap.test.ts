@@ -5,8 +5,8 @@ import { configurationEntry, configurationOf, entry } from "../support/settings.
 import { held, leader, Solo, sent } from "../support/solo.ts";
 
 /**
- * Tests the first configuration, and how nodes take unclaimed voter slots. See the design's page on identity, thesis 4.1,
- * and rules 8 and 23.
+ * Tests the first configuration, and how nodes take unclaimed voter slots. See thesis 4.1 and
+ * docs/internals/bootstrap.md.
  */
 
 const empty = (configuration: Configuration | null) => {
@@ -180,7 +180,7 @@ test("a member that takes an unclaimed voter slot gets entries and counts toward
   expect(node.receive(ack("B", 1, 2)).commit).toEqual({ first: 2, last: 2 });
 });
 
-test("a leader fills no unclaimed voter slot before it has committed an entry of its own term (rule 7)", () => {
+test("a leader fills no unclaimed voter slot before it has committed an entry of its own term", () => {
   const node = founder(["B"]);
   for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();
   node.timeout();
@@ -196,7 +196,7 @@ test("a leader fills no unclaimed voter slot before it has committed an entry of
 });
 
 test.each([
-  ["before an entry of the own term is committed (rule 7)", () => founder(["B"], true), "B"],
+  ["before an entry of the own term is committed", () => founder(["B"], true), "B"],
   ["of a member", () => founder(["B"]), "A"],
   ["of the leader itself", () => founder(["B"]), "N"],
   ["when no slot is open", () => leader(), "C"],
@@ -209,7 +209,7 @@ test.each([
   expect(node.view.lastIndex).toBe(lastIndex);
 });
 
-test("a leader makes only one membership change at a time (rule 8)", () => {
+test("a leader makes only one membership change at a time", () => {
   const node = founder(["B", "C"].slice(0, 1));
   node.step(claim("B"));
   node.step(claim("C"));

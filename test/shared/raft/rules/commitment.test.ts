@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { ack } from "../support/messages.ts";
 import { leader, sent } from "../support/solo.ts";
 
-/** When an entry is committed: paper 5.3 and 5.4.2, rules 1 and 5. */
+/** When an entry is committed: paper 5.3 and 5.4.2. */
 
 const others = (size: number) => ["A", "B", "C", "D", "E", "F"].slice(0, size - 1);
 
@@ -21,7 +21,7 @@ describe.each([1, 2, 3, 4, 5, 6, 7])("a cluster of %i nodes", (size) => {
   );
 });
 
-test("the leader counts itself towards a commit only for entries that are on its disk (rule 5)", () => {
+test("the leader counts itself towards a commit only for entries that are on its disk", () => {
   const node = leader();
   node.propose();
   expect(node.receive(ack("A", 2, 3)).commit).toBeNull();
@@ -31,7 +31,7 @@ test("the leader counts itself towards a commit only for entries that are on its
   expect(node.receive(ack("A", 2, 4), ack("B", 2, 4)).commit).toEqual({ first: 4, last: 4 });
 });
 
-test("a completed write does not make the entries of a later write count as durable (rule 6)", () => {
+test("a completed write does not make the entries of a later write count as durable", () => {
   const node = leader();
   const first = node.propose().persist?.number ?? 0;
   node.propose();
@@ -39,7 +39,7 @@ test("a completed write does not make the entries of a later write count as dura
   expect(node.step({ type: "persisted", number: first }).commit).toEqual({ first: 3, last: 3 });
 });
 
-test("entries of earlier terms commit only together with an entry of the leader's own term (rule 1)", () => {
+test("entries of earlier terms commit only together with an entry of the leader's own term", () => {
   const node = leader({ log: [1, 1, 2, 2], term: 2 }, false);
   node.receive(ack("A", 3, 4), ack("B", 3, 4));
   expect(node.view.commitIndex).toBe(0);

@@ -3,7 +3,7 @@ import { ack, append } from "../support/messages.ts";
 import { entriesOf } from "../support/settings.ts";
 import { held, leader, Solo, sent } from "../support/solo.ts";
 
-/** Tests what must be durable before a message is sent: paper Figure 2, thesis 10.2.1, rules 2, 3, 5 and 6. */
+/** Tests what must be durable before a message is sent: paper Figure 2, thesis 10.2.1. */
 
 describe("an acknowledgement", () => {
   test("a follower acknowledges new entries only after they are durable", () => {
@@ -42,7 +42,7 @@ describe("an acknowledgement", () => {
 });
 
 describe("a write", () => {
-  test("term and vote are written in the same write as the entries (rule 3)", () => {
+  test("term and vote are written in the same write as the entries", () => {
     const { persist } = new Solo().receive(append("A", 5, [1, 1], entriesOf([5], 2)));
     expect(persist).toMatchObject({
       number: 1,
@@ -69,7 +69,7 @@ describe("a write", () => {
     expect(work.persist?.entries.map(({ index, term }) => `${index}@${term}`)).toEqual(["2@2", "3@3"]);
   });
 
-  test("if entries are replaced during their disk write, that write does not make the replacements durable (rule 6)", () => {
+  test("if entries are replaced during their disk write, that write does not make the replacements durable", () => {
     const node = new Solo();
     const numbers = [
       append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)),
@@ -109,7 +109,7 @@ describe("a write", () => {
     expect(node.view.durableIndex).toBe(1);
   });
 
-  test("a leader whose disk has stalled rejects proposals, so it never reuses an index in its term (rule 5)", () => {
+  test("a leader whose disk has stalled rejects proposals, so it never reuses an index in its term", () => {
     const node = leader();
     const first = node.propose();
     node.step({ type: "storage-stalled" });
@@ -132,7 +132,7 @@ test("a Raft instance starts from what was restored: term, vote, log, configurat
   expect(node.work.commit).toBeNull();
 });
 
-test("the Raft instance rejects a restored state whose log conflicts with its commit index or term (rule 2)", () => {
+test("the Raft instance rejects a restored state whose log conflicts with its commit index or term", () => {
   expect(() => new Solo({ log: [1], commit: 2 })).toThrow("restored state is consistent");
   expect(() => new Solo({ log: [1, 5], term: 4 })).toThrow("restored state is consistent");
 });

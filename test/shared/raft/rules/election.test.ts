@@ -72,7 +72,7 @@ test.each(["constructor", "__proto__", "toString"])(
   },
 );
 
-test("a candidate becomes leader only after its own vote is durable (rule 2)", () => {
+test("a candidate becomes leader only after its own vote is durable", () => {
   const node = new Solo({ peers: others(5) });
   node.timeout();
   node.receive(preVoteReply("A", 2, true), preVoteReply("B", 2, true));
@@ -152,7 +152,7 @@ describe("a voter", () => {
     },
   );
 
-  test("a voter grants its vote to a candidate that is not in its own configuration (rule 9)", () => {
+  test("a voter grants its vote to a candidate that is not in its own configuration", () => {
     const work = new Solo().receive(requestVote("X", 2, [1, 1]));
     expect(held(work, "RequestVoteResponse")).toMatchObject([{ to: "X", voteGranted: true }]);
   });

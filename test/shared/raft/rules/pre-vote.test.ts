@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 import { append, preVoteReply, requestVote, voteReply } from "../support/messages.ts";
 import { candidate, leader, Solo, sent } from "../support/solo.ts";
 
-/** Pre-vote and stickiness: thesis 9.6 and 4.2.3, rules 11 to 13. */
+/** Pre-vote and stickiness: thesis 9.6 and 4.2.3. */
 
-test("a pre-vote changes neither term nor vote, at the pre-candidate or the voter (rule 12)", () => {
+test("a pre-vote changes neither term nor vote, at the pre-candidate or the voter", () => {
   const asker = new Solo();
   expect(asker.timeout().persist).toBeNull();
   expect(asker.view).toMatchObject({ role: "Follower", term: 1, leader: null });

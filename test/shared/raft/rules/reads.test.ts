@@ -3,7 +3,7 @@ import type { ReadIndexRequest, ReadIndexResponse } from "../../../../shared/raf
 import { ack, append, reject } from "../support/messages.ts";
 import { candidate, leader, Solo, sent } from "../support/solo.ts";
 
-/** Linearizable reads by ReadIndex: thesis 6.4, rules 7 and 19. Leases are not there yet (rule 20). */
+/** Linearizable reads by ReadIndex: thesis 6.4. */
 
 const request = (from: string, readId: number): ReadIndexRequest => ({
   type: "ReadIndex",
@@ -27,7 +27,7 @@ test("a read starts a heartbeat round, and is confirmed when a majority has ackn
   expect(node.receive(ack("A", 2, 2, { round: 2 })).reads).toEqual([{ readId: 7, readIndex: 2 }]);
 });
 
-test("acknowledgements of what was sent before the read do not confirm it (rule 19)", () => {
+test("acknowledgements of what was sent before the read do not confirm it", () => {
   const node = leader();
   node.timeout();
   node.step(read(7));
@@ -77,7 +77,7 @@ test("the read index is the commit index at the read's arrival, not at its confi
   expect(node.receive(ack("A", 2, 3, { round: 2 })).reads).toEqual([{ readId: 1, readIndex: 2 }]);
 });
 
-test("a leader gives no read index before it has committed an entry of its term (rule 7)", () => {
+test("a leader gives no read index before it has committed an entry of its term", () => {
   const node = leader({ log: [1, 1, 1], term: 1, commit: 1 }, false);
   node.step(read(1));
   expect(node.receive(ack("A", 2, 3, { round: 9 }), ack("B", 2, 3, { round: 9 })).reads).toEqual([]);

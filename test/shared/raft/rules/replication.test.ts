@@ -30,7 +30,7 @@ describe("a leader", () => {
     expect(spans(sent(work, "AppendEntries"))).toEqual(["2", "2"]);
   });
 
-  test("a leader never sends a commit index above the last index that the message verifies (rule 14)", () => {
+  test("a leader never sends a commit index above the last index that the message verifies", () => {
     const node = leader({}, false);
     node.receive(ack("A", 2, 2));
     expect(node.view.commitIndex).toBe(2);
@@ -38,7 +38,7 @@ describe("a leader", () => {
     expect(sent(node.timeout(), "AppendEntries", "B")).toMatchObject([{ prevLogIndex: 1, leaderCommit: 1 }]);
   });
 
-  test("a leader backtracks by whole terms, using the follower's hint and its own log (rule 16)", () => {
+  test("a leader backtracks by whole terms, using the follower's hint and its own log", () => {
     const node = leader({ log: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6], term: 6 }, false);
     // A's log has the terms 1 1 1 2 2 2 3 3 3 3 3. A rejects index 10 of term 6, and its hint is index 10 of term 3.
     const work = node.receive(reject("A", 7, 10, [10, 3]));
@@ -158,7 +158,7 @@ describe("a follower", () => {
     },
   );
 
-  test("a follower answers an AppendEntries below its commit index with that commit index (rule 15)", () => {
+  test("a follower answers an AppendEntries below its commit index with that commit index", () => {
     const node = new Solo({ log: [1, 1, 2, 2], term: 2, commit: 3 });
     const work = node.receive(append("A", 2, [1, 1], entriesOf([1], 2)));
     expect(sent(work, "AppendEntriesResponse")).toMatchObject([{ success: true, matchIndex: 3 }]);

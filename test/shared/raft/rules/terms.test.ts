@@ -42,7 +42,7 @@ describe.each(Object.entries(roles))("a %s in term 3", (_role, make) => {
     expect(send).toMatchObject([{ type: "RequestVoteResponse", voteGranted: false, term: 3 }]);
   });
 
-  test("a node rejects an AppendEntries of an earlier term, so that the stale leader learns the term (rule 13)", () => {
+  test("a node rejects an AppendEntries of an earlier term, so that the stale leader learns the term", () => {
     const { send } = make().receive(append("A", 2, [1, 1]));
     expect(send).toMatchObject([{ type: "AppendEntriesResponse", success: false, term: 3 }]);
   });

@@ -3,7 +3,7 @@ import type { RaftEvent } from "../../../../shared/raft/types.ts";
 import { ack, append, requestVote } from "../support/messages.ts";
 import { leader, Solo, sent } from "../support/solo.ts";
 
-/** Tests leadership transfer (thesis 3.10, rule 22), including the transfer by a leader whose disk stalls (rule 24). */
+/** Tests leadership transfer (thesis 3.10), including the transfer by a leader whose disk stalls. */
 
 const transfer = (to?: string): RaftEvent =>
   to === undefined ? { type: "transfer" } : { type: "transfer", to };
