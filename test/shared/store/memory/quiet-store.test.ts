@@ -48,7 +48,7 @@ describe("a store that has dropped its caches", () => {
     ([, limits]) => {
       const bench = filled(8000, limits);
       bench.flush();
-      const stores = Array.from({ length: 5 }, () => {
+      const stores = Array.from({ length: 15 }, () => {
         bench.crash();
         bench.store.list("");
         bench.store.dropCaches();
@@ -62,8 +62,8 @@ describe("a store that has dropped its caches", () => {
         before = after;
         return bytes;
       });
-      // Use the median, because a garbage collection may also free code that V8 has not run for a while.
-      const median = freed.sort((a, b) => a - b)[2];
+      // Use the median of many stores, because a collection may also free unused code, or what earlier tests have left.
+      const median = freed.sort((a, b) => a - b)[7];
       expect(median).toBeGreaterThan(8000);
       expect(median).toBeLessThan(150_000);
     },
