@@ -34,7 +34,7 @@ interface PictureProps {
   /** Further parts of the legend. */
   readonly legend?: VNode;
   readonly isSimulated?: boolean;
-  /** The ids of the nodes to highlight. `timers` and `indexes` highlight those parts of every node. */
+  /** The ids of the nodes to highlight. The special values "timers" and "indexes" highlight those parts of every node. */
   readonly marks?: ReadonlySet<string>;
   readonly onChoose?: (id: string) => void;
   /** Draws the messages. */

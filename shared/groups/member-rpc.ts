@@ -25,7 +25,7 @@ export type MemberAnswer = (
 ) & {
   /** The timestamp of the log entry that produced this answer, if there is such an entry. */
   readonly time?: number | undefined;
-  /** Replaces `value` for a read with `isRemote`. Members of earlier releases ignore `isRemote` and set `value`. */
+  /** The encoded result of a read that another process has requested (`isRemote`). Releases before 0.5 set `value` instead. */
   readonly remote?: MethodAnswer;
 };
 

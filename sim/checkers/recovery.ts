@@ -270,7 +270,7 @@ function hasLeader(recovery: Recovery): boolean {
 }
 
 /**
- * Whether `problem` is caused by a node that tried to join at a lost voter's address and gave up. The lost voter is still a
+ * Whether `problem` is caused by a node that tried to join at a wiped voter's address and gave up. The wiped voter is still a
  * member, but its peers last saw the joining node's id at that address.
  */
 function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: string): boolean {

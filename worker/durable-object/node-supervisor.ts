@@ -109,7 +109,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     return failures.hasFailed(this.#key, Date.now());
   }
 
-  /** Whether this is a group's member without tables. Its node is not opened until `found` is called. */
+  /** Whether this group member has no tables yet. Its node stays closed until the method `found` bootstraps it. */
   get isBlank(): boolean {
     return this.#isBlank;
   }
