@@ -33,7 +33,7 @@ describe("a group after a hot reload", () => {
       );
   });
 
-  it("after a hot reload, calls still go to member A first, even in an empty group", async () => {
+  it("after a hot reload, requests still go to the preferred leader A first, even in a group without data", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     await room.count();

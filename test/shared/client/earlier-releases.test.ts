@@ -136,7 +136,7 @@ test.each([
   [409, { outcome: "none" }, "none"],
   [500, { outcome: "unknown", applied: true }, "applied"],
 ])(
-  "a retry returns the write's original error %d, even after another node rejected the call id",
+  "a retried write returns its original error %d, even if another node rejected its idempotency key in between",
   async (status, more, outcome) => {
     const result = fromLog(problem(status, "taken", more));
     const { client } = recorded(inTurn(broken, refusesCalls, result), [A, B, C]);
@@ -157,7 +157,7 @@ test.each([
   },
 );
 
-test("a transaction whose result is lost fails after trying each node once", async () => {
+test("if a transaction's result is no longer stored, the client tries each node once and then fails", async () => {
   const headers = { "raft-code": "result-lost", "raft-outcome": "unknown" };
   const { client, named } = recorded(() => new Response("lost", { status: 500, headers }), [A, B]);
   const error = await failure(client.txn([{ verb: "set", key: "x", value: "1" }]));

@@ -162,7 +162,7 @@ test("the client switches to the leader that a not-leader error names", async ()
   }
 });
 
-test("the client prefers no node after a response names a leader that is not in its node list", async () => {
+test("after a response names a leader that is not in the client's node list, writes are spread over all nodes", async () => {
   const { client, network } = scripted(
     led({ url: B }, (request) =>
       request.path === "/command"

@@ -34,12 +34,12 @@ beforeEach(() => {
 
 afterEach(() => void vi.useRealTimers().unstubAllGlobals());
 
-test("awaiting or printing a replicated object's handle sends no request", async () => {
+test("awaiting or printing the client-side proxy of a `defineObject` state machine sends no request", async () => {
   expect(`${await Promise.resolve(handle())}${JSON.stringify(handle())}`).toBe("[object ObjectHandle]{}");
   expect(fetch).not.toHaveBeenCalled();
 });
 
-test("a watch pings, and replaces its socket after 15 minutes or a missing pong", async () => {
+test("a watch pings its WebSocket, and reconnects after 15 minutes or when a pong is missing", async () => {
   const counts = watch(handle(), "count");
   await counts.next();
   const next = counts.next();
@@ -74,7 +74,7 @@ test.each([429, 503])(
   },
 );
 
-test("a watch polls ten times a second if each request has a new result", async () => {
+test("a polling watch is limited to ten requests a second, even if every response has a new result", async () => {
   let polls = 0;
   const fetch = async () => new Response(`{"result":${++polls}}`, { headers });
   const follow = async () => {

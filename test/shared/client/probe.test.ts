@@ -73,8 +73,8 @@ test("all watches of a client share the health probes of a node, and all fail ov
 
 test.each([
   ["is unhealthy", problem(503, "unhealthy")],
-  ["takes no further connection", refused],
-])("a watch stays with a probed node that %s", async (_what, health) => {
+  ["accepts no new connections", refused],
+])("a watch does not fail over if its health probe finds that the node %s", async (_what, health) => {
   const { client, network } = cluster([A, B], health);
   const watch = follow(client.watch("x"));
   await pass(9000);

@@ -49,7 +49,7 @@ const unknown: readonly [string, Script][] = [
   ["a broken connection", broken],
   ["503 with outcome unknown", problem(503, "timeout", { outcome: "unknown" })],
   ["500 that says nothing of the outcome", problem(500, "internal")],
-  ["503 of a server that is no node", htmlAt(503)],
+  ["503 from a server that is not a node", htmlAt(503)],
   ["502 of a proxy", htmlAt(502)],
   ["an outcome in the JSON of another server", () => json({ outcome: "none" }, 503)],
   ["408 of a proxy", htmlAt(408)],
@@ -136,11 +136,11 @@ describe("a write", () => {
   });
 
   test.each([
-    ["a page", html],
+    ["an HTML page", html],
     ["a redirection", moved],
     ["too few results", () => json({ ok: true, results: [] })],
     ["a result of another kind", () => json({ ok: true, results: [{ ok: "yes" }] })],
-    ["half of JSON", () => new Response('{"ok":true,"resul')],
+    ["truncated JSON", () => new Response('{"ok":true,"resul')],
   ] satisfies [string, Script][])(
     "a write has the outcome `unknown` if its 2xx or 3xx response is not from a node: %s",
     async (_name, answer) => {
@@ -163,7 +163,7 @@ describe("a write", () => {
     expect(network.calls).toHaveLength(1);
   });
 
-  test("an unknown outcome stays unknown after any later reply", async () => {
+  test("once an attempt has the outcome `unknown`, a failed retry does not change the write's outcome to `none`", async () => {
     const never = problem(503, "no-leader", { outcome: "none" });
     for (const later of [never, refused, problem(400, "bad-thing"), problem(429, "overloaded")]) {
       const { client } = scripted(inTurn(broken, later));
@@ -236,15 +236,15 @@ describe("a write that compares with an index", () => {
     ["a put with cas 0", false, (client) => client.put("x", "5", { cas: 0 })],
     ["a delete with cas 0", false, (client) => client.delete("x", { cas: 0 })],
     ["a delete", false, (client) => client.delete("x")],
-    ["a delete of all", false, (client) => client.deleteAll("x")],
+    ["a prefix delete", false, (client) => client.deleteAll("x")],
     ["a command that compares values", false, (client) => client.command("CAS x 4 5")],
     [
-      "an atomic batch with one such put",
+      "an atomic batch that includes a put with cas 7",
       true,
       (client) => client.batch([{ put: "x", value: "5", cas: 7 }, { delete: "y" }], { atomic: true }),
     ],
     [
-      "an atomic batch with one such delete",
+      "an atomic batch that includes a delete with cas 7",
       false,
       (client) =>
         client.batch(
@@ -261,11 +261,15 @@ describe("a write that compares with an index", () => {
       (client) => client.batch([{ put: "x", value: "5", cas: 0 }, { delete: "y" }], { atomic: true }),
     ],
     [
-      "independent operations",
+      "a non-atomic batch",
       false,
       (client) => client.batch([{ put: "x", value: "5", cas: 7 }, { delete: "y" }]),
     ],
-    ["a batch of one such put", true, (client) => client.batch([{ put: "x", value: "5", cas: 7 }])],
+    [
+      "a batch of a single put with cas 7",
+      true,
+      (client) => client.batch([{ put: "x", value: "5", cas: 7 }]),
+    ],
   ];
   test.each(cases)(
     "%s is retried only if it is safe to send twice (safe: %s)",

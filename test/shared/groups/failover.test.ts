@@ -55,7 +55,7 @@ async function run(members: readonly Behaviour[], more: Partial<GroupRequest<str
 }
 
 describe("the Worker's failover between a group's members", () => {
-  it("the Worker contacts only member A if A responds, and leaves no timer running", async () => {
+  it("the Worker sends a request only to the group's first member if that member responds, and leaves no timer", async () => {
     expect(await run([answers])).toMatchObject({ answer: "A", asked: ["A@0"], tookMs: 0, timers: 0 });
   });
 
@@ -140,7 +140,7 @@ describe("the Worker's failover between a group's members", () => {
     expect((await run([answers, answers])).answer).toBe("A");
   });
 
-  it("all attempts of a write share one call id, which expires 10 s after the timeout", async () => {
+  it("all attempts of a write share one idempotency key, which expires 10 s after the request's timeout", async () => {
     const { attempts } = await run([stopped, answers], { timeoutMs: 3000 });
     expect(attempts[0]!.call!.until).toBe(Date.now() + 13_000);
     expect(attempts[1]!.call).toBe(attempts[0]!.call);
@@ -150,8 +150,8 @@ describe("the Worker's failover between a group's members", () => {
 describe("the outcome of a failed request", () => {
   it.each<[string, Behaviour]>([
     ["broke", breaks],
-    ["is silent", silent],
-    ["does not know", says(503, "no-leader", "unknown")],
+    ["gets no response", silent],
+    ["reports an unknown outcome", says(503, "no-leader", "unknown")],
   ])("a failed write has the outcome `unknown` if one attempt %s", async (_, first) => {
     for (const other of [stopped, says(429, "overloaded"), says(500, "bad-configuration")]) {
       failover = createFailover();
@@ -206,7 +206,7 @@ describe("a wrong clock", () => {
   };
 
   it.each([HOUR_MS, -HOUR_MS])(
-    "a Worker clock that is %d ms ahead costs a single retry with a new call id",
+    "if the Worker's clock is %d ms ahead, a write needs one retry with a new idempotency key",
     async (ms) => {
       for (aheadMs of [ms, 0]) {
         const { attempts, ...rest } = await run([dating]);
@@ -226,7 +226,7 @@ describe("a wrong clock", () => {
   });
 
   it.each([breaks, silent])(
-    "an expired call id is not replaced while an earlier attempt may still take effect (%#)",
+    "the Worker does not renew an expired idempotency key while an earlier attempt may still take effect (case %#)",
     async (first) => {
       aheadMs = -HOUR_MS;
       const { answer, asked } = await run([first, dating]);
@@ -235,18 +235,18 @@ describe("a wrong clock", () => {
     },
   );
 
-  it("an expired call id is replaced once a slow attempt has ended without effect", async () => {
+  it("the Worker renews an expired idempotency key once a slow earlier attempt has ended without effect", async () => {
     aheadMs = -HOUR_MS;
     const { answer, asked } = await run([delayed(3000, stopped), dating]);
     expect([answer, asked]).toEqual(["B", ["A@0", "B@2000", "B@3000"]]);
   });
 
-  it("an expired call id is not replaced if the member is of an earlier release and reports no time", async () => {
+  it("the Worker does not renew an expired idempotency key if the member is too old to report its clock", async () => {
     const expired = says(503, "call-expired", "unknown");
     expect(await run([expired])).toMatchObject({ answer: "call-expired unknown", asked: ["A@0"] });
   });
 
-  it("the Worker gives up after five expired call ids", async () => {
+  it("the Worker gives up on a write after five of its idempotency keys were rejected as expired", async () => {
     const never: Behaviour = async (attempt) => ({ ...(await says(503, "call-expired")(attempt)), time: 0 });
     const { answer, asked } = await run([never]);
     expect([answer, asked.length]).toEqual(["call-expired none", 5]);
@@ -289,7 +289,7 @@ describe("a lost result", () => {
 
 describe("a member that has failed", () => {
   it.each([breaks, stopped, silent])(
-    "a failed member is tried last for 10 s, in its own group only (%#)",
+    "the Worker tries a failed member last for 10 s, without affecting other groups (case %#)",
     async (failure) => {
       await run([failure, answers]);
       vi.advanceTimersByTime(9999);

@@ -31,7 +31,7 @@ describe("a streamed JSON array", () => {
     expect(await read(jsonArrayBody(from(many), new Pacer(), around))).toBe(`{"log":[${many}],"end":1}`);
   });
 
-  test("`jsonArrayBody` reports its work to the pacer by size, so a large item counts like many small items", () => {
+  test("`jsonArrayBody` reports its work to the event loop `Pacer` by size, so one large item counts as many small ones", () => {
     const pacer = new Pacer();
     const done = vi.spyOn(pacer, "done");
     jsonArrayBody(from([JSON.stringify("v".repeat(1 << 20))]), pacer);
@@ -40,11 +40,11 @@ describe("a streamed JSON array", () => {
 
   test.each([
     ["many items", Array.from({ length: 5000 }, (_, i) => String(i))],
-    ["exactly a piece of items", Array.from({ length: 256 }, (_, i) => String(i))],
-    ["exactly two", Array.from({ length: 512 }, (_, i) => String(i))],
+    ["exactly one chunk of items", Array.from({ length: 256 }, (_, i) => String(i))],
+    ["exactly two chunks of items", Array.from({ length: 512 }, (_, i) => String(i))],
     ["large items", Array.from({ length: 5 }, (_, i) => JSON.stringify("\u00e4".repeat(100_000 + i)))],
-    ["an item and many steps without any", ['"first"', ...Array<null>(3000).fill(null), '"last"']],
-    ["steps without any at the end", ['"first"', ...Array<null>(3000).fill(null)]],
+    ["many empty iterator steps between two items", ['"first"', ...Array<null>(3000).fill(null), '"last"']],
+    ["many empty iterator steps at the end", ['"first"', ...Array<null>(3000).fill(null)]],
   ])("`jsonArrayBody` streams the complete array: %s", async (_what, items) => {
     const body = jsonArrayBody(from(items), new Pacer());
     expect(body).toBeInstanceOf(ReadableStream);
@@ -107,7 +107,7 @@ describe("a pacer", () => {
     for (let i = 0; i < 100; i++) await Promise.resolve();
   };
 
-  test("a pacer runs its callers one at a time, in order, and only a few per event loop turn", async () => {
+  test("`Pacer` resumes waiting tasks one at a time, in order, and only a few per event loop turn", async () => {
     const pacer = new Pacer();
     const order: number[] = [];
     let atOnce = 0;
@@ -130,7 +130,7 @@ describe("a pacer", () => {
     expect(order).toHaveLength(6);
   });
 
-  test("a pacer does not delay quick work", async () => {
+  test("`Pacer` does not make a short task yield to the event loop", async () => {
     const pacer = new Pacer();
     for (let i = 0; i < 100; i++) {
       await pacer.turn();

@@ -127,14 +127,14 @@ describe("parsing with and without the header cache", () => {
 
   test.each([
     ["more headers", `${HEADERS}a: b\r\n`],
-    ["fewer", "host: n\r\ncontent-length: 3\r\n"],
-    ["others of the same length", HEADERS.replace("host: n", "host: m")],
+    ["fewer headers", "host: n\r\ncontent-length: 3\r\n"],
+    ["different headers of the same length", HEADERS.replace("host: n", "host: m")],
     ["another length of the body", HEADERS.replace("3", "2")],
     ["none", ""],
-    ["an empty line before", `\r\n${HEADERS}`],
-    ["an empty line in their midst", HEADERS.replace("accept", "\r\naccept")],
-    ["no empty line behind, but one in the body", `${HEADERS}abc\r\n`],
-    ["some that the lane does not take", `${HEADERS}expect: 100-continue\r\n`],
+    ["an empty line before the headers", `\r\n${HEADERS}`],
+    ["an empty line between the headers", HEADERS.replace("accept", "\r\naccept")],
+    ["an empty line only after the body", `${HEADERS}abc\r\n`],
+    ["a header that the fast path does not support", `${HEADERS}expect: 100-continue\r\n`],
   ])("the header cache does not change the parse result if the headers differ: %s", (_what, headers) => {
     const found = check(put("/v1/kv/x", headers));
     if (found !== "other") check(put("/v1/kv/x"), headers);

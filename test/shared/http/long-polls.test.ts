@@ -45,7 +45,7 @@ function startPolls(keys: string) {
   };
 }
 
-test("long polls are re-evaluated a few per event loop turn, and a further change starves none of them", () => {
+test("after a change, only a few long polls are re-evaluated per event loop turn, and further changes starve none", () => {
   const { change, readsOfTurn } = startPolls("abcdea");
   change("old");
   expect(readsOfTurn()).toBe("ab");

@@ -107,7 +107,7 @@ describe("rejected commands", () => {
     ["no such command", text("nope 1"), "unknown-command", 400],
     ["an argument that is not JSON", text("add {5"), "bad-argument", 400],
     [
-      "an argument that is nested for ever",
+      "an argument that is nested too deeply",
       text(`add ${"[".repeat(101)}${"]".repeat(101)}`),
       "bad-argument",
       400,
@@ -136,10 +136,10 @@ test("an argument may be nested 100 levels deep", () => {
 
 describe("a bug in a command handler", () => {
   test.each([
-    ["an error that is none of ours", commands.fails(), "a fault of the handler"],
-    ["something that is no error", commands.throwsText(), "no error"],
-    ["a handler that waits", commands.waits(), "asynchronous"],
-    ["a result that is no data", commands.code(), "the result of code is a function"],
+    ["it throws an error other than RaftLiteError", commands.fails(), "a fault of the handler"],
+    ["it throws a value that is not an Error", commands.throwsText(), "no error"],
+    ["it is asynchronous", commands.waits(), "asynchronous"],
+    ["it returns a function", commands.code(), "the result of code is a function"],
   ])("a faulty handler fails its command but not the node: %s", (_what, command, message) => {
     const machine = definition.create();
     const result = machine.apply(entryOf(command));
@@ -200,7 +200,7 @@ describe("a command that a later program version introduced", () => {
     },
   });
 
-  test("a command with `since` is created and executed like any other", () => {
+  test("a command that declares a minimum program version with `since` is created and executed like any other", () => {
     const machine = create();
     machine.apply(entryOf(newer.add(2)));
     expect(machine.apply(entryOf(newer.scale(5)))).toBe(10);
@@ -208,7 +208,7 @@ describe("a command that a later program version introduced", () => {
     expect(newer.scale("5").result).toBe(undefined);
   });
 
-  test("a state machine reports each command's `since`, and its own version is the highest of them", () => {
+  test("a state machine reports each command's minimum version (`since`), and the highest of them as its own version", () => {
     const machine = create();
     expect(machine.version).toBe(3);
     const since = ({ schema, bytes }: { schema: number; bytes: Uint8Array }) =>

@@ -51,7 +51,7 @@ test("copying the initial state preserves shared references, cycles and closures
   expect(state.items).toEqual([1]);
 });
 
-test("constants are also copied when the state is erased or gains a new field", () => {
+test("constants that `initial()` uses are also copied when the state is reset or gains a new field", () => {
   const notes: string[] = [];
   const machine = defineStateMachine({ initial: () => ({ notes }), commands: {} }).create();
   machine.erase!(undefined as never, 1);
@@ -93,17 +93,20 @@ class Seats {
 test.each([
   ["a private field", (free: number[]) => new Seats(free)],
   ["a closure", (free: number[]) => ({ list: () => free })],
-])("a constant behind %s is copied through the program's `encode` and `decode`", (_, seatsOf) => {
-  const all = [1, 2];
-  const shows = defineStateMachine({
-    initial: () => ({ seats: seatsOf(all) }),
-    commands: {},
-    encode: ({ seats }) => Uint8Array.from(seats.list()),
-    decode: (bytes) => ({ seats: seatsOf([...bytes]) }),
-  });
-  shows.create().state.seats.list().pop();
-  expect(shows.create().state.seats.list()).toEqual([1, 2]);
-});
+])(
+  "an array that the initial state holds in %s is copied with `encode` and `decode`, so instances do not share it",
+  (_, seatsOf) => {
+    const all = [1, 2];
+    const shows = defineStateMachine({
+      initial: () => ({ seats: seatsOf(all) }),
+      commands: {},
+      encode: ({ seats }) => Uint8Array.from(seats.list()),
+      decode: (bytes) => ({ seats: seatsOf([...bytes]) }),
+    });
+    shows.create().state.seats.list().pop();
+    expect(shows.create().state.seats.list()).toEqual([1, 2]);
+  },
+);
 
 test.each<[string, object]>([
   ["a function", { label: () => "open", tags: ["a"] }],
@@ -119,18 +122,21 @@ test.each<[string, object]>([
   ["a symbol", { id: Symbol("open") }],
   ["an object of a class", [new Seats([])]],
   ["a class and plain data", Object.assign(new Seats([]), { tags: ["a"] })],
-])("a frozen constant with %s keeps its identity, with one warning", (_, constant) => {
-  Object.freeze(constant);
-  const defaults = { constant };
-  const program = defineStateMachine({ initial: () => ({ defaults }), commands: {} });
-  for (const { state } of [program.create(), program.create()]) {
-    expect(state.defaults).not.toBe(defaults);
-    expect(state.defaults.constant).toBe(constant);
-  }
-  expect(warned).toHaveBeenCalledExactlyOnceWith(expect.stringMatching(/shared.*must not be changed/));
-});
+])(
+  "a frozen constant with %s is shared between initial states instead of copied, and causes one warning",
+  (_, constant) => {
+    Object.freeze(constant);
+    const defaults = { constant };
+    const program = defineStateMachine({ initial: () => ({ defaults }), commands: {} });
+    for (const { state } of [program.create(), program.create()]) {
+      expect(state.defaults).not.toBe(defaults);
+      expect(state.defaults.constant).toBe(constant);
+    }
+    expect(warned).toHaveBeenCalledExactlyOnceWith(expect.stringMatching(/shared.*must not be changed/));
+  },
+);
 
-test("frozen plain data, an unfrozen constant with a function, and a frozen root are copied without a warning", () => {
+test("the initial state is copied without a warning if it is frozen, or holds frozen plain data or unfrozen methods", () => {
   const root = Object.freeze({ plain: Object.freeze({ n: 0 }), open: { label: () => "" } });
   const state = stateOf(() => root);
   expect([state, state.plain].map(Object.isFrozen)).toEqual([false, false]);

@@ -20,7 +20,7 @@ test.each(["guest", "$guest", "__proto__", "0"])(
   },
 );
 
-test("a state can lose all its fields, and get one back", () => {
+test("a stored state can have all its fields deleted, and one of them added again", () => {
   const initial = { a: 1, b: 2 };
   expect(Object.keys(formOf(initial).decode(stored(initial, {})))).toEqual([]);
   expect(formOf(initial).decode(stored(initial, { b: { a: 3 } }))).toStrictEqual({ b: { a: 3 } });

@@ -320,10 +320,10 @@ test("`verify` rejects a recording in a newer format version", async () => {
 
 test.each<[string, object]>([
   ["an event that does not exist", { event: "coup" }],
-  ["a term that is no number", { event: "term", term: "3" }],
-  ["an index that is no whole number", { event: "progress", commit: 1.5 }],
-  ["half of what entries came", { event: "progress", first: 3 }],
-  ["a second opener", {}],
+  ["a term that is not a number", { event: "term", term: "3" }],
+  ["an index that is not an integer", { event: "progress", commit: 1.5 }],
+  ["a first index of appended entries but no last", { event: "progress", first: 3 }],
+  ["a second file-opening record", {}],
 ])("`verify` rejects a line with %s, even with a valid checksum", async (_what, changes) => {
   const mine = filled(original, "A").slice(0, 1);
   const forged = rewritten(mine, ([records]) => {

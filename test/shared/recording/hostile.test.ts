@@ -59,18 +59,18 @@ test("`verify` rejects a configuration with more than 1,024 voters", async () =>
 describe("oversized and deeply nested JSON", () => {
   test.each([
     [
-      "an event of any depth",
+      "a deeply nested event",
       `{"seq":0,"wall":0,"at":0,"event":${deep}}`,
       "no event that this version knows: object",
     ],
-    ["an event without an end", `{"seq":0,"event":"${"x".repeat(100_000)}"}`, 'knows: "xxx'],
+    ["an event name of 100,000 characters", `{"seq":0,"event":"${"x".repeat(100_000)}"}`, 'knows: "xxx'],
     [
-      "a version of any depth",
+      "a deeply nested version",
       `{"format":"raft-lite-recording","version":${deep}}`,
       "no event that this version knows",
     ],
     [
-      "a version that is no text",
+      "a version that is not a string",
       '{"format":"raft-lite-recording","version":{"toString":1,"valueOf":1}}',
       "no event that this version knows",
     ],

@@ -48,7 +48,7 @@ function expectSame(runs: TermRuns, first: number, terms: readonly number[]): vo
   }
 }
 
-test("term runs and their copies match a list of terms after any appends and truncations", () => {
+test("`TermRuns`, a run-length list of terms, and its copies match a plain array after appends and truncations", () => {
   const property = fc.property(fc.integer({ min: 1, max: 9 }), steps, (first, moves) => {
     let runs = new TermRuns([[first, 1]], first);
     let terms = [1];

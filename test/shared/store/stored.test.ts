@@ -64,7 +64,7 @@ describe("revisions", () => {
     ]);
   });
 
-  test("100 writes of one key in one flush produce one key row and one change log segment", () => {
+  test("100 writes of one key between two flushes store one key row and one change log segment", () => {
     for (let n = 1; n <= 100; n++) bench.command(`SET x=${n}`);
     const before = bench.storage.database.prepare("SELECT total_changes() AS n");
     const written = (): number => Number(before.get()?.n);

@@ -6,7 +6,7 @@ type Base64 = typeof import("../../../shared/util/base64.ts");
 /** The base64 implementations that a runtime may offer. The module chooses one when it is loaded. */
 const RUNTIMES: readonly (readonly [name: string, prepare: () => void])[] = [
   ["Node's Buffer", () => undefined],
-  ["no way of its own", () => vi.stubGlobal("Buffer", undefined)],
+  ["no native encoder", () => vi.stubGlobal("Buffer", undefined)],
   [
     "methods of Uint8Array",
     () => {

@@ -17,7 +17,7 @@ describe("serialising a state", () => {
     ["text", "\u0000 \ud800 𝒳 \ufeff"],
     ["dates", [new Date(1_700_000_000_000), new Date(Number.NaN)]],
     ["bytes", Uint8Array.of(0, 1, 255)],
-    ["a part of other bytes", Uint8Array.of(0, 1, 255).subarray(1)],
+    ["a view of a larger buffer", Uint8Array.of(0, 1, 255).subarray(1)],
     [
       "maps and sets",
       new Map<unknown, unknown>([
@@ -25,10 +25,10 @@ describe("serialising a state", () => {
         [7, "a"],
       ]),
     ],
-    ["names that the form itself uses", [odd, { $map: [1, 2] }, { $date: 3 }]],
+    ["field names that the format reserves", [odd, { $map: [1, 2] }, { $date: 3 }]],
     ["an object without a prototype", bare],
-    ["a state that leads back to itself", self],
-    ["a state that is no object", 5],
+    ["a cyclic state", self],
+    ["a state that is not an object", 5],
   ])("a state round-trips through its text form: %s", (_what, state) => {
     expect(back(state)).toStrictEqual(state);
   });

@@ -24,10 +24,10 @@ function parse(operation: string): RegisterOperation {
 
 describe("the checker accepts a linearizable history", () => {
   test.each<[string, readonly Line[]]>([
-    ["nothing at all", []],
+    ["an empty history", []],
     ["a read of what was never written", [[0, 1, "GET", null]]],
     [
-      "one after the other",
+      "sequential operations",
       [
         [0, 1, "SET a", "OK"],
         [2, 3, "GET", "a"],
@@ -39,14 +39,14 @@ describe("the checker accepts a linearizable history", () => {
       ],
     ],
     [
-      "a read beside a write sees it",
+      "a read sees a concurrent write",
       [
         [0, 3, "SET a", "OK"],
         [1, 2, "GET", "a"],
       ],
     ],
     [
-      "a read beside a write does not see it",
+      "a read misses a concurrent write",
       [
         [0, 3, "SET a", "OK"],
         [1, 2, "GET", null],
@@ -79,7 +79,7 @@ describe("the checker accepts a linearizable history", () => {
       ],
     ],
     [
-      "what only a write of unknown outcome explains, though no read saw its value",
+      "a result explained only by a write of unknown outcome that no read saw",
       [
         [0, 1, "SET a", "OK"],
         [2, open, "SET b"],
@@ -87,7 +87,7 @@ describe("the checker accepts a linearizable history", () => {
       ],
     ],
     [
-      "a deletion that only one of two of unknown outcome explains",
+      "a deletion explained by only one of two operations of unknown outcome",
       [
         [0, 1, "SET a", "OK"],
         [2, open, "DEL"],
@@ -121,7 +121,7 @@ describe("the checker rejects a history that is not linearizable", () => {
       ],
       2,
     ],
-    ["a value from nowhere", [[0, 1, "GET", "a"]], 0],
+    ["a read of a value that was never written", [[0, 1, "GET", "a"]], 0],
     [
       "a lost write",
       [
@@ -152,7 +152,7 @@ describe("the checker rejects a history that is not linearizable", () => {
       3,
     ],
     [
-      "a write of unknown outcome seen before it was asked for",
+      "a write of unknown outcome seen before it was sent",
       [
         [0, 1, "GET", "a"],
         [2, open, "SET a"],
@@ -160,7 +160,7 @@ describe("the checker rejects a history that is not linearizable", () => {
       0,
     ],
     [
-      "two compare-and-swaps from one value that both held",
+      "two compare-and-swaps from one value that both succeeded",
       [
         [0, 1, "SET a", "OK"],
         [2, 5, "CAS a b", true],
@@ -192,7 +192,7 @@ describe("the checker rejects a history that is not linearizable", () => {
     expect(refuteRegister(history)).toMatchObject({ call: history[answered], isExhaustive: true });
   });
 
-  test("a refutation lists the states that the register could have had", () => {
+  test("the report of a non-linearizable history lists the values that the register could have had", () => {
     const history = calls([
       [0, 1, "SET a", "OK"],
       [2, open, "SET b"],

@@ -89,9 +89,9 @@ test("the recovery check passes for a cluster that has converged and serves requ
 });
 
 test.each([
-  ["comes forward is waited for", [0, 0.3, 0.6, 1], true],
-  ["comes forward without an end is not", Array.from({ length: 30 }, (_, at) => at / 40), false],
-])("recovery check: a lagging node that %s", async (_what, indexes, isWell) => {
+  ["waits while the node catches up", [0, 0.3, 0.6, 1], true],
+  ["fails if the node advances but never catches up", Array.from({ length: 30 }, (_, at) => at / 40), false],
+])("given a lagging node, the recovery check %s", async (_what, indexes, isWell) => {
   const behind = { id: "C", leader: "A", lastIndex: 0 };
   const steps = [...indexes];
   const recovery = recoveryOf([...well.slice(0, 2), behind]);
@@ -123,7 +123,7 @@ test.each([
   },
 );
 
-test("two of three initial members may stay leaderless only if neither knows that the bootstrap entry committed", async () => {
+test("after one of three nodes loses its disk, the recovery check tolerates no leader only if bootstrap never finished", async () => {
   const after = (clusterId: string | null, commands: unknown[] = []) =>
     awaitLeader(
       recoveryOf(
@@ -162,7 +162,7 @@ test.each([
   ["older-members", false, false],
   ["no-leader", true, false],
 ])(
-  "for a rejection with %s (at the first feature level: %s), the recovery check passes: %s",
+  "if a node rejects a request with %s (cluster at its first feature level: %s), the recovery check passes: %s",
   async (code, isAtFirstLevel, isWell) => {
     const record = { operation: { name: "LOCK x" }, outcome: { type: "none", code } };
     const ask: Recovery["ask"] = (_machine, heard) => heard(record as HistoryRecord<{ name: string }>);
@@ -196,12 +196,12 @@ test.each([
  * caught up.
  */
 test.each([
-  ["grows has the clients stopped", 500, "stopped"],
-  ["shrinks is waited for under load", 1200, "under load"],
-  ["shrinks without an end is not", 1020, "stuck"],
-  ["stays is not excused", 1000, "stuck"],
-  ["grows because it takes nothing is not excused", 0, "stuck"],
-])("recovery check: a learner whose lag %s", async (_, taken, expected) => {
+  ["stops the clients if the lag grows", 500, "stopped"],
+  ["waits under load if the lag shrinks", 1200, "under load"],
+  ["fails if the lag shrinks too slowly", 1020, "stuck"],
+  ["fails if the lag stays constant", 1000, "stuck"],
+  ["fails if the learner replicates nothing", 0, "stuck"],
+])("given a lagging learner, the recovery check %s", async (_, taken, expected) => {
   const recovery = recoveryOf(well);
   let [matched, isStopped] = [0, false];
   const logs = Object.assign(recovery.cluster.monitor.logs, { committedIndex: 500, of: () => ({ matched }) });

@@ -22,8 +22,11 @@ function record(operation: Op, outcome: Outcome, invokedAt: number, endedAt: num
 describe("`refuteHistory` accepts a linearizable history", () => {
   test.each<[string, HistoryRecord<Op>[]]>([
     ["nothing", []],
-    ["one after the other", [record(add(1), ok(1), 0, 1), record(look, ok(1), 2, 3)]],
-    ["two at once, in either order", [record(add(1), ok(3), 0, 2), record(add(2), ok(2), 1, 3)]],
+    ["sequential operations", [record(add(1), ok(1), 0, 1), record(look, ok(1), 2, 3)]],
+    [
+      "two concurrent operations, in either order",
+      [record(add(1), ok(3), 0, 2), record(add(2), ok(2), 1, 3)],
+    ],
     [
       "an operation of unknown outcome took effect",
       [record(add(1), { type: "unknown" }, 0, 1), record(look, ok(1), 2, 3)],
@@ -36,7 +39,10 @@ describe("`refuteHistory` accepts a linearizable history", () => {
       "an operation of unknown outcome took effect late",
       [record(add(1), { type: "unknown" }, 0, 1), record(look, ok(0), 2, 3), record(look, ok(1), 4, 5)],
     ],
-    ["certainly not", [record(add(1), { type: "none" }, 0, 1), record(look, ok(0), 2, 3)]],
+    [
+      "an operation with the outcome `none` took no effect",
+      [record(add(1), { type: "none" }, 0, 1), record(look, ok(0), 2, 3)],
+    ],
     ["a read without an answer", [record(look, { type: "unknown" }, 0, 1), record(look, ok(0), 2, 3)]],
   ])("`refuteHistory` accepts a linearizable history: %s", (_what, history) => {
     expect(refuteHistory(counter, history)).toBeNull();
@@ -55,14 +61,22 @@ describe("`refuteHistory` rejects a history that is not linearizable", () => {
       [record(add(1), ok(2), 0, 1)],
       'add 1 was answered with [2] when the state was {"count":0}',
     ],
-    ["carried out twice", [record(add(1), ok(1), 0, 1), record(look, ok(2), 2, 3)], "[2]"],
-    ["certainly not, and yet", [record(add(1), { type: "none" }, 0, 1), record(look, ok(1), 2, 3)], "[1]"],
+    ["a command executed twice", [record(add(1), ok(1), 0, 1), record(look, ok(2), 2, 3)], "[2]"],
     [
-      "a read that goes back",
+      "an operation with the outcome `none` took effect",
+      [record(add(1), { type: "none" }, 0, 1), record(look, ok(1), 2, 3)],
+      "[1]",
+    ],
+    [
+      "a read older than the previous read",
       [record(add(1), { type: "unknown" }, 0, 1), record(look, ok(1), 2, 3), record(look, ok(0), 4, 5)],
       "look was answered with [0]",
     ],
-    ["before it was asked for", [record(look, ok(1), 0, 1), record(add(1), ok(1), 2, 3)], "look"],
+    [
+      "an effect seen before its command was sent",
+      [record(look, ok(1), 0, 1), record(add(1), ok(1), 2, 3)],
+      "look",
+    ],
   ])("`refuteHistory` rejects a non-linearizable history: %s", (_what, history, said) => {
     expect(refuteHistory(counter, history)).toContain(said);
   });

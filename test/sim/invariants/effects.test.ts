@@ -39,11 +39,11 @@ describe("replicas", () => {
   });
 
   test.each<[string, (effects: EffectInvariants) => void]>([
-    ["another command", (effects) => apply(effects, "B", command(1, "SET x=2"), "OK")],
-    ["at another index", (effects) => apply(effects, "B", command(2, "SET x=1"), "OK")],
-    ["with another result", (effects) => apply(effects, "B", command(1, "SET x=1"), "no")],
+    ["different commands at one index", (effects) => apply(effects, "B", command(1, "SET x=2"), "OK")],
+    ["one command at different indexes", (effects) => apply(effects, "B", command(2, "SET x=1"), "OK")],
+    ["one command with different results", (effects) => apply(effects, "B", command(1, "SET x=1"), "no")],
     [
-      "and hold something else",
+      "the same command but end in different states",
       (effects) => {
         apply(effects, "B", command(1, "SET x=1"), "OK");
         effects.dumped("A", 1, "x=1");
@@ -62,7 +62,7 @@ describe("replicas", () => {
     [false, "state-machine-safety"],
     [true, undefined],
   ])(
-    "a replica may report `result-lost` only after a conversion to `defineObject` (converted: %s)",
+    "a replica that returns `result-lost` violates safety unless the state was converted to `defineObject` (%s)",
     (isConverted, violation) => {
       const found = watch((effects) => {
         apply(effects, "A", command(1, "SET x=1"), "OK");

@@ -20,9 +20,9 @@ function watch(tell: (leader: InstanceObserver, monitor: Monitor) => void): stri
 }
 
 test.each([
-  ["is free if no other node gets it", false, undefined],
-  ["breaks log-matching if a follower gets it", true, "log-matching"],
-])("the index of an entry that the leader has lost %s", (_, arrives, expected) => {
+  ["violates nothing if no follower got the entry", false, undefined],
+  ["violates `log-matching` if a follower got the entry", true, "log-matching"],
+])("a leader that loses an entry in a restart and reuses its index %s", (_, arrives, expected) => {
   const found = watch((leader, monitor) => {
     leader.written("A", disk("A", entry(1, "lost")), 3);
     leader.started("A", disk("A"));
@@ -32,7 +32,7 @@ test.each([
   expect(found).toBe(expected);
 });
 
-test("`sent-is-durable` fires when a replaced Durable Object instance sends an entry stored only by its successor", () => {
+test("`sent-is-durable` fires when a stale Durable Object instance sends an entry that only the new instance stored", () => {
   const found = watch((leader, monitor) => {
     leader.replace();
     monitor.synced("A", disk("A", entry(1)));

@@ -237,7 +237,7 @@ describe("identity and the node", () => {
     expect(found).toBe("one-cluster");
   });
 
-  test("`boot-is-fresh` fires when forwarded commands carry a stale boot number", () => {
+  test("`boot-is-fresh` fires when a node forwards commands with a stale boot number (restart counter)", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ boot: 3 }) });
       const messages = [{ type: "Forward", boot: 2, call: 1, commands: [] }];

@@ -134,7 +134,7 @@ test("a read must reflect everything committed before it started, unless it is a
   expect(compareWithLog([record(local("a/"), old, { committedBefore })], log)).toBeNull();
 });
 
-test("neither a linearizable nor a local read is newer than what is committed", () => {
+test("`compareWithLog` reports a linearizable or local read that returns uncommitted state", () => {
   for (const operation of [read("x"), local("x")]) {
     const early = record(operation, shown(7, ["x", "v6", 7, 7]), { committedAfter: 6 });
     expect(compareWithLog([early], log)).toMatch(/as of 7, when nothing beyond 6 was committed/);
@@ -165,7 +165,7 @@ test.each([
   ["SET", text(put("x", "v")), 3, 1],
   ["SET", text(put("x", "v")), 2, 2],
   ["a lone put", each(put("x", "v")), 3, 1],
-  ["a put by index", each(put("x", "v", { index: 1 })), 3, 2],
+  ["a CAS put", each(put("x", "v", { index: 1 })), 3, 2],
   ["a batch", each(put("x", "v"), del("y")), 3, 2],
 ])(
   "the reference store has the right modify index after %s rewrites the same value (%#)",

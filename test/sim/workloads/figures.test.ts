@@ -26,9 +26,9 @@ import {
 const good: HistoryFigures = { operations: 500, unknown: 0, overlapping: 0.2, leaderChanges: 1 };
 
 test.each([
-  ["enough of everything", good, true],
+  ["all thresholds are met", good, true],
   ["no change of leader", { ...good, leaderChanges: 0 }, false],
-  ["too little at once", { ...good, overlapping: 0.19 }, false],
+  ["too little concurrency", { ...good, overlapping: 0.19 }, false],
   ["too short", { ...good, operations: 499 }, false],
 ])("`isEvidence` decides whether a history counts toward coverage: %s", (_, figures, expected) => {
   expect(isEvidence(figures)).toBe(expected);
@@ -49,7 +49,7 @@ test("the coverage check fails if a fault type was never injected, and is skippe
   });
 });
 
-test("the coverage check fails unless 60 of 100 histories count as evidence", () => {
+test("the coverage check needs 60 of 100 histories to have enough operations, concurrency and leader changes", () => {
   const bad = { ...good, leaderChanges: 0 };
   const withGood = (count: number) => Array.from({ length: 100 }, (_, at) => (at < count ? good : bad));
   expect(checkCoverage(allEvents, withGood(60)).failed).toBe(false);

@@ -67,31 +67,37 @@ test.each([
   [A, 3, []],
   [A, 4, ["tokens-rise"]],
   [B, 4, ["one-session-per-key"]],
-])("granting a held lock to %s with token %i violates the invariants %j", (session, token, broken) => {
-  const script = new Script();
-  script.lock(A, 3);
-  script.lock(session, token);
-  expect(script.broken).toEqual(broken);
-});
+])(
+  "if a held lock is granted to session %s with fencing token %i, the violated invariants are %j",
+  (session, token, broken) => {
+    const script = new Script();
+    script.lock(A, 3);
+    script.lock(session, token);
+    expect(script.broken).toEqual(broken);
+  },
+);
 
 test.each([
   [5, []],
   [3, ["tokens-rise", "tokens-fence"]],
-])("a stale holder that acts after a successor with token %i violates the invariants %j", (token, broken) => {
-  const script = new Script();
-  const first = script.lock(A, 3);
-  script.apply(transaction(step("unlock", "k", { session: A })), DONE);
-  script.invariants.usesResource(script.lock(B, token));
-  script.invariants.usesResource(first);
-  expect(script.broken).toEqual(broken);
-});
+])(
+  "if an old lock holder acts after a new holder with fencing token %i, the violated invariants are %j",
+  (token, broken) => {
+    const script = new Script();
+    const first = script.lock(A, 3);
+    script.apply(transaction(step("unlock", "k", { session: A })), DONE);
+    script.invariants.usesResource(script.lock(B, token));
+    script.invariants.usesResource(first);
+    expect(script.broken).toEqual(broken);
+  },
+);
 
 test.each([
   [1000, 1500, 0],
   [1000, 1499, 2],
   [0, 9000, 3],
 ])(
-  "a TTL of %i ms, renewed at 500 and expired at %i, violates ttl-is-kept %i times",
+  "sessions with a TTL of %i ms that are renewed at 500 ms and expire at %i ms violate `ttl-is-kept` %i times",
   (ttlMs, expiredMs, times) => {
     const script = new Script(ttlMs);
     script.invariants.renewed(A, 500);

@@ -25,7 +25,7 @@ const ok = answer(done());
 
 describe("`checkStore` accepts a linearizable history", () => {
   test.each<[string, readonly Line[]]>([
-    ["nothing at all", []],
+    ["an empty history", []],
     [
       "text commands and batches, one after the other",
       [
@@ -47,7 +47,7 @@ describe("`checkStore` accepts a linearizable history", () => {
       ],
     ],
     [
-      "a list beside two writes sees one of them",
+      "a list sees one of two concurrent writes",
       [
         [0, 5, set("a/1", "v1"), ok],
         [1, 6, set("a/2", "v2"), ok],
@@ -82,7 +82,7 @@ describe("`checkStore` accepts a linearizable history", () => {
       ],
     ],
     [
-      "a local read of long ago, after newer ones at another node's run",
+      "a very stale local read after newer reads from another node process",
       [
         [0, 1, each(put("x", "v1")), answer(done(2))],
         [2, 3, each(put("x", "v2")), answer(done(3))],
@@ -92,7 +92,7 @@ describe("`checkStore` accepts a linearizable history", () => {
       ],
     ],
     [
-      "a watch that is held back until a change, and one that was not held back because it had fallen behind",
+      "a watch that blocks until a change, and a lagging watch that returns at once",
       [
         [0, 1, each(put("a/1", "v1")), answer(done(2))],
         [2, 9, watch("a/", 2), found(5, "a/1=v1@2", "a/2=v2@5")],
@@ -127,7 +127,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /^EACH \[PUT x=v2\] .* when there was x: v1; but READ x of client 2/,
     ],
     [
-      "a stale read with an index of its own time",
+      "a stale read that reports an equally stale index",
       [
         [0, 1, each(put("x", "v1")), answer(done(2))],
         [2, 3, each(put("x", "v2")), answer(done(3))],
@@ -169,7 +169,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /^ALL/,
     ],
     [
-      "a refusal that shows the index of a value gone before",
+      "a failed CAS that reports the index of an outdated value",
       [
         [0, 1, each(put("x", "v1")), answer(done(2))],
         [2, 3, each(put("x", "v2")), answer(done(3))],
@@ -178,7 +178,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /^EACH \[PUT x=v2\] .* when there was x: v1; but EACH \[PUT x=v3 if it is @9\]/,
     ],
     [
-      "two puts on one index that were both done",
+      "two CAS puts on one index that both succeeded",
       [
         [0, 1, each(put("x", "v1")), answer(done(2))],
         [2, 5, each(put("x", "v2", { index: 2 })), answer(done(3))],
@@ -196,7 +196,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /a\/2/,
     ],
     [
-      "a recursive deletion of nothing that says it did something",
+      "a recursive deletion that matches no key but reports a change",
       [
         [0, 1, each(put("a/1", "v1")), answer(done(2))],
         [2, 3, each(del("a/1")), answer(done(3))],
@@ -270,7 +270,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /^READ x of client 3 .* with \[\] at 2; but READ x of client 1/,
     ],
     [
-      "a read of more than was there at its index",
+      "a read that returns data newer than its index",
       [
         [0, 1, each(put("x", "v1")), answer(done(2))],
         [2, 9, each(put("x", "v2")), answer(done(4))],
@@ -279,7 +279,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /^READ x/,
     ],
     [
-      "a watch that goes on from its index and passes over a change",
+      "a watch that resumes at its index and skips a change",
       [
         [0, 1, each(put("a/1", "v1")), answer(done(2))],
         [2, 9, watch("a/", 2), found(5, "a/1=v1@2")],
@@ -288,7 +288,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /^WATCH a\/\* after 2/,
     ],
     [
-      "a local read that goes back at one run",
+      "local reads from one node process that go back in time",
       [
         [0, 1, each(put("x", "v1")), answer(done(2))],
         [2, 3, each(put("x", "v2")), answer(done(3))],
@@ -298,7 +298,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /as it is here of client 3 .* stands at 2 and began after READ x as it is here/,
     ],
     [
-      "a local read of what never was",
+      "a local read of a state that never existed",
       [
         [0, 1, all(put("a/1", "v1"), put("a/2", "v2")), answer(done(2), done(2))],
         [2, 3, all(put("a/1", "v3"), put("a/2", "v4")), answer(done(3), done(3))],
@@ -307,7 +307,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /after the index of the answer/,
     ],
     [
-      "a local read of what never was, without indexes in the answers",
+      "a local read of a state that never existed, without indexes in the responses",
       [
         [0, 1, all(put("a/1", "v1"), put("a/2", "v2")), answer(done(2), done(2))],
         [2, 3, all(put("a/1", "v3"), put("a/2", "v4")), answer(done(3), done(3))],
@@ -316,7 +316,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
       /^READ a\/\* as it is here/,
     ],
     [
-      "a local read of the future",
+      "a local read of a later write",
       [
         [0, 1, local("x"), found(2, "x=v1@2")],
         [2, 3, each(put("x", "v1")), answer(done(2))],
@@ -346,7 +346,7 @@ describe("`checkStore` rejects a history that is not linearizable", () => {
     ],
     ["a write that is answered as a read", [[0, 1, set("x", "v1"), found(2)]], /that is no answer to it/],
     [
-      "a write that takes away what is seen later",
+      "a value that is read after a write overwrote it",
       [
         [0, 1, set("x", "v1"), ok],
         [2, 3, set("x", "v2"), ok],

@@ -75,7 +75,7 @@ test("the checker rejects a stale read, whichever index the read reports", async
   }
 });
 
-test("a history does not count as evidence if it is short, has no leader change or has no concurrency", async () => {
+test("a history is too weak to count as a pass if it is short, has no leader change or has no concurrency", async () => {
   const lonely = busy().map((call, at) => ({ ...call, invokedAt: 2 * at, endedAt: 2 * at + 1 }));
   for (const [name, thin] of [
     ["leader", recorded(busy(), 0)],

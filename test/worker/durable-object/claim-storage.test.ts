@@ -4,7 +4,7 @@ import { RELOAD_REASON } from "../../../shared/groups/reload.ts";
 import { claimStorage } from "../../../worker/durable-object/claim-storage.ts";
 import { testEnv } from "../support/cluster.ts";
 
-it("claiming a storage twice aborts the Durable Object, even from a reloaded module", async () => {
+it("a second `claimStorage` call on the same storage aborts the Durable Object, even after a module reload", async () => {
   vi.resetModules();
   const again = await import("../../../worker/durable-object/claim-storage.ts");
   expect(again.claimStorage).not.toBe(claimStorage);

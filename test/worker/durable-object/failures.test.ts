@@ -225,7 +225,7 @@ describe("a Durable Object", () => {
     expect((await ask("urgent", "/status")).status).toBe(200);
   });
 
-  it("a Durable Object that was not quiesced restarts active, even if its alarm fired while it was opening", async () => {
+  it("a Durable Object that was active does not restart quiesced, even if its alarm fires during startup", async () => {
     const stub = () => testEnv.FAULTY.getByName("rung");
     // Write twice, because the node stores its cluster id with the second write.
     await answers("rung");

@@ -30,7 +30,7 @@ function alarmOver(stored: number | null = null, mayBeProgram = false) {
 }
 
 describe("a Durable Object's alarm", () => {
-  it("the alarm is not written when it is unneeded, or when the pending alarm suffices", () => {
+  it("the Durable Object's alarm is not set if none is needed, or if the pending alarm is early enough", () => {
     const { alarm, writes } = alarmOver();
     alarm.follow("none", now);
     alarm.follow("timers", now);
@@ -56,13 +56,13 @@ describe("a Durable Object's alarm", () => {
     ]);
   });
 
-  it("a new entry moves the alarm for a lagging member earlier", () => {
+  it("a new log entry brings forward the alarm that retries replication to a lagging member", () => {
     const { alarm, writes } = alarmOver(now + 1000 * MINUTE);
     alarm.follow("member-behind", now);
     expect(writes).toEqual([MINUTE]);
   });
 
-  it("a deeply nested RPC fires the alarm at once without waking the node, and the previous alarm is then restored", () => {
+  it("a deeply nested RPC triggers an alarm that only resets the request depth, then the previous alarm is restored", () => {
     const { alarm, writes } = alarmOver(now + MINUTE);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD);
     expect([alarm.requestDepth.next, writes]).toEqual([DEPTH_RESET_THRESHOLD + 1, []]);
@@ -73,27 +73,30 @@ describe("a Durable Object's alarm", () => {
   });
 
   it.each<[string, (alarm: DurableObjectAlarm) => void]>([
-    ["it rings", (alarm) => alarm.ring()],
-    ["a request comes", (alarm) => alarm.requestDepth.recordRequest()],
-    ["a shallow call comes", (alarm) => alarm.requestDepth.record(DEPTH_RESET_THRESHOLD - 1)],
-  ])("an RPC that would exceed the depth limit is held until %s", async (_, restart) => {
-    const { alarm } = alarmOver();
-    const call = () => alarm.requestDepth.withinDepthLimit(async () => alarm.requestDepth.next);
-    alarm.requestDepth.record(13);
-    expect(await call()).toBe(14);
-    alarm.requestDepth.record(14);
-    const stated = alarm.requestDepth.next;
-    // A held RPC must report a low depth, or its receiver would also need an alarm to reset its depth.
-    expect(stated).toBeLessThanOrEqual(DEPTH_RESET_THRESHOLD);
-    const held = call();
-    alarm.requestDepth.record(DEPTH_RESET_THRESHOLD);
-    await Promise.resolve();
-    restart(alarm);
-    expect(await held).toBe(alarm.requestDepth.next);
-    expect(await held).toBeLessThanOrEqual(stated);
-  });
+    ["the alarm fires", (alarm) => alarm.ring()],
+    ["a client request arrives", (alarm) => alarm.requestDepth.recordRequest()],
+    ["a less deeply nested RPC arrives", (alarm) => alarm.requestDepth.record(DEPTH_RESET_THRESHOLD - 1)],
+  ])(
+    "an RPC that would exceed Cloudflare's limit on nested requests is delayed until %s",
+    async (_, restart) => {
+      const { alarm } = alarmOver();
+      const call = () => alarm.requestDepth.withinDepthLimit(async () => alarm.requestDepth.next);
+      alarm.requestDepth.record(13);
+      expect(await call()).toBe(14);
+      alarm.requestDepth.record(14);
+      const stated = alarm.requestDepth.next;
+      // A held RPC must report a low depth, or its receiver would also need an alarm to reset its depth.
+      expect(stated).toBeLessThanOrEqual(DEPTH_RESET_THRESHOLD);
+      const held = call();
+      alarm.requestDepth.record(DEPTH_RESET_THRESHOLD);
+      await Promise.resolve();
+      restart(alarm);
+      expect(await held).toBe(alarm.requestDepth.next);
+      expect(await held).toBeLessThanOrEqual(stated);
+    },
+  );
 
-  it("the alarm that resets the RPC depth fires immediately even after the clock is set back", () => {
+  it("the alarm that resets Cloudflare's count of nested requests fires at once, even after the clock is set back", () => {
     const { alarm, writes } = alarmOver();
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     now -= 60 * MINUTE;
@@ -101,7 +104,7 @@ describe("a Durable Object's alarm", () => {
     expect(writes).toEqual([0, 0]);
   });
 
-  it("an alarm set to reset the RPC depth also wakes the node if the node's own alarm is due", () => {
+  it("the alarm that resets Cloudflare's count of nested requests also wakes the node if the node's own alarm is due", () => {
     const { alarm } = alarmOver(now + 10);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     now += 10;
@@ -110,7 +113,7 @@ describe("a Durable Object's alarm", () => {
 });
 
 describe("the application's alarm time in a Durable Object", () => {
-  it("the earlier of the application's and the node's alarm times is stored, and neither clears the other", () => {
+  it("the application and the Raft node share one alarm: the earlier time is stored, and neither clears the other's", () => {
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(now + 5 * MINUTE);
     alarm.follow("awake", now);
@@ -121,7 +124,7 @@ describe("the application's alarm time in a Durable Object", () => {
     expect(writes).toEqual([5 * MINUTE, BACKSTOP_MS, 5 * MINUTE, BACKSTOP_MS, 1000, BACKSTOP_MS]);
   });
 
-  it("a stored alarm that matches the application's time is attributed to the application, and not rewritten", () => {
+  it("an alarm found at startup counts as the application's if their times match, and is not written again", () => {
     const { alarm, writes } = alarmOver(now + MINUTE, true);
     alarm.follow("none", now);
     expect(alarm.setProgramTime(now + MINUTE)).toBe(false);
@@ -131,7 +134,7 @@ describe("the application's alarm time in a Durable Object", () => {
   });
 
   it.each([null, 2 * MINUTE])(
-    "a stored alarm is attributed to the node if the application's time differs (%s)",
+    "an alarm found at startup counts as the Raft node's if the application's alarm time differs (%s)",
     (aheadMs) => {
       const { alarm, writes } = alarmOver(now + MINUTE, true);
       expect(alarm.setProgramTime(aheadMs && now + aheadMs)).toBe(true);
@@ -173,14 +176,14 @@ describe("the application's alarm time in a Durable Object", () => {
     expect(next.writes).toEqual([10_000]);
   });
 
-  it("the backoff for an alarm time far in the past counts from the entry that set it", () => {
+  it("if an alarm is set far in the past, its retry backoff is measured from when it was set", () => {
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(0);
     alarm.ring(now - 500);
     expect(writes).toEqual([1 - now, 10_000]);
   });
 
-  it("a due application alarm is not mistaken for a reset of the RPC depth", () => {
+  it("a due application alarm wakes the node even if an alarm was also set to reset the count of nested requests", () => {
     const { alarm } = alarmOver();
     alarm.setProgramTime(now);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);

@@ -27,7 +27,7 @@ async function leaderAtLimit(lateMs: number) {
   return { leader, follower: id, hasRung: () => alarmsSet > 1 };
 }
 
-it("a leader at the RPC depth limit does not exceed it while its alarm is late", async () => {
+it("a leader stays within Cloudflare's limit on nested requests, even if the alarm that resets the count is late", async () => {
   const { hasRung } = await leaderAtLimit(1000);
   await until("the alarm has rung", async () => hasRung() || undefined);
   expect(refusedCalls).toEqual([]);
@@ -35,7 +35,7 @@ it("a leader at the RPC depth limit does not exceed it while its alarm is late",
   expect((await command("SET x=1")).status).toBe(200);
 });
 
-it("the Worker's `raftLeader()` request resets the RPC depth", async () => {
+it("a `raftLeader()` call from the Worker resets the leader's count of nested requests, so heartbeats resume", async () => {
   const { leader, follower } = await leaderAtLimit(60_000);
   await (stubOf(leader) as unknown as LeaderSource).raftLeader();
   // Query only the follower, because a request to the leader would also reset the RPC depth.

@@ -68,7 +68,7 @@ describe("the front Worker", () => {
       expect(await (await get(path)).text(), path).toContain("<title>Raft Lite simulator");
   });
 
-  it("a node named sim takes precedence over the simulator's path", async () => {
+  it("if a node's id is `sim`, /sim is routed to that node instead of the simulator page", async () => {
     const { get } = frontOver({ sim: FOLLOWS_B, B: FOLLOWS_B }, { RAFT_NODES: "sim=do,B=do" });
     expect(await (await get("/sim")).text()).toBe("from sim");
   });
@@ -138,7 +138,7 @@ describe("the front Worker", () => {
     },
   );
 
-  it("a chaos request must name a node", async () => {
+  it("a fault injection request to /chaos must name a node", async () => {
     const { asked, post } = frontOver(ALL_FOLLOW_B, { RAFT_CHAOS: "1" });
     const reply = await post("/chaos/stop");
     expect(reply.status).toBe(404);
@@ -318,7 +318,7 @@ describe.each(["call", "fetch"] as const)("node selection for %s", (way) => {
     expect(await series(write[way], 2)).toBe("BB");
   });
 
-  it("HTTP requests and method calls share what they learn about the nodes", async () => {
+  it("the front Worker shares its knowledge of the nodes between HTTP requests and Durable Object method calls", async () => {
     const { write } = frontOver({ A: "dead", B: { leader: "C" }, C: { leader: "C" } });
     expect(await series(write[way === "call" ? "fetch" : "call"], 2)).toBe("!B");
     expect(await series(write[way], 3)).toBe("CCC");
@@ -334,7 +334,7 @@ describe("leader discovery", () => {
     expect(askedForLeader).toEqual(["A", "B"]);
   });
 
-  it("method calls still prefer a leader that wakes up without knowing that it leads", async () => {
+  it("the front Worker keeps sending method calls to the last known leader while the nodes report no leader", async () => {
     const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, C: "dead" };
     const { write } = frontOver(behaviours);
     await write.call();
@@ -362,7 +362,7 @@ describe("leader discovery", () => {
     expect(asked).toContain("B GET /health");
   });
 
-  it("a method call does not wait for the leader query", async () => {
+  it("the front Worker sends a method call without waiting for its leader lookup to finish", async () => {
     const never = () => new Promise<never>(() => undefined);
     const front = new Front(readConfig({}), never, undefined, never);
     expect(await front.callMethod(({ id }) => Promise.resolve(id), false)).toBe("A");
@@ -398,16 +398,16 @@ describe("calling an application's method", () => {
   }
 
   it.each([
-    ["a node that is stopped", ours("stopped", 503, { outcome: "none" })],
-    ["a node that finds no leader", ours("no-leader", 503, { outcome: "none" })],
+    ["reaching a stopped node", ours("stopped", 503, { outcome: "none" })],
+    ["reaching a node without a leader", ours("no-leader", 503, { outcome: "none" })],
   ])("a method call is retried at the other nodes after %s", async (_what, error) => {
     expect(await askedFor(error)).toBe("ABC");
   });
 
   it.each([
     ["an outcome that is unknown", ours("timeout", 503, { outcome: "unknown" })],
-    ["an object that died", Object.assign(new Error("reset"), { durableObjectReset: true })],
-    ["an object that is overloaded", Object.assign(new Error("overloaded"), { overloaded: true })],
+    ["a Durable Object's crash", Object.assign(new Error("reset"), { durableObjectReset: true })],
+    ["a Durable Object's overload error", Object.assign(new Error("overloaded"), { overloaded: true })],
   ])("after %s, a method call is retried only if it is marked as repeatable", async (_what, error) => {
     expect(await askedFor(error)).toBe("A");
     expect(await askedFor(error, true)).toBe("ABC");
@@ -415,19 +415,19 @@ describe("calling an application's method", () => {
 
   it.each([
     ["a refusal", ours("bad-argument", 400)],
-    ["a fault of the state machine", ours("command-failed", 500, { outcome: "unknown", applied: true })],
-    ["a fault of the method", Object.assign(new TypeError("x is undefined"), { remote: true })],
+    ["a state machine error", ours("command-failed", 500, { outcome: "unknown", applied: true })],
+    ["an error thrown by the method", Object.assign(new TypeError("x is undefined"), { remote: true })],
   ])("a method call is never retried after %s", async (_what, error) => {
     expect(await askedFor(error, true)).toBe("A");
   });
 
   it.each([
     ["is overloaded", { overloaded: true }, "BCBB"],
-    ["was reset under the method", { remote: true, durableObjectReset: true }, "BCBB"],
+    ["was reset during a method call", { remote: true, durableObjectReset: true }, "BCBB"],
     ["has thrown the method's own error", { remote: true }, "BCAB"],
     ["has refused the arguments", ours("bad-argument", 400), "BCAB"],
   ])(
-    "a Durable Object is tried last only after a failure of its own, not an application error; here it %s",
+    "a Durable Object that %s is tried last afterwards only if the error is not the application's",
     async (_what, error, expected) => {
       const one = front();
       await expect(one.callMethod(() => Promise.reject(error), false)).rejects.toBe(error);

@@ -20,10 +20,10 @@ function afterCommitAtA(stage: AnyStage, trouble: (answer: unknown) => Promise<u
 }
 
 const TROUBLES: [string, (stage: AnyStage) => Promise<unknown>][] = [
-  ["its answer is lost", lost],
-  ["it stays silent", () => new Promise(() => undefined)],
-  ["it is stopped", (stage) => stage.chaos("stop", "A").then(lost)],
-  ["it crashes", (stage) => stage.kill("A").then(lost)],
+  ["the leader's response is lost", lost],
+  ["the leader never responds", () => new Promise(() => undefined)],
+  ["the leader is stopped", (stage) => stage.chaos("stop", "A").then(lost)],
+  ["the leader crashes", (stage) => stage.kill("A").then(lost)],
 ];
 
 describe.concurrent("a call that A has committed takes effect once", () => {
@@ -149,7 +149,7 @@ describe.concurrent("with one member down and the default timings", () => {
     expect(await room.count()).toBe(0);
   });
 
-  it("a member that was down is tried last by the next call, over HTTP or a handle", async () => {
+  it("after a member was down, the next HTTP request or method call tries that member last", async () => {
     const stage = new Stage({ machine: counter });
     await stage.chaos("stop", "A");
     stage.takeAsked();
@@ -158,7 +158,7 @@ describe.concurrent("with one member down and the default timings", () => {
     expect(stage.takeAsked()).toBe("ABB");
   });
 
-  it("leadership returns to member A after A restarts", async () => {
+  it("leadership returns to a group's preferred leader, member A, after A restarts", async () => {
     const stage = new Stage();
     await stage.chaos("stop", "A");
     await stage.put("key", "1");

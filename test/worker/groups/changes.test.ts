@@ -33,7 +33,7 @@ async function hears(
 }
 
 describe.concurrent("v1/changes", () => {
-  it("v1/changes sends index 0 for an empty group without creating it, then reports each write at each member", async () => {
+  it("the v1/changes socket sends index 0 for a nonexistent group without creating it, then each write on any member", async () => {
     const stage = new Stage();
     const sockets = await Promise.all(["", "/B", "/C"].map((at) => listen(stage, `/g/room${at}/v1/changes`)));
     for (const { messages } of sockets) expect(messages).toEqual(['{"index":0}']);
@@ -65,7 +65,7 @@ describe.concurrent("v1/changes", () => {
     await eventually("the member has closed its end", () => socket.closeCode !== 0);
   });
 
-  it("v1/changes sends nothing at a partitioned member, and reports the snapshot that the member gets later", async () => {
+  it("the v1/changes socket of a partitioned member stays silent, then reports the snapshot that catches the member up", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     const socket = await listen(stage, "/g/room/C/v1/changes");
@@ -92,7 +92,7 @@ describe.concurrent("v1/changes", () => {
     await hears(stage, second, "B");
   });
 
-  it("a v1/changes socket closes if its member cannot open its node, and reconnects at the next member", async () => {
+  it("a v1/changes socket closes if its member's Raft node fails to start, and reconnects at the next member", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.evict();

@@ -8,7 +8,7 @@ const FAULTS = ["stop", "cut"];
 
 describe.concurrent("an empty group", () => {
   it.each(["0", "1"])(
-    "an empty group serves reads and stores nothing (RAFT_CHAOS=%s)",
+    "a group that was never written to serves reads and stores nothing (RAFT_CHAOS=%s)",
     async (RAFT_CHAOS) => {
       const stage = new Stage({ settings: { RAFT_CHAOS } });
       for (const base of ["/g/room", "/g/room/C"]) {
@@ -32,17 +32,20 @@ describe.concurrent("an empty group", () => {
     },
   );
 
-  it.each(FAULTS)("confirming that a group is empty takes two members, not one (%s)", async (fault) => {
-    const stage = new Stage();
-    await stage.chaos(fault, "A");
-    expect(await stage.get("key")).toBeNull();
-    await stage.chaos(fault, "B");
-    for (const route of ["v1/kv/key", "v1/kv/key?stale", "status"])
-      expect(problemOf(await stage.ask(`/g/room/C/${route}`))).toBe("503 no-leader");
-    expect(await stage.founded()).toEqual([]);
-  });
+  it.each(FAULTS)(
+    "two members must confirm that a group was never written to; one is not enough (%s)",
+    async (fault) => {
+      const stage = new Stage();
+      await stage.chaos(fault, "A");
+      expect(await stage.get("key")).toBeNull();
+      await stage.chaos(fault, "B");
+      for (const route of ["v1/kv/key", "v1/kv/key?stale", "status"])
+        expect(problemOf(await stage.ask(`/g/room/C/${route}`))).toBe("503 no-leader");
+      expect(await stage.founded()).toEqual([]);
+    },
+  );
 
-  it("deleting an empty group creates it, so a delayed duplicate of the deletion erases no later write", async () => {
+  it("deleting a nonexistent group bootstraps it, so that a delayed duplicate of the deletion erases no later write", async () => {
     const stage = new Stage();
     let late: (() => Promise<unknown>) | undefined;
     stage.intercept = ({ method }, send) => {
@@ -56,7 +59,7 @@ describe.concurrent("an empty group", () => {
     expect(await stage.get("key")).toBe("1");
   });
 
-  it("the chaos routes do not create an empty group", async () => {
+  it("the fault injection routes do not bootstrap a group that was never written to", async () => {
     const stage = new Stage();
     for (const action of ["stop", "start", "cut", "reconnect", "crash"]) await stage.chaos(action, ...ids);
     expect(await stage.get("key")).toBeNull();
@@ -65,7 +68,7 @@ describe.concurrent("an empty group", () => {
     for (const id of ids) expect(await stage.stored(id)).not.toContain("alarm");
   });
 
-  it("a blocking read creates an empty group, and returns at the first write", async () => {
+  it("a blocking read bootstraps a group that was never written to, and returns at the first write", async () => {
     const stage = new Stage();
     const waiting = stage.get("key?index=1&wait=50s");
     await eventually("all have tables", async () => (await stage.founded()).length === 3);
@@ -171,13 +174,13 @@ describe.concurrent("location hints", () => {
     return [...new Set(hints)].sort();
   }
 
-  it("members are placed in enam, wnam and weur unless RAFT_LOCATIONS overrides that", async () => {
+  it("members get the Cloudflare location hints enam, wnam and weur unless RAFT_LOCATIONS overrides them", async () => {
     expect(await hintsOf(new Stage())).toEqual(["A enam", "B wnam", "C weur"]);
     const settings = { RAFT_LOCATIONS: "A=apac,C=oc" };
     expect(await hintsOf(new Stage({ settings }))).toEqual(["A apac", "B wnam", "C oc"]);
   });
 
-  it("the `place` option also applies to RPCs between members, and another jurisdiction has a separate group", async () => {
+  it("members reach each other where the `place` option puts them, and each jurisdiction has a separate group", async () => {
     let jurisdiction = "eu";
     const place = (name: string): GroupPlace => ({
       locations: [name === "room" ? "weur" : "me", "eeur", "afr"],

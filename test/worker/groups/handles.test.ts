@@ -55,7 +55,7 @@ describe("createRaftGroups", () => {
 });
 
 describe("a handle", () => {
-  it("a result that looks like an error is returned as a result by a handle and over HTTP, even on a retry", async () => {
+  it("a return value that looks like an error is not thrown, through `getByName` or over HTTP, even on a retry", async () => {
     const parcel = { refused: "by the recipient", message: "wrong size", status: 404 };
     const machine = defineStateMachine({ initial: () => ({}), commands: { track: () => parcel } });
     const stage = new Stage({ machine });
@@ -73,7 +73,7 @@ describe("a handle", () => {
     await track();
   });
 
-  it("a handle has only the commands and reads, and creating it contacts no member", async () => {
+  it("the stub from `getByName` has only the commands and reads as methods, and creating it contacts no member", async () => {
     const stage = new Stage({ machine: counter });
     const room = await Promise.resolve(stage.groups.getByName("room"));
     expect(Reflect.ownKeys(room)).toEqual([...Object.keys(counter.commands), ...Object.keys(counter.reads)]);
@@ -82,7 +82,7 @@ describe("a handle", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("a handle reads `initial()` from a deleted group, and from an unknown group without storing anything", async () => {
+  it("a read through `getByName` returns the initial state for a deleted group, and for a new group without storing it", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     expect(await room.count()).toBe(0);
@@ -97,7 +97,7 @@ describe("a handle", () => {
     expect(await room.count()).toBe(1);
   });
 
-  it("a handle rejects with the application's error as a RaftLiteError, and does not retry", async () => {
+  it("a call through `getByName` rejects with the application's error as a RaftLiteError, and is not retried", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     const failures: [() => Promise<unknown>, object][] = [
@@ -121,7 +121,7 @@ describe("a handle", () => {
   });
 
   it.each([[[]], [["C"]]] as const)(
-    "a new group accepts a version 2 command with the members %j stopped",
+    "a new group accepts a command that needs program version 2 while the members %j are stopped",
     async (away) => {
       const stage = new Stage({ machine: counter });
       await stage.chaos("stop", ...away);

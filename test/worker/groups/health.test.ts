@@ -18,7 +18,7 @@ it("a group's health names a member that has stopped since the last RPC between 
   expect(await healthOf(stage)).toEqual([200, expect.stringMatching(/^member C is not healthy: .*stopped/)]);
 });
 
-it("a group's health names a member that was wiped, and advises no replacement", async () => {
+it("a group's health report names a member whose storage was wiped, and does not advise replacing it", async () => {
   const stage = new Stage();
   await stage.put("key", "1");
   await stage.evict();
@@ -40,7 +40,7 @@ it("the error for a group member's corrupt storage does not advise replacing the
   });
 });
 
-it("a program's own storage-damaged error keeps its message in a group", () => {
+it("a group does not rewrite the message of a `storage-damaged` error that the application itself throws", () => {
   const error = new RaftLiteError("storage-damaged", "the ledger does not add up");
   expect(withGroupAdvice(error)).toBe(error);
 });

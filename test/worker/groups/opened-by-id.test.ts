@@ -17,7 +17,7 @@ describe.concurrent("a member that was opened by its id", () => {
     expect(await stage.get("key", "/g/room/C")).toBe("2");
   });
 
-  it("a member opened by its Durable Object id learns its name from a handle or an empty peer; a read stores nothing", async () => {
+  it("members opened by Durable Object id, without a name, serve a read without storing anything, and then a write", async () => {
     const stage = new Stage({ machine: counter });
     for (const id of ids) stage.nameless.add(id);
     const room = stage.groups.getByName("room");
@@ -37,7 +37,7 @@ describe.concurrent("a member that was opened by its id", () => {
     expect(await stage.get("key", "/g/room/A")).toBe("1");
   });
 
-  it("a member opened by its Durable Object id defers its alarm to a new instance, and runs it once it knows its name", async () => {
+  it("the alarm of a member opened by Durable Object id throws until the member has learned its name, and then runs", async () => {
     const stage = await writtenAndNameless();
     await expect(stage.ring("A")).rejects.toThrow("the alarm needs the object's name");
     await stage.put("key", "2", "/g/room/A");

@@ -43,7 +43,7 @@ describe.concurrent("a group that the platform refuses", () => {
     },
   );
 
-  it("a handle tries each overloaded member once, and rejects with Cloudflare's reason", async () => {
+  it("a call through `getByName` tries each overloaded member once, and rejects with Cloudflare's reason", async () => {
     const stage = new Stage({ machine: counter });
     refuse(stage, "ABC", overloaded("Too much data queued."));
     await expect(stage.groups.getByName("room").add(1)).rejects.toMatchObject({
@@ -53,7 +53,7 @@ describe.concurrent("a group that the platform refuses", () => {
     expect(stage.takeAsked()).toBe("ABC");
   });
 
-  it("B and C serve a group whose leader is overloaded but running, and back off from that leader", async () => {
+  it("the followers serve a group whose leader is overloaded but running, and back off from that leader", async () => {
     const stage = new Stage({
       settings: { RAFT_QUIESCE_AFTER: "60000", RAFT_ELECTION_TIMEOUT: "1000-1500", RAFT_HEARTBEAT: "100" },
     });

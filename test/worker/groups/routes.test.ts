@@ -78,7 +78,7 @@ describe("the Worker's checks before it calls a Durable Object", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("a group's peer routes and member removal are closed, even with the secret", async () => {
+  it("a group rejects requests to its peer routes and requests to remove a member, even with the peer secret", async () => {
     const stage = new Stage({ settings: GUARDED });
     const headers = bearer(SECRET);
     for (const route of [
@@ -126,7 +126,7 @@ describe("the Worker's checks before it calls a Durable Object", () => {
 });
 
 describe("the routes of a group", () => {
-  it("a token's permissions apply even to an empty group, and deleting a group needs `all`", async () => {
+  it("a token's permissions apply even to a group without data, and deleting a group needs the permission `all`", async () => {
     const stage = new Stage({ settings: GUARDED });
     const statusOf = async (token: string, method: string, route: string) =>
       (await stage.ask(`/g/room${route}`, { method, headers: bearer(token) })).status;
@@ -219,7 +219,7 @@ describe("the routes of a group", () => {
     expect(problemOf(await stage.ask("/g/room/A/status"))).toBe("503 stopped");
   });
 
-  it("a group returns the same index as a directly addressed member, for each form of ?timeout", async () => {
+  it("a read returns the same X-Consul-Index at a group's URL as at a member's URL, with ?timeout=5000 or 5s", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.put("later", "2");
@@ -331,7 +331,7 @@ describe("the repository's Worker", () => {
     expect(await answerOf({ RAFT }, "/g/room/status")).toMatchObject({ code: "unknown-node", nodes: ids });
   });
 
-  it("a node named g takes precedence over the groups' path /g", async () => {
+  it("if a node's id is `g`, /g is routed to that node instead of the groups", async () => {
     const node = {
       getByName: (id: string) => ({ fetch: async ({ url }: Request) => Response.json([id, url]) }),
     };

@@ -91,7 +91,7 @@ describe.concurrent("watch", () => {
     await socket.expect('{"value":null}', "pong");
   });
 
-  it("each distinct watched read runs once per change, and never sees another read's mutations", async () => {
+  it("watches of the same read share one evaluation per change, and no read sees another read's mutations", async () => {
     const { stage, groups, room } = staged();
     await room.put(["c", 1]);
     const same = await Promise.all([1, 2, 3].map(() => listen(groups.watch("room", "note", "c"))));
@@ -163,7 +163,7 @@ describe.concurrent("watch", () => {
     for (const message of changes.messages) expect(message).toMatch(/^{"index":\d+}$/);
   });
 
-  it("a watch's argument keeps its types and characters across eviction, up to the attachment size limit", async () => {
+  it("a watch's argument survives an eviction unchanged, up to the size limit of a WebSocket attachment", async () => {
     const { stage, groups, room } = staged();
     const long = "x".repeat(1800);
     const socket = await listen(groups.watch("room", "echo", new Set([5n, "é😀\n", long])));

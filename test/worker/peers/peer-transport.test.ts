@@ -64,7 +64,7 @@ describe("RPCs between Durable Objects", () => {
     expect((body as Uint8Array).buffer.byteLength).toBe((body as Uint8Array).length);
   });
 
-  it("an RPC waits at the depth limit, and is never sent if it times out there", async () => {
+  it("an RPC waits while Cloudflare's limit on nested requests is reached, and is never sent if it times out meanwhile", async () => {
     const requestDepth = new DepthTracker(() => {});
     const exchange = vi.fn(async (body: ExchangeBody) => ({ status: 200, body }));
     const transport = new DurableObjectTransport({

@@ -17,7 +17,7 @@ function host() {
   return durableObjectHost({} as Transport, () => {}, space, { next: 1, record() {} });
 }
 
-it("without a deadline, the clock follows the wall clock forward and never goes back", () => {
+it("while no timer is set, the monotonic clock follows the wall clock forward and never goes back", () => {
   const { clock } = host();
   const start = clock.now();
   const times = [10, -600, 5, -100, HOUR].map((byMs) => {
@@ -50,7 +50,7 @@ it.each([60, 400, 30_000, HOUR, -60, -30_000, -HOUR])(
   },
 );
 
-it("a wall clock jump between a deadline and the next loop turn does not advance the node's monotonic clock", () => {
+it("a wall clock jump just after a timer fires does not make the node's monotonic clock jump", () => {
   const { clock, timer } = host();
   const start = clock.now();
   timer.set(start + 200, () => {});
@@ -59,7 +59,7 @@ it("a wall clock jump between a deadline and the next loop turn does not advance
   expect(clock.now() - start).toBeLessThanOrEqual(200 + clock.maxErrorMs!);
 });
 
-it("timeouts that are a little late do not slow the clock", () => {
+it("timers that fire slightly late do not make the monotonic clock fall behind", () => {
   const { clock, timer } = host();
   const start = clock.now();
   timer.set(start + HOUR, () => {});
@@ -94,7 +94,7 @@ it("after the clock is set back, the Worker still queries the leader and probes 
   expect([choice.takeProbe(LEADER_RECHECK_MS), choice.needsLeader(LEADER_RECHECK_MS)]).toEqual(["A", true]);
 });
 
-it("`defer()` runs a task in a microtask without queueMicrotask, and a nested task in a timeout", async () => {
+it("`defer()` runs a task as a microtask without calling `queueMicrotask`, and a nested task from a timer", async () => {
   const { defer } = host();
   const queue = vi.spyOn(globalThis, "queueMicrotask");
   const ran: string[] = [];

@@ -55,10 +55,13 @@ describe("warnings about locations", () => {
     [{ locations: ["apac", "oc", "apac-ne"] }, /A in apac and C in apac-ne may share a region/],
     [{ locations: ["weur", "eeur", "weur"], jurisdiction: "eu" }, /A and C are both in weur/],
     [{ locations: ["weur", "eeur", "enam"], jurisdiction: "eu" }, /enam of C is outside the jurisdiction eu/],
-  ])("the `place` result %j causes one warning and is used unchanged", async (place, warning) => {
-    expect(await placed({ place: () => place })).toEqual({
-      hints: place.locations.join(),
-      warnings: [expect.stringMatching(warning)],
-    });
-  });
+  ])(
+    "if the `place` callback returns %j, one warning is logged and that placement is still used",
+    async (place, warning) => {
+      expect(await placed({ place: () => place })).toEqual({
+        hints: place.locations.join(),
+        warnings: [expect.stringMatching(warning)],
+      });
+    },
+  );
 });

@@ -27,17 +27,17 @@ type Rights = readonly ("client" | "raft")[];
 
 /** Each row: description, handler options, credential sent, and the kinds of routes that accept it. */
 const MATRIX: readonly (readonly [string, { secret?: string; token?: string }, string | null, Rights])[] = [
-  ["nothing set, nothing shown", {}, null, ["client", "raft"]],
-  ["nothing set, something shown", {}, `Bearer ${SECRET}`, ["client", "raft"]],
-  ["secret set, nothing shown", { secret: SECRET }, null, ["client"]],
-  ["secret set and shown", { secret: SECRET }, `Bearer ${SECRET}`, ["client", "raft"]],
-  ["secret set, another shown", { secret: SECRET }, `Bearer ${SECRET}x`, ["client"]],
-  ["token set, nothing shown", { token: TOKEN }, null, ["raft"]],
-  ["token set and shown", { token: TOKEN }, `Bearer ${TOKEN}`, ["client", "raft"]],
-  ["token set, another shown", { token: TOKEN }, "Bearer x", ["raft"]],
-  ["both set, nothing shown", { secret: SECRET, token: TOKEN }, null, []],
-  ["both set, token shown", { secret: SECRET, token: TOKEN }, `Bearer ${TOKEN}`, ["client"]],
-  ["both set, secret shown", { secret: SECRET, token: TOKEN }, `Bearer ${SECRET}`, ["client", "raft"]],
+  ["none configured, none sent", {}, null, ["client", "raft"]],
+  ["none configured, one sent", {}, `Bearer ${SECRET}`, ["client", "raft"]],
+  ["secret set, none sent", { secret: SECRET }, null, ["client"]],
+  ["secret set and sent", { secret: SECRET }, `Bearer ${SECRET}`, ["client", "raft"]],
+  ["secret set, a wrong one sent", { secret: SECRET }, `Bearer ${SECRET}x`, ["client"]],
+  ["token set, none sent", { token: TOKEN }, null, ["raft"]],
+  ["token set and sent", { token: TOKEN }, `Bearer ${TOKEN}`, ["client", "raft"]],
+  ["token set, a wrong one sent", { token: TOKEN }, "Bearer x", ["raft"]],
+  ["both set, none sent", { secret: SECRET, token: TOKEN }, null, []],
+  ["both set, token sent", { secret: SECRET, token: TOKEN }, `Bearer ${TOKEN}`, ["client"]],
+  ["both set, secret sent", { secret: SECRET, token: TOKEN }, `Bearer ${SECRET}`, ["client", "raft"]],
   ["both set, any case and spaces", { secret: SECRET, token: TOKEN }, `bEARER   ${TOKEN}`, ["client"]],
   ["both set, a prefix of the secret", { secret: SECRET, token: TOKEN }, `Bearer ${SECRET.slice(0, -1)}`, []],
   ["both set, the secret twice over", { secret: SECRET, token: TOKEN }, `Bearer ${SECRET}${SECRET}`, []],
@@ -111,14 +111,14 @@ describe.each(FACES)("credentials over %s", (_name, open) => {
     }
   });
 
-  test("with a token but no secret configured, the peer routes stay open", async () => {
+  test("if a client token is configured but no peer secret, the peer routes need no credential", async () => {
     const node = fakeNode();
     face = await open(node, undefined, { token: TOKEN });
     expect((await face.call("POST", "/raft", "{}")).status).toBe(200);
     expect(node.asked).toEqual([{ what: "exchange", body: "{}" }]);
   });
 
-  test("404 and 405 need no credential", async () => {
+  test("an unknown route gets 404 and a wrong method gets 405, even without a credential", async () => {
     face = await open(fakeNode(), undefined, { token: TOKEN, secret: SECRET });
     expect((await face.call("GET", "/nope")).status).toBe(404);
     expect((await face.call("GET", "/raft")).status).toBe(405);
@@ -141,7 +141,7 @@ test.each([
   ["empty", ""],
   ["a line break", "abc\nd"],
   ["a space", "a b"],
-  ["letters that no header carries", "pässword"],
+  ["characters that are invalid in a header", "pässword"],
 ])("a credential with %s is refused at the start, not at the first request", (_what, value) => {
   expect(() => createHandler(fakeNode(), EMPTY_STORE, { secret: value })).toThrow(/the secret/);
   expect(() => createHandler(fakeNode(), EMPTY_STORE, { token: value })).toThrow(/the token/);

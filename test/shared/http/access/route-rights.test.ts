@@ -128,11 +128,11 @@ test.each(Object.entries(OPEN))("only the expected routes have the access level 
   expect(rows.map(({ path }) => path).sort()).toEqual([...paths].sort());
 });
 
-test("the first segment of every route is reserved, so that no node has it as its id", () => {
+test("the first path segment of every route is reserved, so that it cannot be used as a node id", () => {
   for (const { path } of tableOf(STORE)) expect(isRouteSegment(path.split("/")[1]!), path).toBe(true);
 });
 
-test("the types prevent using a request's keys before the permission check", () => {
+test("a route that uses a request's keys before the permission check does not compile", () => {
   expectTypeOf<ReturnType<typeof keyIn>>().not.toExtend<string>();
   expectTypeOf<ReturnType<typeof parseBatch>>().not.toHaveProperty("operations");
 });

@@ -188,7 +188,7 @@ test("a comment in a token file grants no rights, even if it contains a Unicode 
   expect(parseTokens("file", line("app", "read:a # not\u2028write:*"))).toMatchObject([{ write: [] }]);
 });
 
-test("requests that share an HTTP fast lane connection are each authorised by their own token", () =>
+test("requests on one connection are each authorised by their own token, also in the fast-path HTTP server", () =>
   withDirectory(async (dataDir) => {
     await using node = await startNode({
       id: "A",

@@ -34,7 +34,7 @@ function decide(sent: Sent, method = "GET", rules = RULES): string | null {
 describe("requests that do not come from a browser", () => {
   test.each<[string, Sent]>([
     ["curl's", { accept: "*/*", "user-agent": "curl/8.5.0" }],
-    ["a balancer's", { "x-forwarded-for": "10.0.0.9" }],
+    ["a load balancer", { "x-forwarded-for": "10.0.0.9" }],
     ["Consul's client for Go", { "accept-encoding": "gzip" }],
     [
       "Node's fetch",
@@ -42,7 +42,7 @@ describe("requests that do not come from a browser", () => {
     ],
     ["Deno's fetch", { accept: "*/*", "accept-language": "*", "accept-encoding": "gzip,br" }],
     [
-      "one that calls itself Mozilla",
+      "a client with a Mozilla user agent",
       { "user-agent": "Mozilla/5.0 (Windows NT 10.0; en-US) PowerShell/7.4.0" },
     ],
   ])("a non-browser request is allowed with any Host header: %s", (_who, sent) => {
@@ -67,7 +67,7 @@ describe("a browser's request", () => {
       { "sec-fetch-site": "cross-site", ...navigation, "sec-fetch-dest": "iframe" },
       "refused",
     ],
-    ["a form sent here", "POST", { origin: EVIL, "sec-fetch-site": "cross-site", ...navigation }, "refused"],
+    ["a cross-site form", "POST", { origin: EVIL, "sec-fetch-site": "cross-site", ...navigation }, "refused"],
     [
       "a form without an origin",
       "POST",
@@ -75,7 +75,7 @@ describe("a browser's request", () => {
       "refused",
     ],
     [
-      "a form of a browser that says less",
+      "a cross-site form with no Origin header",
       "POST",
       { "sec-fetch-site": "cross-site", ...navigation },
       "refused",
@@ -102,14 +102,14 @@ describe("a browser's request", () => {
       null,
     ],
     [
-      "its form, which keeps its origin to itself",
+      "a same-origin form with Origin: null",
       "POST",
       { origin: "null", "sec-fetch-site": "same-origin" },
       null,
     ],
-    ["its own page in an older browser", "POST", { origin: "http://127.0.0.1:8000" }, null],
+    ["the node's page in an older browser", "POST", { origin: "http://127.0.0.1:8000" }, null],
     [
-      "its own page behind a proxy with TLS",
+      "the node's page behind a TLS proxy",
       "POST",
       { host: "raft.example", origin: "https://raft.example" },
       null,
@@ -120,15 +120,15 @@ describe("a browser's request", () => {
       { origin: "http://127.0.0.1:3000", "sec-fetch-site": "same-site" },
       "refused",
     ],
-    ["the same in an older browser", "POST", { origin: "http://127.0.0.1:3000" }, "refused"],
-    ["an image on it", "GET", { "sec-fetch-site": "same-site" }, "refused"],
+    ["another local port in an older browser", "POST", { origin: "http://127.0.0.1:3000" }, "refused"],
+    ["an image on a page at another local port", "GET", { "sec-fetch-site": "same-site" }, "refused"],
     [
       "another scheme on the same port",
       "POST",
       { origin: "https://127.0.0.1:8000", "sec-fetch-site": "cross-site" },
       "refused",
     ],
-    ["a word that no browser knows yet", "GET", { "sec-fetch-site": "near" }, "refused"],
+    ["an unknown Sec-Fetch-Site value", "GET", { "sec-fetch-site": "near" }, "refused"],
     ["an extension", "POST", { origin: "chrome-extension://xyz", "sec-fetch-site": "none" }, "refused"],
   ])(
     "a browser request is allowed or refused according to where it comes from: %s",
@@ -242,7 +242,7 @@ describe("the hint in a refusal", () => {
     );
   });
 
-  test("the error for a refused origin formats the suggested setting with `settingText`", () => {
+  test("the error for a refused origin uses the `settingText` option to spell the setting that would allow the origin", () => {
     const settingText = (name: string, value: string) => `${name}=${value}`;
     expect(refusalOf({ origin: EVIL }, { settingText }).message).toMatch(
       /; allow-origin=https:\/\/evil.example allows/,

@@ -83,7 +83,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     ["no body", null, "bad-json"],
     ["an empty body", "", "bad-json"],
     ["white space", " \n", "bad-json"],
-    ["half of JSON", '{"cmd":"SET x', "bad-json"],
+    ["truncated JSON", '{"cmd":"SET x', "bad-json"],
     ["a form", "cmd=SET x=5", "bad-json"],
     ["an array", '["SET x=5"]', "bad-json"],
     ["a string", '"SET x=5"', "bad-json"],
@@ -100,10 +100,10 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       "bad-field",
     ],
     ["brackets that never close", "[".repeat(100_000), "bad-json"],
-    ["no field", "{}", "bad-field"],
+    ["a body without a command field", "{}", "bad-field"],
     ["an inherited field", '{"__proto__":{"cmd":"SET x=5"}}', "bad-field"],
-    ["both names", '{"cmd":"SET x=5","command":"SET x=5"}', "bad-field"],
-    ["both names, one of them null", '{"cmd":"SET x=5","command":null}', "bad-field"],
+    ["both `cmd` and `command`", '{"cmd":"SET x=5","command":"SET x=5"}', "bad-field"],
+    ["both `cmd` and `command`, one of them null", '{"cmd":"SET x=5","command":null}', "bad-field"],
     ["a number for a command", '{"cmd":5}', "bad-field"],
     ["null for a command", '{"cmd":null}', "bad-field"],
     ["an object for a command", '{"cmd":{"SET":"x"}}', "bad-field"],
@@ -114,7 +114,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     ["an unknown verb", '{"cmd":"FLY x"}', "unknown-verb"],
     ["bytes that are not UTF-8", new Uint8Array([0x7b, 0x22, 0xff, 0x22, 0x7d]), "bad-encoding"],
     ["three bytes of a four-byte character", cutCharacter(), "bad-encoding"],
-    ["an overlong slash", overlong(), "bad-encoding"],
+    ["an overlong UTF-8 encoding of a slash", overlong(), "bad-encoding"],
   ] as const)("POST /command rejects %s with 400", async (_what, body, code) => {
     const node = fakeNode();
     const reply = await post(body, { node });

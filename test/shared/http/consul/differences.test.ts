@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Caller } from "./support.ts";
 
-test("keys differ from Consul's as docs/guides/consul.md says", async () => {
+test("the key routes differ from Consul's in the ways that docs/guides/consul.md lists", async () => {
   const api = await Caller.open("A");
   await api.put("kv/a//b?ns=one", "1");
   api.headers = { "x-consul-namespace": "two" };

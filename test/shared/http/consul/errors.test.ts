@@ -71,7 +71,7 @@ describe("bad input", () => {
     },
   );
 
-  test("plain key routes keep problem+json errors, and unsupported Consul routes say that they are unsupported", async () => {
+  test("errors of ordinary key requests stay problem+json, and unsupported Consul routes say that they are unsupported", async () => {
     expect((await api.put("kv/a?cas=x")).body).toMatchObject({ code: "bad-parameter" });
     expect((await api.get("session/list?index=x")).status).toBe(400);
     expect((await api.get("session/create")).status).toBe(405);

@@ -43,7 +43,7 @@ test.for(FACES)(
   },
 );
 
-test("a stopped node's port gives each Consul client the status that makes it retry", async ({
+test("a request to a stopped node gets the HTTP status on which that kind of Consul client retries", async ({
   onTestFinished,
 }) => {
   const nodes = [{ id: "A", port: 0, url: "http://127.0.0.1:1", args: [] }];

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Caller, UNKNOWN_SESSION } from "./support.ts";
 
-test("a follower accepts every transaction verb; operations see earlier writes, and only gets return values", async () => {
+test("a transaction sent to a follower supports every verb, sees its own writes, and returns values only for reads", async () => {
   const api = await Caller.open();
   const Session = await api.session();
   const Index = (await api.txn(...["a", "b", "c", "d/1"].map((Key) => ({ Verb: "set", Key })))).index;

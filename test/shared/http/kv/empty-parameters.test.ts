@@ -21,7 +21,7 @@ test("a read with ?index and an empty ?wait blocks until a change", async () => 
   expect((await api.world.answer(blocked)).text).toBe("2");
 });
 
-test("a write ignores an empty ?index or ?wait, but rejects an ?index that looks like a condition", async () => {
+test("a write ignores an empty ?index or ?wait, but gets 400 for ?index=5 with an empty ?wait, or for an empty ?cas", async () => {
   const api = await Caller.open("A");
   for (const query of ["index=", "index=&wait="]) expect((await api.put(`kv/a?${query}`)).text).toBe("true");
   for (const query of ["index=5&wait=", "index=&index=5", "cas="])

@@ -191,7 +191,7 @@ test("a shared list scan is closed when its last reader finishes or disconnects"
   expect(close).toHaveBeenCalledTimes(3);
 });
 
-test("replacing the store aborts an open list for all its readers, and the next list is complete", async () => {
+test("replacing the store's data aborts a list response for all clients that share it, and the next list is complete", async () => {
   const { bench, get } = nodeWith(3000, 100);
   const replies = await Promise.all([get("p/?recurse"), get("p/?recurse")]);
   bench.store.open(bench.storage, bench.last);

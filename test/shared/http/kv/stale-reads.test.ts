@@ -36,7 +36,7 @@ describe.each(FACES)("?stale right after a start, over %s", (_name, open) => {
     }
   });
 
-  test("a stale read after a restart is served if no possibly committed command affects its key", async () => {
+  test("after a restart, a stale read is served if its key is untouched by the log entries that await replay", async () => {
     expect(await statusOf("/old/a?stale")).toBe(200);
     expect(await statusOf("/old/?stale&recurse")).toBe(200);
     expect(await statusOf("/other?stale")).toBe(404);

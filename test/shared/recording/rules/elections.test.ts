@@ -163,7 +163,7 @@ describe("elections", () => {
     expect(verdict.findings[0]?.message).toBe("A leads term 2 without the votes of B, C, of 3 voters");
   });
 
-  test("`verify` does not count unclaimed voter slots as votes", async () => {
+  test("`verify` does not count a vote for a voter slot that no node has claimed yet", async () => {
     const [a, b] = healthy();
     a.add(...wins("A", 2, [["A", "storeA"], ["B", "storeB"], null]));
     b.add(...hears("A", 2), ...elects("A", 3));

@@ -116,7 +116,7 @@ describe("logs", () => {
     );
   });
 
-  test("`verify` checks a commit against the voters at that index, ignoring voters that the same record adds later", async () => {
+  test("`verify` checks a commit's quorum against the voters at that index, not against voters added by later entries", async () => {
     const [a, b, c] = healthy();
     const four: typeof cluster = { ...cluster, index: 12, voters: [...cluster.voters, ["D", "storeD"]] };
     a.add(progress({ ...entries(11, 12, 1), configurations: [four], durable: 12, commit: 11 }));
@@ -132,7 +132,7 @@ describe("logs", () => {
     [2, []],
     [4, ["committed-never-changes"]],
   ])(
-    "`verify` allows truncating an entry only before its commit in term 3 (truncated in term %i)",
+    "`verify` allows an entry that is committed in term 3 to be truncated only in an earlier term (term %i)",
     async (term, rules) => {
       const [a, b, c] = healthy();
       for (const tape of [a, b, c]) tape.add(progress({ ...entries(11, 11, 1), durable: 11 }));
@@ -154,7 +154,7 @@ describe("logs", () => {
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["committed-on-quorum"]);
   });
 
-  test("`verify` does not count an unclaimed voter slot as a durable copy of an entry", async () => {
+  test("`verify` does not count a voter slot that no node has claimed yet towards a commit's majority", async () => {
     const open = { ...cluster, voters: [...cluster.voters.slice(0, 2), null] };
     const [a, b] = ["A", "B"].map((id) => {
       const tape = new Tape(id)
@@ -169,7 +169,7 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toContain("never durable at B, a slot that nobody has taken");
   });
 
-  test("`verify` accepts a commit if a recording that ends early or is missing could complete its majority", async () => {
+  test("`verify` accepts a commit without a proven majority if the other voters' recordings are missing or end early", async () => {
     const [a, b, c] = healthy();
     a.add(progress({ ...entries(11, 11, 1), durable: 11 }), progress({ commit: 11 }));
     c.add(...hears("A", 2));

@@ -17,16 +17,19 @@ import {
 
 describe("an inconsistent recording", () => {
   test.each<[string, (c: Tape) => void]>([
-    ["goes on after it stopped", (c) => c.add({ event: "stopped" }, { event: "stalled" })],
+    ["records an event after it stopped", (c) => c.add({ event: "stopped" }, { event: "stalled" })],
     [
-      "goes on in another state than it was in",
+      "has a different state after a file rotation",
       (c) => c.open("rotated", { ...healthyState("C"), commit: 9, applied: 9 }),
     ],
-    ["goes on in another start", (c) => c.open("rotated", healthyState("C"), { boot: 2 })],
-    ["leads a term that it is not in", (c) => c.add(...wins("C", 2), { ...wins("C", 3).at(-1)! })],
-    ["appends entries that do not follow", (c) => c.add(entries(12, 13, 1))],
     [
-      "appends entries to no end",
+      "has a different restart counter after a file rotation",
+      (c) => c.open("rotated", healthyState("C"), { boot: 2 }),
+    ],
+    ["leads a term that it is not in", (c) => c.add(...wins("C", 2), { ...wins("C", 3).at(-1)! })],
+    ["appends entries after a gap in its log", (c) => c.add(entries(12, 13, 1))],
+    [
+      "records a term that starts beyond its last entry",
       (c) =>
         c.add(
           progress({
@@ -43,9 +46,12 @@ describe("an inconsistent recording", () => {
       "appends entries of an earlier term",
       (c) => c.add(...hears("A", 3), entries(11, 11, 3), entries(12, 12, 2)),
     ],
-    ["appends entries of a term to come", (c) => c.add(entries(11, 11, 2))],
+    ["appends entries of a future term", (c) => c.add(entries(11, 11, 2))],
     ["removes entries that are not there", (c) => c.add({ event: "truncated", from: 11, last: 12 })],
-    ["removes entries to no end", (c) => c.add({ event: "truncated", from: 9, last: 9 })],
+    [
+      "truncates a range that stops short of its last entry",
+      (c) => c.add({ event: "truncated", from: 9, last: 9 }),
+    ],
   ])("`verify` rejects the recording of a node that %s", async (_what, write) => {
     const [a, b, c] = healthy();
     write(c);
@@ -60,7 +66,7 @@ describe("an inconsistent recording", () => {
     }
   });
 
-  test("`verify` rejects a commit index that decreases across a gap without a restart", async () => {
+  test("`verify` rejects a commit index that decreases across dropped records if the node did not restart", async () => {
     const [a, b, c] = healthy();
     c.open("resumed", { ...healthyState("C"), commit: 5, applied: 5 }, { boot: 1, dropped: 1 });
     expect(brokenRules(await verdictOf(a, b, c))).toEqual(["monotonic-commit"]);
@@ -127,7 +133,7 @@ describe("a restart", () => {
     ]);
   });
 
-  test("`verify` accepts that a later leader replaced durable entries during a gap", async () => {
+  test("`verify` accepts that a later leader replaced durable entries during a gap in the recording", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15 }));
     const replaced = { ...shorter("C", 12), term: 2, durableTerm: 2, vote: null, applied: 10, commit: 10 };
@@ -145,7 +151,7 @@ describe("a restart", () => {
     expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
-  test("`verify` accepts that entries were replaced during a gap by a leader whose term is not yet durable", async () => {
+  test("`verify` accepts entries replaced during a gap in the recording, even if the new term is not yet durable", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15 }));
     const replaced = { ...healthyState("C"), term: 2, last: 12, durable: 11, hash: null };
@@ -163,7 +169,7 @@ describe("a restart", () => {
     expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
-  test("`verify` still checks a log against its cluster after it is truncated below all recorded configurations", async () => {
+  test("`verify` still checks log matching for a node that truncated its last recorded configuration entry", async () => {
     const [a, b, c] = healthy();
     const claimed = { ...healthyState("C"), last: 12, durable: 12, configuration: { ...cluster, index: 11 } };
     c.open("started", claimed, { boot: 2 }).add(...hears("B", 2), { event: "truncated", from: 11, last: 12 });

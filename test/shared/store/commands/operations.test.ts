@@ -180,7 +180,7 @@ describe("the encoding", () => {
     fc.assert(fc.property(damaged, readable), { numRuns: 2000 });
   });
 
-  test("the decoder accepts flags in decimal digits even if no flag is large enough to need them", () => {
+  test("the decoder accepts the decimal encoding for 64-bit flags even if all flags are small", () => {
     const deletion = decodeOperations(Uint8Array.of(64, 1, 34, 1, 0));
     expect(deletion).toEqual({ atomic: false, operations: [del("\0", { recurse: true })] });
     const small = encodeOperations({
@@ -200,16 +200,16 @@ describe("the encoding", () => {
     ["an unknown kind", "0001 03016b", "unknown kind 3"],
     ["an unknown kind with a cas", "0001 13016b05", "unknown kind 19"],
     ["a put that recurses", "0001 21016b0000", "unknown kind 33"],
-    ["a kind of two bytes", "0001 8100016b0000", "unknown kind 129"],
+    ["an operation kind of two bytes", "0001 8100016b0000", "unknown kind 129"],
     ["recurse with cas", "0001 32016b05", "cas and recurse"],
     ["an empty key", "0001 0200", "the key is empty"],
-    ["a key that is no UTF-8", "0001 0201ff", "not UTF-8"],
+    ["a key that is not UTF-8", "0001 0201ff", "not UTF-8"],
     ["a number longer than it needs to be", "0001 01016b800000", "more bytes than it needs"],
     ["a number beyond 2^53-1", "0001 12016b8080808080808010", "holds a number beyond 2^53-1"],
-    ["a number without end", `0001 12016b${"80".repeat(400)}`, "holds a number beyond 2^53-1"],
+    ["an unterminated varint", `0001 12016b${"80".repeat(400)}`, "holds a number beyond 2^53-1"],
     ["a value that ends early", "0001 01016b000561", "ends too early"],
     ["a count that is larger than the list", "0002 02016b", "ends too early"],
-    ["bytes behind it", "0001 02016b00", "not a list of operations"],
+    ["trailing bytes", "0001 02016b00", "not a list of operations"],
   ])("the decoder rejects malformed operations: %s", (_, hex, says) => {
     const bytes = Buffer.from(hex.replaceAll(" ", ""), "hex");
     const error = refusalOf(() => decodeOperations(bytes));
@@ -229,7 +229,7 @@ describe("validation before encoding", () => {
     ["an empty key", put("", "v"), "bad-key"],
     ["half a surrogate pair in a key", del("\ud83d"), "bad-key"],
     ["negative flags", put("k", "v", { flags: -1 }), "bad-operation"],
-    ["flags that are no number", put("k", "v", { flags: Number.NaN }), "bad-operation"],
+    ["flags that are not a number", put("k", "v", { flags: Number.NaN }), "bad-operation"],
     ["flags beyond 2^53-1", put("k", "v", { flags: 2 ** 53 }), "bad-operation"],
     ["a fractional cas", del("k", { cas: 1.5 }), "bad-operation"],
     ["a cas with recurse", del("k", { cas: 1, recurse: true }), "bad-operation"],

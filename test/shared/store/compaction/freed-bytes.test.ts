@@ -25,7 +25,7 @@ test("the puts of a rolled-back batch do not reduce the freed bytes of an earlie
   expect(freedBy(bench)).toBe(freed);
 });
 
-test("a key under a range tombstone counts as freed even if a rolled-back batch touched it first", () => {
+test("a key deleted by prefix counts towards the freed bytes, even if a rolled-back batch touched the key first", () => {
   const bench = new Bench({ deletedKeys: 1 }).atLevel(2);
   bench.operations([put("dir/a", "1"), put("dir/b", LARGE)]);
   bench.operations([del("dir/", { recurse: true })]);

@@ -32,7 +32,7 @@ const changes: [string, (bench: Bench) => void][] = [
 test.each(
   changes.flatMap(([what, change]) => [true, false].map((isWritten) => ({ what, change, isWritten }))),
 )(
-  "an open list still shows keys that were $what meanwhile, after compaction (table written: $isWritten)",
+  "after compaction, an open scan still returns keys that were $what meanwhile (key table written: $isWritten)",
   ({ change, isWritten }) => {
     const bench = benchWithKeys(isWritten);
     const [begun, unread] = [bench.store.scan(""), bench.store.scan("")];

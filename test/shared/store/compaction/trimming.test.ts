@@ -24,7 +24,7 @@ function benchWithBatch(level: number): Bench {
   return bench;
 }
 
-test("a batch entry is trimmed to its live values, and again when more of them are deleted", () => {
+test("compaction shrinks a batch's log entry to its live values, and again after more of them are deleted", () => {
   const bench = benchWithBatch(LEVEL_WITH_TRIMMING);
   expect(bytesOf(bench)).toBeLessThan(2100);
   bench.operations([del("b")]);
@@ -37,7 +37,7 @@ test("a batch entry is trimmed to its live values, and again when more of them a
   ]);
 });
 
-test("nothing is trimmed while a member of an older release may need the entry", () => {
+test("compaction does not shrink a log entry while a member of an older release may still need it", () => {
   expect(bytesOf(benchWithBatch(LEVEL_WITH_LOCKS))).toBeGreaterThan(100_000);
 });
 

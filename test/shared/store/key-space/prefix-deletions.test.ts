@@ -30,7 +30,7 @@ function rest(bench: Bench): void {
 const keysOf = (bench: Bench) => [...bench.store.scanKeys("")];
 const pending = (bench: Bench) => bench.rows("prefix_deletions").length;
 
-test("keys under a deleted prefix are gone at once, after a restart, and after the sweep", () => {
+test("keys under a deleted prefix are absent immediately, after a restart, and after their rows are cleaned up", () => {
   const bench = filled();
   expect(bench.operations([all])).toMatchObject({ ok: true });
   expect(keysOf(bench)).toEqual(["b"]);
@@ -45,7 +45,7 @@ test("keys under a deleted prefix are gone at once, after a restart, and after t
   expect(keysOf(bench)).toEqual(["b"]);
 });
 
-test("under a deleted prefix, a key stays deleted after a failed put, and a recreated key survives the sweep", () => {
+test("after a prefix delete, a failed put does not revive a key, and the row cleanup keeps a recreated key", () => {
   const bench = filled();
   bench.operations([all]);
   // This CAS put fails, because the key has been deleted.
@@ -57,7 +57,7 @@ test("under a deleted prefix, a key stays deleted after a failed put, and a recr
   expect(bench.store.get("a/4")).toMatchObject({ createRevision: 4, version: 1 });
 });
 
-test("an entry that deletes many prefixes looks up their keys in steps before it is applied", () => {
+test("before a log entry that deletes many prefixes is applied, the affected keys are looked up incrementally", () => {
   const bench = new Bench();
   const places = Array.from({ length: 1000 }, (_, at) => `${at}/`);
   bench.operations(places.flatMap((place) => [put(`${place}a`, "v"), put(`${place}b`, "v")]));
@@ -116,7 +116,7 @@ test("a list that was opened before a prefix deletion still shows the deleted ke
   expect(keysOf(bench)).toEqual(["b"]);
 });
 
-test("a list that was opened between two prefix deletions is unaffected by the sweep of the first", () => {
+test("a scan opened between two prefix deletes is unaffected when the first delete's rows are cleaned up", () => {
   const bench = filled();
   const older = bench.store.scanKeys("");
   bench.operations([all]);
@@ -132,7 +132,7 @@ test("a list that was opened between two prefix deletions is unaffected by the s
 });
 
 test.each(["scan", "scanKeys"] as const)(
-  "an abandoned %s does not block the sweep of a deleted prefix",
+  "an abandoned %s does not block the cleanup of a deleted prefix's rows",
   (read) => {
     const bench = filled();
     for (const _ of bench.store[read]("")) break;
@@ -197,7 +197,7 @@ test.each([
   },
 );
 
-test("a flush sweeps only a few range tombstones, unless their backlog is over the limit", () => {
+test("a flush cleans up only a few range tombstones, unless their backlog is over the limit", () => {
   const flushesFor = (deletionsWaiting: number) => {
     const limits = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 512, deletedKeys: 0 };
     const bench = new Bench({ ...limits, deletionsWaiting });

@@ -57,7 +57,7 @@ test("a list yields to other work while it skips many tombstones", () => {
   expect(names).toEqual(["z"]);
 });
 
-test("a list of names reflects the keys at the time it was opened, from any starting name", () => {
+test("a keys-only list shows the keys as of the time it was opened, whichever key it starts from", () => {
   const part = fc.constantFrom("a", "b", "/", "0", ":", "\u00ff", "\uffff", "\u{10ffff}", "\0");
   const word = (minLength: number, maxLength: number) =>
     fc.array(part, { minLength, maxLength }).map((parts) => parts.join(""));

@@ -42,7 +42,7 @@ describe("read-ahead", () => {
     [2000, 20, 400],
     [60, 6, 100_000],
   ])(
-    "a list reads each entry about once for %i keys in unsorted batches of %i, with values of %i bytes",
+    "listing %i keys reads each log entry about once (written in unsorted batches of %i, values of %i bytes)",
     (count, perBatch, length) => {
       const keys = hashedIds(count);
       const bench = imported(keys, perBatch, length);
@@ -59,7 +59,7 @@ describe("read-ahead", () => {
     },
   );
 
-  test("a list reads each entry about once after a restart, with keys that are not yet in the key table", () => {
+  test("after a restart, listing keys that are not yet in the key table reads each log entry about once", () => {
     const keys = hashedIds(3000);
     const bench = imported(keys, 300, 200, { dirtyKeys: 1e6, dirtyChanges: 1e6 });
     bench.crash();
@@ -68,7 +68,7 @@ describe("read-ahead", () => {
     expect(read.bytes).toBeLessThan(1.2 * logBytes(bench));
   });
 
-  test("a list reads each entry about once if transactions wrote the keys", () => {
+  test("listing keys that were written by transactions reads each log entry about once", () => {
     const keys = hashedIds(1280);
     const bench = imported([], 1, 0);
     for (const batch of batchesOf(keys, 128)) {
@@ -82,7 +82,7 @@ describe("read-ahead", () => {
     expect(read.bytes).toBeLessThan(1.2 * logBytes(bench));
   });
 
-  test("a list of a sorted import reads each entry about once while other reads evict the cache", () => {
+  test("listing keys imported in sorted order reads each log entry about once, even if other reads evict the cache", () => {
     const keys = hashedIds(6000).toSorted();
     const bench = imported(keys, 1500, 600);
     const read = countReads(bench.storage.sql);
@@ -108,7 +108,7 @@ describe("read-ahead", () => {
           .slice(0, 128)
           .map((key) => step("get", key)),
     ],
-  ])("a transaction reads each entry about once: %s", (_what, steps) => {
+  ])("a transaction reads each log entry that holds its values about once: %s", (_what, steps) => {
     const bench = imported(hashedIds(3000), 300, 200);
     const read = countReads(bench.storage.sql);
     const { rows } = [...bench.store.readTransaction(steps())].at(-1)!;
@@ -125,7 +125,7 @@ describe("read-ahead", () => {
 describe("the memory for reading ahead", () => {
   const keys = hashedIds(4000);
 
-  test("a list that exceeds the read-ahead memory reads the entries once per window", () => {
+  test("a list too large for the read-ahead buffer reads the log entries once for each refill of the buffer", () => {
     const bench = imported(keys, 400, 200, { readAheadBytes: 900_000 });
     const read = countReads(bench.storage.sql);
     expectRows(bench.store.list(""), keys, 200);
@@ -150,7 +150,7 @@ describe("the memory for reading ahead", () => {
     expect(begin().rowsAhead).toBe(begun[0]!.rowsAhead);
   });
 
-  test("a list of a sorted import does not read far ahead", () => {
+  test("listing keys that were imported in sorted order does not prefetch far ahead", () => {
     const bench = imported(keys.toSorted(), 400, 200);
     const read = countReads(bench.storage.sql);
     const scan = bench.store.scan("");

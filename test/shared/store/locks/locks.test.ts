@@ -41,7 +41,7 @@ test("session and transaction commands change nothing if the cluster's feature l
   expect([bench.store.lastChange, bench.store.lastSessionChange]).toEqual([0, 0]);
 });
 
-test("the value of a key outlives compaction after its session has ended", () => {
+test("a key's value survives compaction after the session that locked the key has ended", () => {
   const bench = withLock();
   bench.execute(destroy(ONE));
   for (let steps = 0; steps < 5; steps++) bench.compact();
@@ -50,7 +50,7 @@ test("the value of a key outlives compaction after its session has ended", () =>
   expect(bench.store.get("k")).toMatchObject({ value: utf8("v"), modifyRevision: 3 });
 });
 
-test("a put of an unchanged value keeps the ModifyIndex that the end of a session has set", () => {
+test("after the end of a session has raised a key's ModifyIndex, a put of the same value keeps that index", () => {
   const bench = withLock();
   bench.command("SET k=v");
   bench.execute(destroy(ONE));
@@ -123,7 +123,7 @@ test("a session can lock at most 1024 keys, not counting deleted keys", () => {
   expect(bench.execute(acquire("more", ONE))).toMatchObject({ errors: [] });
 });
 
-test("`get-tree` scans many deleted keys only once, over several loop turns, before its entry is applied", () => {
+test("a transaction's `get-tree` scans many deleted keys only once, incrementally, before the transaction is applied", () => {
   const bench = new Bench({ dirtyKeys: 2000, keysPerFlush: 2000 }).atLevel(LEVEL_WITH_LOCKS);
   const keys = keysUnder("t/", 2000);
   bench.operations(keys.map((key) => put(key, "v")));

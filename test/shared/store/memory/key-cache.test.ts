@@ -110,7 +110,7 @@ test("keys that changed while the key table was being written are in memory afte
   expect(keys.map((key) => value(bench, key))).toEqual(["2", "1", "1", "1", "1", "2"]);
 });
 
-test("a key that is dirty at the end of every write-back round is never read from the key table", () => {
+test("a key that keeps changing during write-back to the key table always has the right version, even after a crash", () => {
   const bench = new Bench({ dirtyKeys: 3, dirtyChanges: 1000, keysPerFlush: 1 });
   const keys = names(30);
   const versions = new Map<string, number>();
@@ -159,7 +159,7 @@ test("rolled-back records are dropped from the cache and use no memory", () => {
   expect(next.keyOffset).toBe(keyOffset);
 });
 
-test("a record that was rolled back is found unchanged, also after its memory is reused", () => {
+test("a cached key is unchanged after a rollback, even after its memory is reused", () => {
   const bench = new Bench({ dirtyKeys: 4, dirtyChanges: 1000, keysPerFlush: 2 });
   const keys = names(12);
   // Arrange that the first key has an outdated row in the key table, and has been cached since an earlier cache generation.
@@ -240,27 +240,12 @@ test("a new key that one entry changes several times is stored once", () => {
 });
 
 test.each([
-  [
-    "a key that is no UTF-8, after one that is known",
-    "0002 01016b0000 0101ff0000",
-    "bad-operation",
-    "not UTF-8",
-  ],
-  ["a key that begins as a known one does", "0001 01026bff0000", "bad-operation", "not UTF-8"],
-  [
-    "first a key that is no UTF-8, then an unknown kind",
-    "0002 0101ff0000 03016b",
-    "bad-operation",
-    "not UTF-8",
-  ],
-  ["first an unknown kind, then a key that is no UTF-8", "0002 03016b 0101ff0000", "bad-operation", "kind 3"],
+  ["a non-UTF-8 key after a cached key", "0002 01016b0000 0101ff0000", "bad-operation", "not UTF-8"],
+  ["a non-UTF-8 key with a cached key as prefix", "0001 01026bff0000", "bad-operation", "not UTF-8"],
+  ["a non-UTF-8 key, then an unknown operation kind", "0002 0101ff0000 03016b", "bad-operation", "not UTF-8"],
+  ["an unknown operation kind, then a non-UTF-8 key", "0002 03016b 0101ff0000", "bad-operation", "kind 3"],
   ["a key of 513 bytes", `0002 01016b0000 01 8104${"6b".repeat(513)} 0000`, "key-too-large", "512"],
-  [
-    "a key of 513 bytes that is no UTF-8",
-    `0001 01 8104${"ff".repeat(513)} 0000`,
-    "bad-operation",
-    "not UTF-8",
-  ],
+  ["a non-UTF-8 key of 513 bytes", `0001 01 8104${"ff".repeat(513)} 0000`, "bad-operation", "not UTF-8"],
 ])("an invalid entry is rejected and changes no key: %s", (_, hex, code, says) => {
   const bench = new Bench();
   bench.operations([put("k", "1")]);
@@ -362,7 +347,7 @@ test.each([
     "UPDATE change_segments SET changes = CAST(replace(changes, 'k', 'j') AS BLOB)",
     "checksum",
   ],
-  ["another revision", "UPDATE change_segments SET last_revision = 2", "checksum"],
+  ["an altered revision", "UPDATE change_segments SET last_revision = 2", "checksum"],
   ["a missing row", "DELETE FROM change_segments WHERE id = 1", "missing"],
   ["a missing last row", "DELETE FROM change_segments WHERE id = 2", "id=2: the row is missing"],
 ])("the store refuses to open, and names the row, if the change log has %s", (_, damage, says) => {

@@ -106,7 +106,7 @@ describe("the store's subscribers", () => {
     ["a new value", () => bench.operations([put("x", "2")]), ["x", "*"]],
     ["the same value again", () => bench.operations([put("x", "1")]), ["x", "*"]],
     ["a deletion", () => bench.operations([del("x")]), ["x", "*"]],
-    ["a deletion of all below", () => bench.operations([del("", { recurse: true })]), ["x", "*"]],
+    ["a prefix deletion", () => bench.operations([del("", { recurse: true })]), ["x", "*"]],
     ["a new key", () => bench.operations([put("y", "1")]), ["y", "*"]],
     ["SET", () => bench.command("SET x=1"), ["x", "*"]],
     ["DEL", () => bench.command("DEL x"), ["x", "*"]],
@@ -123,15 +123,15 @@ describe("the store's subscribers", () => {
   });
 
   test.each([
-    ["a deletion of nothing", () => bench.operations([del("none")])],
+    ["a deletion that matches no key", () => bench.operations([del("none")])],
     ["a cas that does not hold", () => bench.operations([put("x", "2", { cas: 99 })])],
     [
       "an atomic batch that is rolled back",
       () => bench.operations([put("x", "2"), put("y", "1", { cas: 99 })], true),
     ],
     ["a failed CAS", () => bench.command("CAS x 2 3")],
-    ["DEL of nothing", () => bench.command("DEL none")],
-    ["a command that cannot be read", () => bench.command("JUMP x")],
+    ["DEL of a missing key", () => bench.command("DEL none")],
+    ["a malformed command", () => bench.command("JUMP x")],
     ["a flush", () => bench.flush()],
   ])("the store wakes no subscriber on %s", (_what, change) => {
     change();

@@ -20,19 +20,19 @@ function filled(): Bench {
 }
 
 const DAMAGES: readonly [what: string, query: string][] = [
-  ["another key", middle("key = CAST('j0700' AS BLOB)")],
-  ["a key with an end", middle("key = CAST('k07000' AS BLOB)")],
-  ["another revision", middle("revision = revision + 4")],
-  ["another revision, far above", middle("revision = revision + 4294967296")],
-  ["another value offset", middle("value_offset = value_offset + 1")],
-  ["another value length", middle("value_length = value_length - 1")],
-  ["another create revision", middle("create_revision = 3")],
-  ["a deletion", middle("version = 0")],
-  ["other flags", middle("flags = 8")],
-  ["another checksum", middle("checksum = checksum + 1")],
+  ["an altered key", middle("key = CAST('j0700' AS BLOB)")],
+  ["a key with an extra byte", middle("key = CAST('k07000' AS BLOB)")],
+  ["an altered revision", middle("revision = revision + 4")],
+  ["a revision raised by 2^32", middle("revision = revision + 4294967296")],
+  ["an altered value offset", middle("value_offset = value_offset + 1")],
+  ["an altered value length", middle("value_length = value_length - 1")],
+  ["an altered create revision", middle("create_revision = 3")],
+  ["a live key marked as deleted", middle("version = 0")],
+  ["altered flags", middle("flags = 8")],
+  ["an altered checksum", middle("checksum = checksum + 1")],
   ["no checksum", middle("checksum = NULL")],
   ["a missing row", "DELETE FROM keys WHERE key = CAST('k0700' AS BLOB)"],
-  ["a row too many", "INSERT INTO keys SELECT CAST('k07001' AS BLOB), 1, 1, 1, 1, 1, 1, 1, NULL"],
+  ["an extra row", "INSERT INTO keys SELECT CAST('k07001' AS BLOB), 1, 1, 1, 1, 1, 1, 1, NULL"],
 ];
 
 test.each([

@@ -37,7 +37,7 @@ test("overwriting a value with a different one of the same length does not read 
   expect(bench.store.list("").map(({ version }) => version)).toEqual(KEYS.map((_, n) => (n === 0 ? 4 : 3)));
 });
 
-test("a put of an unchanged value reads the old value before apply, and keeps the key's index", () => {
+test("a put of an unchanged value prefetches the old value to compare them, and keeps the key's modify index", () => {
   const bench = afterSinglePuts("one");
   const { schema, bytes } = setAll("one");
   const entry = bench.append(schema, bytes);
@@ -49,7 +49,7 @@ test("a put of an unchanged value reads the old value before apply, and keeps th
   expect(bench.store.lastChange).toBe(KEYS.length);
 });
 
-test("after a restart, a put compares with the old value unless the flags differ", () => {
+test("after a restart, a put reads the old value to detect a no-op, unless the flags already differ", () => {
   const bench = afterSinglePuts("one");
   bench.crash();
   bench.execute(transaction(set("k/0", "one"), set("k/1", "two")));
@@ -76,7 +76,7 @@ test("a failed transaction also rolls back the cached checksums of the values th
   expect(bench.store.lastChange).toBe(KEYS.length);
 });
 
-test("several transactions on cached keys are applied in one loop turn, up to a limit", () => {
+test("several transactions on cached keys are applied without yielding to the event loop, up to a limit", () => {
   const bench = afterSinglePuts("one");
   let pauses = 0;
   for (let n = 100; n < 300; n++) {

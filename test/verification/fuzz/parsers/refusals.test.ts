@@ -13,7 +13,7 @@ import { seal } from "./backups.ts";
 
 /** Tests specific inputs that a short fuzzer run may not generate. */
 
-test("the fast-lane HTTP parser passes a request with a repeated header on to node:http", () => {
+test("the fast-path HTTP parser leaves a request with a repeated header to node:http", () => {
   const bytes = Buffer.from("GET /v1/kv/a HTTP/1.1\r\nhost: h\r\naccept: a\r\nAccept: b\r\n\r\n");
   expect(readHead(bytes, new KnownHeaders()).type).toBe("other");
 });
@@ -49,9 +49,9 @@ test("a session command with an unknown behavior or trailing bytes is rejected",
 
 test.each([
   ["a previous revision below 0", "0101610500"],
-  ["a creation below 0", "010161000100000500"],
+  ["a create revision below 0", "010161000100000500"],
   ["a revision above 2^53-1", "ffffffffffffff0f01610000".repeat(2)],
-  ["an extra that is not ASCII", "01810861000002c3bc"],
+  ["an `extra` field that is not ASCII", "01810861000002c3bc"],
 ])("`readSegment` rejects a stored segment with %s", (_what, hex) => {
   expect(() => readSegment(Buffer.from(hex, "hex"))).toThrow("has indexes as revisions");
 });
