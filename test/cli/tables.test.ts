@@ -90,9 +90,9 @@ describe("the table of a cluster", () => {
 
 describe("a quorum", () => {
   test.each<[string, NodeReport[], boolean]>([
-    ["all three", [leaderA(), said("B"), said("C")], true],
-    ["two of three", [leaderA(), said("B"), away("C")], true],
-    ["a leader alone that still believes in itself", [leaderA(), away("B"), away("C")], false],
+    ["all three nodes up", [leaderA(), said("B"), said("C")], true],
+    ["two of three nodes up", [leaderA(), said("B"), away("C")], true],
+    ["an isolated leader that has not stepped down", [leaderA(), away("B"), away("C")], false],
     ["two followers of a dead leader", [away("A"), said("B"), said("C")], false],
     [
       "no node leads",
@@ -106,9 +106,9 @@ describe("a quorum", () => {
       true,
     ],
     ["no node answers", [away("A"), away("B"), away("C")], false],
-    ["one follower asked, in touch with its leader", [said("B")], true],
-    ["one follower asked, out of touch", [said("B", { healthy: false })], false],
-  ])("the quorum is assessed correctly for: %s (case %#)", (_name, reports, quorum) => {
+    ["only a healthy follower is queried", [said("B")], true],
+    ["only an unhealthy follower is queried", [said("B", { healthy: false })], false],
+  ])("`status` decides correctly whether there is a quorum: %s (case %#)", (_name, reports, quorum) => {
     expect(assessCluster(reports).quorum).toBe(quorum);
   });
 

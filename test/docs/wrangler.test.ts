@@ -40,13 +40,16 @@ test("the expected number of wrangler settings is found in the docs", () => {
   expect([guides, examples, advice, variants].map(({ length }) => length)).toEqual([2, 2, 4, 2]);
 });
 
-test.for([...guides, ...examples])("$file has the advised settings", ({ toml }) => {
-  const tables = toml.split(/^(?=\[)/m);
-  for (const { line, table } of advice) {
-    const heading = table.replace("CLASS", classOf(toml));
-    expect(tables.find((text) => text.startsWith(heading))?.split("\n"), heading).toContain(line);
-  }
-});
+test.for([...guides, ...examples])(
+  "the wrangler configuration in $file has the settings that the docs recommend",
+  ({ toml }) => {
+    const tables = toml.split(/^(?=\[)/m);
+    for (const { line, table } of advice) {
+      const heading = table.replace("CLASS", classOf(toml));
+      expect(tables.find((text) => text.startsWith(heading))?.split("\n"), heading).toContain(line);
+    }
+  },
+);
 
 // test/package/tarball runs the guides' Workers and the examples. Here an empty class is enough.
 test.concurrent.for([...guides, ...variants])("wrangler loads $file without a warning", async ({ toml }) => {

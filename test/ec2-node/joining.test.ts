@@ -69,7 +69,7 @@ test("a learner that is started without --learner logs its role once", async () 
   ]);
 });
 
-test("a learner has joined once it is healthy, although writes keep it an entry behind", async () => {
+test("a healthy learner counts as joined even if constant writes keep it one entry behind the leader", async () => {
   expect(await reported({ leader: 1, data: 2 }, { stays: true, lag: 1 })).toEqual([
     { type: "joined", role: "learner" },
   ]);

@@ -36,7 +36,7 @@ async function found(create: () => Machine, seeds: readonly number[]): Promise<s
 
 const SEEDS = Array.from({ length: 12 }, (_, n) => n + 1);
 
-describe("the simulated tally", () => {
+describe("the tally example (a counter and a queue) in the simulator", () => {
   test.each(SEEDS)(
     "the tally example passes the simulation with seed %i",
     { timeout: 120_000 },

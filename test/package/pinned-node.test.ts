@@ -22,7 +22,7 @@ interface Locked {
   readonly bin?: { readonly node?: string };
 }
 
-test("`npm ci` installs a pinned Node on the common platforms, and does not fail on others", () => {
+test("`npm ci` installs the pinned Node.js binary on common platforms, and does not fail on other platforms", () => {
   const { packages } = JSON.parse(readFileSync("package-lock.json", "utf8"));
   const nodes = Object.values<Locked>(packages).filter(({ bin }) => bin?.node !== undefined);
   expect(nodes.map(({ os, cpu }) => `${os} ${cpu}`).sort()).toEqual([
@@ -36,7 +36,7 @@ test("`npm ci` installs a pinned Node on the common platforms, and does not fail
     expect([optional, dev, hasInstallScript]).toEqual([true, true, undefined]);
 });
 
-test("without a pinned Node, `npm ci` reports that the user's Node is too old", () => {
+test("if the pinned Node.js binary is unavailable and the user's Node.js is too old, `npm ci` says so", () => {
   const words = ["--no-experimental-strip-types", "scripts/prepare.js"];
   expect(spawnSync(process.execPath, words, { encoding: "utf8" })).toMatchObject({
     status: 1,

@@ -8,42 +8,42 @@ describe("invalid options are refused in one line", () => {
   const good = { id: "A", dataDir: "somewhere" };
   test.each<[string, object, string]>([
     ["no id", { id: undefined }, "wrong-usage"],
-    ["an id that is none", { id: "a b" }, "wrong-usage"],
-    ["the id of a route", { id: "status" }, "wrong-usage"],
+    ["an id with a space", { id: "a b" }, "wrong-usage"],
+    ["an id that is a route's name", { id: "status" }, "wrong-usage"],
     ["no directory", { dataDir: undefined }, "wrong-usage"],
-    ["an empty directory", { dataDir: "" }, "wrong-usage"],
-    ["a port that is none", { port: 65_536 }, "wrong-usage"],
-    ["half a port", { port: 80.5 }, "wrong-usage"],
-    ["a text for a port", { port: "8000" }, "wrong-usage"],
-    ["a port for clients that is none", { clientPort: -1 }, "wrong-usage"],
+    ["an empty dataDir string", { dataDir: "" }, "wrong-usage"],
+    ["a port out of range", { port: 65_536 }, "wrong-usage"],
+    ["a fractional port", { port: 80.5 }, "wrong-usage"],
+    ["a string as the port", { port: "8000" }, "wrong-usage"],
+    ["a negative client port", { clientPort: -1 }, "wrong-usage"],
     ["one port for nodes and clients", { port: 9000, clientPort: 9000 }, "wrong-usage"],
-    ["a host that is none", { host: "http://x" }, "wrong-usage"],
-    ["a peer that is none", { peers: ["host-without-port"] }, "wrong-usage"],
+    ["a URL as the host", { host: "http://x" }, "wrong-usage"],
+    ["a peer without a port", { peers: ["host-without-port"] }, "wrong-usage"],
     ["one peer at two addresses", { peers: ["B=h:1", "B=h:2"] }, "wrong-usage"],
     ["a peer at this node's address", { port: 9000, peers: ["B=127.0.0.1:9000"] }, "wrong-usage"],
-    ["a URL that is none", { advertise: "nowhere" }, "wrong-usage"],
-    ["half an election timeout", { timings: { electionTimeoutMinMs: 500 } }, "wrong-usage"],
+    ["an invalid advertised URL", { advertise: "nowhere" }, "wrong-usage"],
+    ["an election timeout without a maximum", { timings: { electionTimeoutMinMs: 500 } }, "wrong-usage"],
     [
-      "an election timeout upside down",
+      "an election timeout whose maximum equals its minimum",
       { timings: { electionTimeoutMinMs: 500, electionTimeoutMaxMs: 500 } },
       "wrong-usage",
     ],
-    ["a heartbeat of nothing", { timings: { heartbeatMs: 0 } }, "wrong-usage"],
+    ["a heartbeat of 0 ms", { timings: { heartbeatMs: 0 } }, "wrong-usage"],
     [
-      "a heartbeat too slow",
+      "a heartbeat too slow for the election timeout",
       { timings: { heartbeatMs: 400, electionTimeoutMinMs: 500, electionTimeoutMaxMs: 1000 } },
       "wrong-usage",
     ],
-    ["silence after less than nothing", { quiesceAfterMs: -1 }, "wrong-usage"],
-    ["silence after half a millisecond", { quiesceAfterMs: 0.5 }, "wrong-usage"],
-    ["a priority that is none", { electionPriority: "high" }, "wrong-usage"],
-    ["a secret that no header carries", { secret: "two words" }, "bad-credential"],
-    ["a site without a scheme", { allowOrigins: ["tools.example"] }, "wrong-usage"],
-    ["a name with a port", { hostNames: ["raft.example:8000"] }, "wrong-usage"],
-    ["a token in another letter case", { Token: "t0ken" }, "wrong-usage"],
-    ["a secret by the name of the flag", { secretFile: "secret.txt" }, "wrong-usage"],
+    ["a negative quiesceAfterMs", { quiesceAfterMs: -1 }, "wrong-usage"],
+    ["a fractional quiesceAfterMs", { quiesceAfterMs: 0.5 }, "wrong-usage"],
+    ["an unknown election priority", { electionPriority: "high" }, "wrong-usage"],
+    ["a secret with a space", { secret: "two words" }, "bad-credential"],
+    ["an origin without a scheme", { allowOrigins: ["tools.example"] }, "wrong-usage"],
+    ["a host name with a port", { hostNames: ["raft.example:8000"] }, "wrong-usage"],
+    ["`Token` instead of `token`", { Token: "t0ken" }, "wrong-usage"],
+    ["`secretFile` instead of `secret`", { secretFile: "secret.txt" }, "wrong-usage"],
     ["an empty token", { token: "" }, "bad-credential"],
-    ["a recording nowhere in particular", { trace: "" }, "wrong-usage"],
+    ["an empty trace path", { trace: "" }, "wrong-usage"],
   ])("`startNode` rejects invalid options with a one-line error: %s", (_what, options, code) => {
     const read = () => readStartNodeOptions({ ...good, ...options } as StartNodeOptions);
     expect(read).toThrow(expect.objectContaining({ code, message: expect.not.stringContaining("\n") }));
@@ -93,7 +93,7 @@ describe("other options", () => {
     expect(read({ peers: [] }).peers).toEqual([]);
   });
 
-  test("`startNode` accepts `labTimings` unchanged", () => {
+  test("`startNode` accepts the `labTimings` preset as its timings, unchanged", () => {
     expect(read({ timings: labTimings }).timings).toEqual(labTimings);
   });
 

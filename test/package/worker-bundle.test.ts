@@ -30,7 +30,7 @@ test("the Worker passes an offline wrangler deploy --dry-run and stays within it
   }
 });
 
-test("the compatibility date keeps Durable Objects with a pending timer in memory", () => {
+test("the Worker's `compatibility_date` is one at which a pending timer keeps a Durable Object in memory", () => {
   const [, date] = /^compatibility_date = "([\d-]+)"$/m.exec(
     readFileSync(join(ROOT, "wrangler.toml"), "utf8"),
   )!;

@@ -80,7 +80,7 @@ test("a paginated search resumes where the last request stopped, and finds every
   ]);
 });
 
-test("a limited token sees the folders that lead to its keys, and nothing else", async () => {
+test("a token restricted to a key prefix can list only its permitted keys and their parent folders", async () => {
   const own = numbered(60, (number) => `shop${number}`);
   const { store } = benchWith(["app/a/1", "app/b/1", "app/c/1", "other/1", ...own]);
   const { ask, pages } = asker(store, { token: `t ${SECRET} read:app/a/ read:app/c/ read:none/ read:shop` });
@@ -92,7 +92,7 @@ test("a limited token sees the folders that lead to its keys, and nothing else",
   expect(await ask("key", { key: "other/1" })).toMatchObject({ code: "forbidden" });
 });
 
-test("the key route returns a key's lock, and its full value on request", async () => {
+test("the web page's route for one key returns the key's lock, and the untruncated value if requested", async () => {
   const bench = benchWith([]);
   const value = `\ufeff${"é".repeat(5000)}`;
   bench.operations([put("..", value)]);

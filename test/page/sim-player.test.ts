@@ -16,7 +16,7 @@ function led(): Player {
 const STARTS = ["nodes=3", "nodes=5", ...SCENARIOS.map(({ name }) => `scenario=${name}`)];
 
 test.each(STARTS)(
-  "after random user actions on %s, the simulator's link reproduces the same state",
+  "after random user actions starting from %s, the simulator's shareable URL reproduces the same state",
   (start) => {
     for (let seed = 1; seed <= 3; seed++) {
       const player = played(start, seed, 25);
@@ -28,7 +28,7 @@ test.each(STARTS)(
   },
 );
 
-test("playing, stepping and going back pass through the same states", () => {
+test("the simulator goes through the same states whether it is played, single-stepped or rewound", () => {
   const player = played("nodes=5", 7, 20);
   player.goTo(0);
   const states = Array.from({ length: 150 }, () => {
@@ -71,7 +71,7 @@ test.each([
   ["delay", 0, 1],
   ["repeat", 2, 2],
 ] as const)(
-  "after the action %s on an entry's packet, the entry is acknowledged %i times soon and %i times later",
+  "if the user chooses to %s an AppendEntries packet, it is acknowledged %i times at first and %i times in all",
   (type, soon, later) => {
     const player = led();
     player.choose({ type: "send", node: "", command: "SET x=5" });
@@ -101,7 +101,7 @@ test("in the simulator, a command waits for a leader, and a follower rejects com
   expect(player.simulation.clients.reply).toBe(`${id} is not the leader, and did not take SET y=1.`);
 });
 
-test("a truncated or altered simulator link is reported as damaged", () => {
+test("a truncated or altered shareable URL of the simulator is reported as damaged", () => {
   const { link } = played("nodes=3", 1, 6);
   for (let at = 1; at < link.length; at++) {
     expect(readLink(link.slice(0, at), 0), link.slice(0, at)).toMatch(/damaged/);
@@ -117,11 +117,11 @@ test.each([
   ["do=1:stop:A", /damaged/],
   ["scenario=figure-9", /does not have: figure-9/],
   ["x".repeat(MAX_LINK + 1), /too long/],
-])("the invalid link %.20s shows a notice and opens the first lesson", (link, message) => {
+])("the invalid simulator URL %.20s shows a notice and opens the first lesson", (link, message) => {
   expect(new Player(link, 1)).toMatchObject({ notice: expect.stringMatching(message), isPlaying: true });
 });
 
-test("a link from another release opens with a warning, and a link beyond the time limit is rejected", () => {
+test("a simulator URL from another release opens with a warning, and one past the simulated time limit is rejected", () => {
   const { moment } = led();
   expect(new Player(writeLink({ ...moment, state: "other" }), 0).notice).toContain("another release");
   expect(readLink(writeLink({ ...moment, atMs: MAX_RUN_MS + 1 }), 0)).toMatch(/damaged/);
@@ -136,7 +136,7 @@ test("the simulator refuses a user action that would make its shareable link too
   expect(new Player(player.link, 0).notice).toBeNull();
 });
 
-test("the Raft core and the deliberately broken commit rule are bundled only into the simulator's page", () => {
+test("only the simulator's page bundles the Raft implementation and the commit rule that is broken for teaching", () => {
   for (const word of ["only a leader commits by counting", "commitsByCount"]) {
     expect([SIM_HTML.includes(word), PAGE_HTML.includes(word)]).toEqual([true, false]);
   }
@@ -146,9 +146,12 @@ const RELEASED_LINKS: [link: string, states: string][] = JSON.parse(
   readFileSync(new URL("released-links.json", import.meta.url), "utf8"),
 );
 
-test.each(RELEASED_LINKS)("the link %.50s from release 0.3 opens the same state", (link, states) => {
-  expect(statesOf(new Player(link, 0))).toBe(states);
-});
+test.each(RELEASED_LINKS)(
+  "the simulator URL %.50s from release 0.3 still opens the state that it opened then",
+  (link, states) => {
+    expect(statesOf(new Player(link, 0))).toBe(states);
+  },
+);
 
 test("by default, the simulator plays the first lesson until a leader is elected, within three seconds", () => {
   const player = new Player("", 5);
@@ -175,7 +178,7 @@ test("pressing Continue visits every scene of every lesson, and ends in free pla
   ]);
 });
 
-test("in a partition only a group with a majority commits, and its log wins", () => {
+test("in a simulated partition only the majority side commits, and its log overwrites the minority's", () => {
   const player = new Player("seed=1&nodes=5", 0);
   player.goTo(3000);
   const old = player.simulation.leader!.id;

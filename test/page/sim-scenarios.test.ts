@@ -34,27 +34,30 @@ function expectScenes(name: string, claims: readonly (readonly [said: RegExp, se
   return scenes;
 }
 
-test.each(SCENARIOS)("each scene of $name is short, and highlights only elements that exist", ({ name }) => {
-  for (const { scene, simulation } of playersOf(name)) {
-    const { nodes, clients, network, leader } = simulation;
-    const things = {
-      client: clients.all.length > 0,
-      messages: network.packets.length > 0,
-      timers: nodes.some(({ raft }) => raft?.role === "Follower"),
-      votes: nodes.some(({ hardState }) => hardState.votedFor !== null),
-      indexes: leader !== undefined,
-    };
-    const there = [
-      ...Object.entries(things).flatMap(([thing, isThere]) => (isThere ? thing : [])),
-      ...nodes.flatMap(({ id, entries }) => [
-        id,
-        ...entries.flatMap(({ index }) => [`#${index}`, `${id}#${index}`]),
-      ]),
-    ];
-    expect(there, scene!.title).toEqual(expect.arrayContaining([...scene!.marks]));
-    expect(scene!.text.length, scene!.title).toBeLessThan(180);
-  }
-});
+test.each(SCENARIOS)(
+  "each scene of the simulator lesson $name is short, and highlights only elements that exist",
+  ({ name }) => {
+    for (const { scene, simulation } of playersOf(name)) {
+      const { nodes, clients, network, leader } = simulation;
+      const things = {
+        client: clients.all.length > 0,
+        messages: network.packets.length > 0,
+        timers: nodes.some(({ raft }) => raft?.role === "Follower"),
+        votes: nodes.some(({ hardState }) => hardState.votedFor !== null),
+        indexes: leader !== undefined,
+      };
+      const there = [
+        ...Object.entries(things).flatMap(([thing, isThere]) => (isThere ? thing : [])),
+        ...nodes.flatMap(({ id, entries }) => [
+          id,
+          ...entries.flatMap(({ index }) => [`#${index}`, `${id}#${index}`]),
+        ]),
+      ];
+      expect(there, scene!.title).toEqual(expect.arrayContaining([...scene!.marks]));
+      expect(scene!.text.length, scene!.title).toBeLessThan(180);
+    }
+  },
+);
 
 test("no lesson before the pre-vote lesson shows or mentions a pre-vote", () => {
   const before = SCENARIOS.slice(
@@ -114,7 +117,7 @@ test("the leader crash lesson's text matches the simulated states", () => {
   expect([silence!.packets, silence!.waits[1]! < silence!.waits[2]!]).toEqual([[], true]);
 });
 
-test("the two-against-three lesson's text matches the simulated states", () => {
+test("the text of the lesson on a two-against-three partition matches the simulated states", () => {
   const split = "F1:11/1 L2:122/3 F2:122/3 F2:122/3 F1:11/1 ABBBA A waiting,B ok";
   const healed = "F2:122/3 L2:122/3 F2:122/3 F2:122/3 F2:122/3 -BBB- A waiting,B ok";
   const scenes = expectScenes("two-against-three", [
@@ -190,20 +193,23 @@ const FIGURE_8 = [
 test.each([
   ["figure-8-without-rule", 2, /^OK/, "SET x=1"],
   ["figure-8", 1, /no OK/, null],
-])("%s: the leader has commit index %i when three nodes have x=1", (name, commit, reply, lostWrite) => {
-  const scenes = scenesOf(name);
-  expect(scenes.map(({ states }) => states)).toEqual([
-    ...FIGURE_8,
-    `L4:224/${commit} F4:22/1 F4:22/1 F4:2/1 -3:23/1`,
-    ...Array(2).fill(`-4:224/${commit} F5:22/1 F5:22/1 F5:2/1 L5:235/1`),
-    `-4:224/${commit} F5:235/3 F5:235/3 F5:235/3 L5:235/3`,
-  ]);
-  expect(scenes.map(({ said }) => /^\((\w)\)/.exec(said)?.[1] ?? "-").join("")).toBe("-abccddd");
-  expect([2, 5].map((at) => scenes[at]!.votes)).toEqual(["A-EEE", "AEEEE"]);
-  expect(scenes.at(-1)).toMatchObject({ reply: expect.stringMatching(reply), lostWrite });
-});
+])(
+  "in the lesson %s, the leader's commit index is %i once an old-term entry (x=1) is on three of five nodes",
+  (name, commit, reply, lostWrite) => {
+    const scenes = scenesOf(name);
+    expect(scenes.map(({ states }) => states)).toEqual([
+      ...FIGURE_8,
+      `L4:224/${commit} F4:22/1 F4:22/1 F4:2/1 -3:23/1`,
+      ...Array(2).fill(`-4:224/${commit} F5:22/1 F5:22/1 F5:2/1 L5:235/1`),
+      `-4:224/${commit} F5:235/3 F5:235/3 F5:235/3 L5:235/3`,
+    ]);
+    expect(scenes.map(({ said }) => /^\((\w)\)/.exec(said)?.[1] ?? "-").join("")).toBe("-abccddd");
+    expect([2, 5].map((at) => scenes[at]!.votes)).toEqual(["A-EEE", "AEEEE"]);
+    expect(scenes.at(-1)).toMatchObject({ reply: expect.stringMatching(reply), lostWrite });
+  },
+);
 
-test("in the Figure 8 lesson, committing a current-term entry also commits x=1, and node E cannot be elected", () => {
+test("in the Figure 8 lesson, committing a current-term entry also commits the older entry, so stale node E cannot win", () => {
   const [committed, refused, , end] = scenesOf("figure-8-commit").slice(5);
   expect(committed).toMatchObject({
     states: "L4:224/3 F4:224/3 F4:224/3 F4:2/1 -3:23/1",

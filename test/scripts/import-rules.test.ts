@@ -151,7 +151,7 @@ test.each([
   ["cli", "support certs start ec2 commands"],
   ["shared/node", "log dedup state-machine"],
   ["shared/programs", ". objects"],
-])("in %s, each of these folders may import earlier ones and no later ones: %s", (parent, order) => {
+])("in %s, a folder may import only from folders that precede it in this order: %s", (parent, order) => {
   const folders = order.split(" ").map((name) => posix.join(parent, name));
   const refusals = (from: string, to: string) =>
     refusedImports(`${from}/main.ts`, type(`./${posix.relative(from, `${to}/main.ts`)}`));

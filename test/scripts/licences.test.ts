@@ -42,7 +42,7 @@ test.for([
   ["another licence", { ...SDK, license: "MIT" }, SDK],
   ["no repository", { license: "MIT" }, { license: "MIT" }],
 ] as const)(
-  "a package without a licence file cannot use another package's: %s",
+  "a package without a licence file cannot borrow the licence file of a package with %s",
   ([, own, other], { sandbox }) => {
     const modules = [moduleOf(sandbox, "a", own), moduleOf(sandbox, "b", other, { LICENSE: "Terms" })];
     expect(() => licencesOf(modules)).toThrow("a 1.0.0 has no file with its licence");

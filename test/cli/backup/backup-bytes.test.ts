@@ -42,7 +42,7 @@ test("a gzipped backup is restored from a pipe that delivers one byte at a time"
 
 test.each<[string, () => Uint8Array | string, RegExp]>([
   [
-    "gzip that is cut",
+    "a truncated gzip file",
     () => gzipSync(backup).subarray(0, -4),
     /damaged: the end of its gzip data is missing/,
   ],
@@ -51,12 +51,16 @@ test.each<[string, () => Uint8Array | string, RegExp]>([
     () => gzipSync(backup).fill(0, gzipSync(backup).length - 8),
     /gzip cannot unpack it/,
   ],
-  ["gzip of a cut backup", () => gzipSync(backup.subarray(0, -4)), /damaged: its end is missing/],
-  ["gzip of a backup that failed", () => gzipSync(""), /no backup of Raft Lite: it is empty/],
-  ["gzip of gzip", () => gzipSync(gzipSync(backup)), /gzip twice/],
+  ["a gzipped truncated backup", () => gzipSync(backup.subarray(0, -4)), /damaged: its end is missing/],
+  ["a gzipped empty file", () => gzipSync(""), /no backup of Raft Lite: it is empty/],
+  ["a backup that was gzipped twice", () => gzipSync(gzipSync(backup)), /gzip twice/],
   ["zstd", () => zstdCompressSync(backup), /compressed with zstd/],
-  ["tar in gzip", () => gzipSync(`${"monday".padEnd(257, "\0")}ustar`), /a tar archive/],
-  ["PowerShell's redirection", () => Buffer.from(`\ufeff${backup.toString("latin1")}`, "utf16le"), /UTF-16/],
+  ["a gzipped tar archive", () => gzipSync(`${"monday".padEnd(257, "\0")}ustar`), /a tar archive/],
+  [
+    "a backup that PowerShell re-encoded as UTF-16",
+    () => Buffer.from(`\ufeff${backup.toString("latin1")}`, "utf16le"),
+    /UTF-16/,
+  ],
   ["an error that curl has saved", () => '{"code":"unauthorized"}', /curl saves without -f/],
   ["an export of keys", () => '[\n\t{"key":"x"}]', /kv import/],
   ["a node's database", () => "SQLite format 3\0", /backup --data-dir/],

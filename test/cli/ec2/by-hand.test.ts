@@ -45,7 +45,7 @@ describe("a node with lost data does not prevent the repair of the other nodes",
   });
 });
 
-test("a cluster volume without a node id tag is reported as unassigned, and `--delete-data` deletes it", async () => {
+test("an EBS volume that has no node id tag is reported as unassigned, and `--delete-data` deletes it", async () => {
   const d = await running();
   const volume = {
     AvailabilityZone: "us-east-1a",
@@ -94,7 +94,7 @@ describe("recreating a deleted resource while running instances still use the ol
 describe("the cluster record in Parameter Store", () => {
   const RECORD = "/raft-lite/raft-lite/cluster";
 
-  test("an unreadable cluster record gives an error with advice; without a record, resources are found by tag", async () => {
+  test("an unreadable cluster record in Parameter Store gives advice; without the record, resources are found by tag", async () => {
     const d = await running();
     d.cloud.ssm.parameters.get(RECORD)!.value = "{}";
     const { error } = await d.destroy();

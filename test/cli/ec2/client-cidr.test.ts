@@ -63,21 +63,21 @@ describe("the operator's address", () => {
 
   const refused = new Error("fetch failed", { cause: new Error("connect ECONNREFUSED") });
   test.each<[string, typeof fetch, RegExp]>([
-    ["an error", async () => Promise.reject(refused), /could not be asked: connect ECONNREFUSED\)/],
+    ["a connection error", async () => Promise.reject(refused), /could not be asked: connect ECONNREFUSED\)/],
     [
-      "no answer",
+      "a timeout",
       async () => Promise.reject(new DOMException("late", "TimeoutError")),
       /could not be asked: no answer within 5 s\)/,
     ],
-    ["a refusal", answer("forbidden", 403), /could not be asked: it answered 403\)/],
+    ["status 403", answer("forbidden", 403), /could not be asked: it answered 403\)/],
     [
-      "a page",
+      "an HTML page",
       answer("<html>Please log in to the hotel's network</html>"),
       /did not answer with an IPv4 address/,
     ],
-    ["nothing", answer(""), /did not answer with an IPv4 address/],
+    ["an empty body", answer(""), /did not answer with an IPv4 address/],
     ["IPv6", answer("2001:db8::1"), /did not answer with an IPv4 address/],
-    ["two", answer("18.185.20.7, 10.0.0.1"), /did not answer with an IPv4 address/],
+    ["two addresses", answer("18.185.20.7, 10.0.0.1"), /did not answer with an IPv4 address/],
     ...["10.1.2.3", "172.31.0.1", "192.168.1.1", "100.64.0.1", "127.0.0.1", "169.254.169.254", "0.0.0.0"].map(
       (address): [string, typeof fetch, RegExp] => [
         address,
@@ -102,7 +102,7 @@ describe("the operator's address", () => {
   );
 
   test.each(["172.15.255.255", "172.32.0.0", "100.128.0.0", "11.0.0.1", "223.255.255.254"])(
-    "%s, just outside a reserved block, is accepted as the operator's address",
+    "%s, which is just outside a reserved IP range, is accepted as the operator's public address",
     async (address) => {
       expect(await operatorCidr(answer(address))).toBe(`${address}/32`);
     },

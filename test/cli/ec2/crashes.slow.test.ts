@@ -181,7 +181,7 @@ describe("running a different ec2 command after one was killed", () => {
     }
   });
 
-  test("after `ec2 replace --keep-id` was killed, `ec2 up` never launches a node that replaces its own id", async () => {
+  test("if `ec2 replace --keep-id` is killed, a later `ec2 up` never launches an instance with `--keep-id`", async () => {
     const wiped = async (): Promise<Deployment> => {
       const d = deployment();
       await d.up();

@@ -36,7 +36,7 @@ test.for<[string, CredentialSource, string]>([
   ],
   ["AWS_PROFILE alone", { config: WORK, env: () => ({ AWS_PROFILE: "work" }) }, "work"],
   [
-    "a profile with only a region leaves them to the container",
+    "the container's credentials if the profile has only a region",
     {
       config: "[profile work]\nregion = us-east-1",
       env: (mock) => ({ AWS_PROFILE: "work", ...CREDENTIAL_SOURCES.container!.env!(mock) }),
@@ -55,20 +55,24 @@ test.for<[string, CredentialSource, RegExp]>([
     /^cannot get AWS cred.*\[wrok\]/,
   ],
   [
-    "a misspelt profile, which was to give the region",
+    "a misspelt profile and no AWS_REGION",
     { env: () => ({ AWS_PROFILE: "wrok", AWS_REGION: undefined }) },
     /the profile wrok has none, or does not exist/,
   ],
-  ["half of the keys", { env: () => ({ AWS_ACCESS_KEY_ID: "own" }) }, /AWS_SECRET_ACCESS_KEY is not/],
   [
-    "a process that fails, beside a source that would work",
+    "an access key id without its secret key",
+    { env: () => ({ AWS_ACCESS_KEY_ID: "own" }) },
+    /AWS_SECRET_ACCESS_KEY is not/,
+  ],
+  [
+    "a failing credential_process, although container credentials exist",
     {
       config: `credential_process = node -e "console.error('vault', 'sealed'); process.exit(1)"`,
       env: CREDENTIAL_SOURCES.container!.env!,
     },
     /^cannot get AWS credentials: .*vault sealed$/,
   ],
-  ["a role whose source is missing", { config: `${ROLE}\nsource_profile = gone` }, /\bgone\b/],
+  ["a role whose source_profile is missing", { config: `${ROLE}\nsource_profile = gone` }, /\bgone\b/],
   [
     "a role that STS refuses",
     { config: `role_arn = ${FORBIDDEN_ROLE}\nsource_profile = work\n${WORK}` },

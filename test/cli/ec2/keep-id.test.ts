@@ -49,7 +49,7 @@ describe("`ec2 replace --keep-id`", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("`ec2 replace --keep-id` keeps each wiped volume unassigned, and the next cluster uses the newest volume", async () => {
+  test("`ec2 replace --keep-id` tags the wiped volume as replaced, so a recreated cluster attaches the new volume", async () => {
     const d = await running();
     for (let time = 0; time < 5; time++) {
       const { volumeId } = launchOf(d, "B");
@@ -73,7 +73,7 @@ describe("`ec2 replace --keep-id`", () => {
     expect((await d.replace("d", KEEP)).stdout).toContain("D is a voter again.");
   });
 
-  test("`ec2 replace --keep-id` does not mistake the old member for the new one, and a rerun keeps waiting", async () => {
+  test("`ec2 replace --keep-id` times out while the new instance has not joined, and a rerun waits for that instance", async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
     expect((await d.replace("B", KEEP)).error?.message).toMatch(/^after 300 s: B: no member yet/);
@@ -85,7 +85,7 @@ describe("`ec2 replace --keep-id`", () => {
     expect(instanceOf(d, "B").id).toBe(id);
   });
 
-  test("rerunning `ec2 replace --keep-id` after `--wait 0` resumes, or starts over if the data is lost again", async () => {
+  test("after `ec2 replace --keep-id --wait 0`, a rerun launches another instance only if the data is lost again", async () => {
     const d = await wiped();
     expect((await d.replace("B", { ...KEEP, wait: 0 })).stdout).toContain("Not waited for");
     const instances = d.cloud.ec2.instances.all.size;
@@ -132,7 +132,7 @@ describe("`ec2 replace --keep-id`", () => {
 });
 
 describe("a node without data keeps its id only after an explicit --keep-id", () => {
-  test("--keep-id does not carry over to later instances, so a node that loses its data again is refused", async () => {
+  test("`--keep-id` applies to one launch only, so a node that loses its data a second time cannot rejoin by itself", async () => {
     const d = await wiped();
     await expectBack(d);
     expect((await d.replace("B")).error).toBeNull();
@@ -147,7 +147,7 @@ describe("a node without data keeps its id only after an explicit --keep-id", ()
     expect((await d.replace("B")).stdout).toContain("D is a member of the cluster, in the place of B.");
   });
 
-  test("`--keep-id` does not carry over when `ec2 up` replaces an instance that terminated before joining", async () => {
+  test("if an instance launched with `--keep-id` terminates before joining, `ec2 up` relaunches it without the flag", async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
     await d.replace("B", { ...KEEP, wait: 60 });
@@ -182,7 +182,7 @@ describe("`ec2 replace --keep-id` is refused before anything is changed", () => 
     await expectRefusal(d, "majority-in-danger", "ec2 authorize");
   });
 
-  test("`--keep-id` is refused if the cluster's feature level is below 5", async () => {
+  test("`--keep-id` is refused if the cluster's feature level is below 5, the first level that can reuse a node id", async () => {
     const d = await wiped();
     d.nodes.level = 3;
     await expectRefusal(d, "level-too-low", "the cluster is at level 3");

@@ -80,7 +80,7 @@ describe("a node whose data is lost", () => {
     expect((await d.replace("B")).stdout).toContain("D is a member of the cluster");
   });
 
-  test("`ec2 replace` is refused if no other node reports the members, because there is no cluster to join", async () => {
+  test("`ec2 replace` refuses to create a new node if no other node responds with the member list", async () => {
     const d = await running();
     dropVolume(d, "B");
     d.nodes.operator = "203.0.113.99";
@@ -114,7 +114,7 @@ describe("`ec2 up --nodes 5` on a cluster of three", () => {
     );
   });
 
-  test("adding nodes is refused while an initial member has not joined", async () => {
+  test("`ec2 up` refuses to add nodes until all of the cluster's initial members have joined", async () => {
     const d = onCloud();
     d.nodes.broken.add("C");
     await d.up({ wait: 0 });

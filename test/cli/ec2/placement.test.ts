@@ -21,10 +21,10 @@ const zonesOf = (more: Partial<PlacementRequest>): string =>
 
 describe("placing nodes in availability zones", () => {
   const cases: [string, Partial<PlacementRequest>, string][] = [
-    ["three in three zones", {}, "A:1a B:1b C:1c"],
-    ["five in four zones", { nodes: 5 }, "A:1a B:1b C:1c D:1d E:1a"],
+    ["three nodes in three zones", {}, "A:1a B:1b C:1c"],
+    ["five nodes in four zones", { nodes: 5 }, "A:1a B:1b C:1c D:1d E:1a"],
     [
-      "five in three zones, two at most in one",
+      "five nodes in three zones, at most two per zone",
       { nodes: 5, subnets: subnets("1a", "1b", "1c") },
       "A:1a B:1b C:1c D:1a E:1b",
     ],
@@ -35,7 +35,7 @@ describe("placing nodes in availability zones", () => {
       "A:1a B:1b C:1c",
     ],
     [
-      "where their data is",
+      "the zones of the existing data volumes",
       {
         kept: new Map([
           ["A", "1d"],
@@ -77,7 +77,7 @@ describe("impossible node placements", () => {
       { offered: new Set(["1a", "1b"]) },
       /t3\.small is offered in only 1a, 1b of 1a, 1b, 1c, 1d, and three zones are needed: take another --instance-type/,
     ],
-    ["where no zone offers it", { offered: new Set() }, /t3\.small is offered in none of 1a/],
+    ["where no zone offers the instance type", { offered: new Set() }, /t3\.small is offered in none of 1a/],
     [
       "where their data cannot be reached",
       { kept: new Map([["B", "1z"]] as const) },

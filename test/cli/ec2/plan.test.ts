@@ -151,16 +151,16 @@ describe("`ec2 up`", () => {
     ["the bucket's tag", { bucket: { bundles: [BUNDLE.sha256], isTagged: false } }, ["tag-bucket"]],
     ["the bundle", { bucket: { bundles: ["c".repeat(64)], isTagged: true } }, ["upload-bundle"]],
     ["the role's policy", { role: { policy: null } }, ["write-role-policy"]],
-    ["the policy of an older version", { role: { policy: "{}" } }, ["write-role-policy"]],
+    ["an up-to-date role policy", { role: { policy: "{}" } }, ["write-role-policy"]],
     ["the profile", { profile: null }, ["create-profile", "add-role-to-profile"]],
     ["the role in the profile", { profile: { hasRole: false } }, ["add-role-to-profile"]],
     [
-      "the nodes' own port",
+      "the rule for the peer port",
       { group: { id: "sg-1", rules: [{ kind: "clients", cidr: "198.51.100.7/32" }] } },
       ["open-port peers"],
     ],
     [
-      "an interface: it gets the address that the others know",
+      "a network interface, which gets its old address back",
       { interfaces: without(WHOLE.interfaces, "B"), instances: without(WHOLE.instances, "B") },
       ["create-interface B", "associate-address B", "run-instance B", "attach-volume B"],
     ],
@@ -170,12 +170,12 @@ describe("`ec2 up`", () => {
       ["allocate-address B", "associate-address B"],
     ],
     [
-      "a public address where it belongs",
+      "the association of a public address",
       { addresses: WHOLE.addresses.map((one) => (one.node === "B" ? { ...one, interfaceId: null } : one)) },
       ["associate-address B"],
     ],
     [
-      "nothing but has an address too many, of a run that died",
+      "nothing, but has a spare address from a killed run",
       {
         addresses: [
           {
@@ -192,18 +192,22 @@ describe("`ec2 up`", () => {
     ],
     ["an instance", { instances: without(WHOLE.instances, "C") }, ["run-instance C", "attach-volume C"]],
     [
-      "an instance soon",
+      "an instance, because one is shutting down",
       { instances: instance("C", { state: "shutting-down" }) },
       ["run-instance C", "attach-volume C"],
     ],
-    ["an instance's life", { instances: instance("C", { state: "stopped" }) }, ["start-instance C"]],
+    [
+      "a running instance, because one is stopped",
+      { instances: instance("C", { state: "stopped" }) },
+      ["start-instance C"],
+    ],
     [
       "a volume's attachment",
       { volumes: WHOLE.volumes.map((one) => (one.node === "A" ? { ...one, instanceId: null } : one)) },
       ["attach-volume A"],
     ],
     [
-      "the end of a replacement that was interrupted",
+      "the last step of an interrupted replacement",
       { interfaces: WHOLE.interfaces.map((one) => (one.node === "A" ? { ...one, replaced: "i-old" } : one)) },
       ["end-replacement A"],
     ],
@@ -254,7 +258,7 @@ describe("`ec2 up`", () => {
     ]);
   });
 
-  test("`ec2 up` reports unexpected rules and instance types, and leaves them unchanged", () => {
+  test("`ec2 up` reports unexpected security group rules and instance types, and leaves them unchanged", () => {
     const found: FoundResources = {
       ...WHOLE,
       group: {
@@ -281,7 +285,7 @@ describe("`ec2 replace`", () => {
     interfaces: WHOLE.interfaces.map((one) => (one.node === "A" ? { ...one, replaced } : one)),
   });
 
-  test("`ec2 replace` marks the instance before terminating it", () => {
+  test("`ec2 replace` records that a replacement has begun before it terminates the old instance", () => {
     expect(planReplace("A", WHOLE).map(short)).toEqual(["begin-replacement A", "terminate-instances"]);
   });
 

@@ -71,9 +71,12 @@ describe("the operator's policy", () => {
     ["ssm:SendCommand", `arn:aws:ssm:${REGION}::document/AWS-RunShellScript`, {}],
     ["ssm:SendCommand", ec2("instance"), { "ssm:resourceTag/raft-cluster": "demo" }],
     ["servicequotas:GetServiceQuota", `arn:aws:servicequotas:${REGION}:${ACCOUNT}:ec2/L-1216C47A`, {}],
-  ])("the operator's policy allows %s on %s given %j", (action, resource, context) => {
-    expect(isAllowed(operator, action, resource, context)).toBe(true);
-  });
+  ])(
+    "the operator's IAM policy allows the action %s on %s with the condition keys %j",
+    (action, resource, context) => {
+      expect(isAllowed(operator, action, resource, context)).toBe(true);
+    },
+  );
 
   test.each<[string, string, Context]>([
     ["ec2:DescribeInstances", "*", { "aws:RequestedRegion": "us-east-1" }],
@@ -104,9 +107,12 @@ describe("the operator's policy", () => {
     ["ssm:GetParameter", `arn:aws:ssm:${REGION}:${ACCOUNT}:parameter/database/password`, {}],
     ["ssm:SendCommand", `arn:aws:ssm:${REGION}::document/AWS-RunPowerShellScript`, {}],
     ["ssm:SendCommand", ec2("instance"), { "ssm:resourceTag/raft-cluster": "production" }],
-  ])("the operator's policy does not allow %s on %s given %j", (action, resource, context) => {
-    expect(isAllowed(operator, action, resource, context)).toBe(false);
-  });
+  ])(
+    "the operator's IAM policy does not allow the action %s on %s with the condition keys %j",
+    (action, resource, context) => {
+      expect(isAllowed(operator, action, resource, context)).toBe(false);
+    },
+  );
 
   test("the operator's policy covers every AWS request that the CLI makes", () => {
     const requested = requestedActions();
@@ -191,7 +197,7 @@ describe("the instances' policy", () => {
     ["aws", "ec2.amazonaws.com"],
     ["aws-us-gov", "ec2.amazonaws.com"],
     ["aws-cn", "ec2.amazonaws.com.cn"],
-  ])("in partition %s, only %s may assume the instance role", (partition, Service) => {
+  ])("in the AWS partition %s, only the service %s may assume the instance role", (partition, Service) => {
     expect(JSON.parse(trustPolicy(partition)).Statement).toEqual([
       { Effect: "Allow", Principal: { Service }, Action: "sts:AssumeRole" },
     ]);

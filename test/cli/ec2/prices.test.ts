@@ -74,7 +74,7 @@ describe("what a node has cost so far", () => {
     // A minute is the least that is billed; a clock behind AWS's must not give a negative amount.
     ["2026-03-01T00:00:10Z", hour / 60],
     ["2026-02-28T23:00:00Z", hour / 60],
-  ])("a node's accrued cost is correct at %s", (now, usd) => {
+  ])("a node's cost since its launch is computed correctly at the time %s", (now, usd) => {
     expect(costSoFar(node, since, Date.parse(now))).toBeCloseTo(usd, 9);
   });
 

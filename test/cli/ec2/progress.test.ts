@@ -55,7 +55,7 @@ describe("progress without a terminal", () => {
     expect(text()).toBe("    0.0 s  FAILED: create volume of B\n");
   });
 
-  test("a long task is printed every ten seconds, with its current note", async () => {
+  test("a long-running task prints a progress line with its latest status every ten seconds", async () => {
     const { progress, text } = display();
     const waiting = progress.task("wait for a leader", async (note) => {
       note("no node answers yet");

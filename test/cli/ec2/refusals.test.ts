@@ -44,7 +44,7 @@ const REFUSALS: readonly Refusal[] = [
     says: [/no AWS credentials were found/, /AWS_ACCESS_KEY_ID/],
   },
   {
-    name: "no default network",
+    name: "no default VPC",
     arrange: (d) => d.cloud.ec2.network.vpcs.clear(),
     code: "no-default-network",
     says: [/no default VPC in us-east-1/, /--subnets/],
@@ -68,14 +68,14 @@ const REFUSALS: readonly Refusal[] = [
     says: [/t3\.small is offered in only us-east-1c, us-east-1d/, /--instance-type/],
   },
   {
-    name: "an instance type that there is not",
+    name: "an unknown instance type",
     arrange: () => {},
     run: (d) => d.up({ requested: { instanceType: "t9.small" } }),
     code: "instance-type-not-offered",
     says: [/t9\.small/, /--instance-type/],
   },
   {
-    name: "subnets that there are not",
+    name: "unknown subnets",
     arrange: () => {},
     run: (d) => d.up({ requested: { subnets: ["subnet-0123456789abcdef0"] } }),
     code: "subnet-unknown",
@@ -96,7 +96,7 @@ const REFUSALS: readonly Refusal[] = [
     says: [/bucket raft-lite-raft-lite-123456789012-us-east-1, which may be another account's/],
   },
   {
-    name: "a role of that name that is not the cluster's",
+    name: "an unrelated IAM role with the same name",
     arrange: (d) => {
       const name = "raft-lite-raft-lite-us-east-1";
       const own = d.cloud.world.resource("role", new Map([["owner", "somebody"]]));
@@ -107,13 +107,13 @@ const REFUSALS: readonly Refusal[] = [
     leaves: [/^role/],
   },
   {
-    name: "a launch that is not permitted, found out before anything is made",
+    name: "a denied launch, detected before any resource is created",
     arrange: (d) => d.cloud.misbehaviour.denied.add("ec2:RunInstances"),
     code: "not-permitted",
     says: [/not permitted: ec2:RunInstances/, /doctor/],
   },
   {
-    name: "a quota of processors, found out in the middle",
+    name: "a vCPU quota that is exceeded partway through",
     arrange: (d) => {
       d.cloud.ec2.instances.vcpuQuota = 4;
     },
@@ -148,7 +148,7 @@ const REFUSALS: readonly Refusal[] = [
 
 describe("a failed `ec2` command prints one line with the problem and advice", () => {
   test.each(REFUSALS)(
-    "the one-line error gives the cause and advice: $name",
+    "a failed `ec2` command prints one line with the cause and advice: $name",
     async ({ arrange, run = (d) => d.up(), code, says, leaves }) => {
       const d = onCloud();
       arrange(d);

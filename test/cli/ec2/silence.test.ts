@@ -16,7 +16,7 @@ test.for([
   ["container", "before", /does not answer/],
   ["sso-renewed", "before", /expired/],
 ] as const)(
-  "with credentials from %s, a request times out if the server stalls %s its response",
+  "with AWS credentials from %s, a request times out if the server stalls %s its response",
   async ([source, when, message], { sandbox }) => {
     const server = createServer((_, response) => when === "within" && response.write("<"));
     onTestFinished(() => server.close().closeAllConnections());

@@ -69,7 +69,7 @@ describe("`ec2 up`", () => {
     }
   });
 
-  test("the secret is in the parameter store, encrypted, and nowhere else", async () => {
+  test("`ec2 up` stores the cluster secret only in Parameter Store, encrypted", async () => {
     const d = onCloud();
     await d.up();
     await d.replace("A");
@@ -206,7 +206,7 @@ describe("`ec2 up`", () => {
 
   test.each([
     ["another instance type", { instanceType: "m7i.large" }, /replace NODE --instance-type m7i\.large/],
-    ["other volumes", { dataGb: 20 }, /--data-gb/],
+    ["another volume size", { dataGb: 20 }, /--data-gb/],
     ["no public addresses", { private: true }, /--private/],
   ])("`ec2 up` refuses a change to an existing cluster: %s", async (_, requested, says) => {
     const d = onCloud();
@@ -218,7 +218,7 @@ describe("`ec2 up`", () => {
     expect(changes(d)).toHaveLength(before);
   });
 
-  test("`ec2 up` repairs resources that a user has terminated, stopped, closed or detached", async () => {
+  test("`ec2 up` repairs manual changes: terminated or stopped instances, closed ports and detached resources", async () => {
     const d = onCloud();
     await d.up();
     const [a, b] = [...d.cloud.ec2.instances.all.values()];

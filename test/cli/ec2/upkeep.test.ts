@@ -138,7 +138,7 @@ describe("`ec2 update`", () => {
     expect(installed(d)).toEqual(new Set([first]));
   });
 
-  test("a rollback does not return to a version whose update failed on the first node", async () => {
+  test("`ec2 update --rollback` skips a version whose update failed, and returns to the last working version", async () => {
     const d = await running();
     const first = d.bundle.sha256;
     d.bundle = bundleOf("second");

@@ -80,7 +80,7 @@ test.skipIf(IS_WINDOWS)("the user data of a joining node sets --join and the adv
   expect(member.RAFT_REPLACE_FLAG).toBeUndefined();
 });
 
-test("--keep-id is passed as a file that the node can delete, not as a flag in the unit", () => {
+test("the user data passes `--keep-id` as a marker file that the node can delete, not as a flag in the systemd unit", () => {
   const usual = configOf({ ...launchOf("B"), isFounded: true });
   const asked = configOf({ ...launchOf("B"), isFounded: true, keepsId: true });
   expect([contentOf(usual, KEEP_ID_FILE), contentOf(asked, KEEP_ID_FILE)]).toEqual(["", "B\n"]);
@@ -92,7 +92,7 @@ test.skipIf(IS_WINDOWS)("a node without a public address advertises its private 
   expect(variablesOf(content).RAFT_ADVERTISE).toBe("http://172.31.100.11:8000");
 });
 
-test("the user data ends by fetching the bundle by its hash", () => {
+test("the last step of the user data downloads the release bundle, identified by its hash", () => {
   const { bundle, region } = launchOf();
   const words = [bundle.bucket, `bundles/${SHA256}.tar.gz`, SHA256, "ap-southeast-2"];
   const config = configOf(launchOf());
@@ -156,8 +156,8 @@ describe("a value that a shell would change is refused", () => {
   test.each<[string, Partial<NodeLaunch>]>([
     ["a space", { cluster: "a b" }],
     ["a quote", { cluster: 'a"b' }],
-    ["a dollar", { secretParameter: "/raft-lite/$(id)/secret" }],
-    ["a line's end", { region: "us-east-1\nRAFT_ID=B" }],
+    ["a dollar sign", { secretParameter: "/raft-lite/$(id)/secret" }],
+    ["a newline", { region: "us-east-1\nRAFT_ID=B" }],
     ["a semicolon", { bundle: { ...launchOf().bundle, bucket: "a;reboot" } }],
     ["nothing", { volumeId: "" }],
   ])("the user data rejects a value that is unsafe in a shell: %s", (_what, change) => {

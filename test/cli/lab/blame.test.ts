@@ -29,7 +29,7 @@ function results(plays: readonly Play[], unchosen: readonly Scenario[] = []): st
   });
 }
 
-test("a student's bug fails only the first scenario that shows it and the scenarios that target that bug", () => {
+test("a student's bug is counted against the first scenario that hits it, and later only those designed to test for it", () => {
   expect(
     results([
       [replication, "catches-up"],
@@ -42,7 +42,7 @@ test("a student's bug fails only the first scenario that shows it and the scenar
   ).toEqual(["catches-up", "held", "catches-up", "left out", "left out", "answers"]);
 });
 
-test("an election won with a stale log fails the stale-candidate scenario, even if seen only in an earlier one", () => {
+test("if a node with a stale log wins an election in an earlier scenario, the stale-candidate scenario is failed for it", () => {
   const early: Play = [partitionedFollower, "leader-is-complete"];
   expect(results([early, [staleCandidate, null]])).toEqual(["left out", "leader-is-complete"]);
   expect(results([early], [staleCandidate])).toEqual(["left out"]);

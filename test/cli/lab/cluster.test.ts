@@ -44,7 +44,7 @@ test.each([
   ["A", "taken as the leader"],
   ["B", "received as a follower"],
 ])(
-  "the power failure scenario detects that node %s does not persist an entry that it has %s",
+  "the power failure scenario detects that node %s lost a log entry that it had %s",
   async (forgetful, how) => {
     const cluster = await scripted(({ logs }) => ({
       async crash(id) {
@@ -57,7 +57,7 @@ test.each([
   },
 );
 
-test("a hung node without /status is detected even though it still sends RPCs", async () => {
+test("the lab detects that a node with no /status route has hung, even though the node still sends RPCs", async () => {
   let isStuck = false;
   const server = createServer((_, reply) => isStuck || reply.writeHead(404).end());
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -91,7 +91,7 @@ test("if the leader is deposed while the lab isolates it, the lab isolates the n
   expect(cuts).toEqual([["A"], [], ["B"]]);
 });
 
-test("a slow election raises the lab's timeout, and a fast election does not lower it", async () => {
+test("after a slow election the lab waits longer for the nodes, and a later fast election does not shorten the wait", async () => {
   const cluster = await scripted(() => ({}));
   cluster.electionTook(5000);
   cluster.electionTook(100);
@@ -102,7 +102,7 @@ test.each([
   [1, "one-leader"],
   [12, "elects-leader"],
 ])(
-  "with no leader, but two nodes that logged winning terms 1 and %i, the violated rule is %s",
+  'if two nodes log "Became Leader" in terms 1 and %i but neither leads, the lab reports a violation of %s',
   async (term, rule) => {
     const cluster = await scripted((nodes) => {
       nodes.leader = "none";

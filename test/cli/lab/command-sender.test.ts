@@ -60,7 +60,7 @@ test.each([
   expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("failed");
 });
 
-test("the lab tries only the configured command route, and discovers its field names", async () => {
+test("if a command route is configured, the lab tries no other route, but still detects the JSON field names", async () => {
   const url = await serve((path, { key, value }) =>
     path !== "/kv" ? [404, ""] : key + value! === "x5" ? OK : [400, ""],
   );
@@ -73,7 +73,7 @@ test("the lab's first command request includes the fields key and value", async 
   expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("acknowledged");
 });
 
-test("a route that rejects all guessed field names is reported as `no-route`, not as a bug in the program", async () => {
+test("if a command route rejects every JSON body that the lab tries, the result is `no-route`, not a student's bug", async () => {
   const url = await serve((path) => (path === "/submit" ? [400, '{"error":"op is missing"}'] : [404, ""]));
   expect(await new CommandSender().send(url, "SET x=5", 5000)).toMatchObject({
     outcome: "no-route",

@@ -28,7 +28,7 @@ test("the rules of a skipped or unselected scenario are reported as unchecked", 
   );
 });
 
-test("a rule is reported as unchecked if its scenario passed without the evidence that the rule needs", () => {
+test("a Raft rule is reported as unchecked if its scenario passed but the lab could not observe the rule being followed", () => {
   const unchecked = uncheckedRules(ALL_HELD, new Set(["log"]));
   expect(unchecked).toContain(FIGURE_2["checks-prev-term"].text);
   expect(unchecked).not.toContain(FIGURE_2.appends.text);

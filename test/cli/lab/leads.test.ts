@@ -44,7 +44,7 @@ test.each([
   ["TypeError: peers.map is not a function", "", false],
   ["[B] error in the timer: 'votes'", "", false],
 ])(
-  "a failure's diagnosis quotes the error %s, even after many later log lines",
+  "the lab's diagnosis quotes a node's error line (%s), even if many log lines follow it",
   (error, before, hasEndedThread) => {
     const { print, lead } = staged();
     print(`${before}${error}${"\nError calling A: connection refused".repeat(50)}`);
@@ -54,7 +54,7 @@ test.each([
   },
 );
 
-test("a diagnosis ignores errors from an earlier cluster, from a partition, or inside a reply", () => {
+test("the lab's diagnosis ignores errors logged before a restart, broken-pipe errors and logged JSON error replies", () => {
   const { cluster, at, print, lead } = staged();
   print("KeyError: 'term'");
   at(1000);
@@ -78,14 +78,17 @@ test.each([
 test.each([
   [0, /must clear votedFor/],
   [5, /right to refuse/],
-])("votes denied by a follower that is %i terms ahead lead to the hint %s", (ahead, hint) => {
-  const { refuse, lead } = staged();
-  for (let term = 1; term < 9; term++) refuse("A", "B", term, term + ahead);
-  expect(lead().hint).toMatch(hint);
-});
+])(
+  "if a follower %i terms ahead of the candidate keeps denying votes, the student's hint matches %s",
+  (ahead, hint) => {
+    const { refuse, lead } = staged();
+    for (let term = 1; term < 9; term++) refuse("A", "B", term, term + ahead);
+    expect(lead().hint).toMatch(hint);
+  },
+);
 
 test.each(["/command", "/no-such-route"])(
-  "a diagnosis names the lab's guessed POST %s if that request crashed a node",
+  "if the lab crashes a node by probing POST %s, the diagnosis names that request",
   async (fatal) => {
     const server = createServer((request, reply) => {
       if (request.url === fatal) server.close().closeAllConnections();

@@ -35,7 +35,7 @@ async function linked() {
   return { link, seen, rpc, arrival, isClosed };
 }
 
-test("a link refuses connections before it is opened and after it is cut", async () => {
+test("the lab's proxy between two nodes refuses connections before it is opened and after it is cut", async () => {
   const { link, rpc, arrival, isClosed } = await linked();
   expect(await rpc("early")).toBe("ECONNREFUSED");
   await link.set("open");

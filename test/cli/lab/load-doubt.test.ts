@@ -13,7 +13,7 @@ test.each([
   ["silence", "no answer", true],
   ["exit", "(SIGKILL)", true],
 ] as const)(
-  "machine load may explain the verdict 'not judged' after the symptom %s %s: %s",
+  "a lab run left without a verdict by a node's failure (%s: %s) may be due to machine overload: %s",
   (symptom, why, expected) => {
     const findings = new LabFindings();
     findings.unseen = { why, symptom, node: "A" };
@@ -26,7 +26,7 @@ test.each([
   ["left out", false, true],
   ["left out", true, false],
 ])(
-  "machine load may explain the verdict 'not judged' if the scenario result is %s (writes given up: %s): %s",
+  "a lab run without a verdict (scenario result: %s, lab stopped writing: %s) may be due to machine overload: %s",
   (end, givenUp, expected) => {
     const findings = new LabFindings();
     findings.hasGivenUpWrites = givenUp;
@@ -50,7 +50,7 @@ test.each([
   ["answers", "exit", "(exit code 1): TimeoutError: timed out", null, true],
   ["one-leader", undefined, "two leaders in term 2", null, false],
 ] as const)(
-  "machine load may explain a violation of the rule %s (%s; %s; %s): %s",
+  "a violation of %s (symptom: %s; evidence: %s; cause: %s) may be due to machine overload: %s",
   (code, symptom, evidence, cause, expected) => {
     const failure = { code, evidence, cause } as Failure;
     const findings = new LabFindings();

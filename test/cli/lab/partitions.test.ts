@@ -40,7 +40,7 @@ async function afterElection() {
   return { nodes, observer, verdict };
 }
 
-test("if a partitioned leader commits alone, the lab blames it and not the new leader that lacks the entry", async () => {
+test("if an isolated leader commits without a majority, the lab blames that leader, not its successor", async () => {
   const { nodes, verdict } = await afterElection();
   nodes.A.commitIndex = 1;
   expect(await verdict()).toMatchObject({
@@ -56,7 +56,7 @@ test("the new leader is blamed if it lacks an entry that a majority had committe
   expect(await verdict()).toMatchObject({ rule: "leader-is-complete", details: { node: "B" } });
 });
 
-test("the new leader is blamed if the write bypassed the lab's links and reached a majority", async () => {
+test("the lab blames a new leader for a missing entry that reached a majority despite the injected partition", async () => {
   const { nodes, observer, verdict } = await afterElection();
   nodes.C.log = nodes.A.log;
   await observer.until(([, , c]) => c?.log?.length === 2);

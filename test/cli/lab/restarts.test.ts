@@ -8,7 +8,7 @@ import { IDS } from "../../../cli/lab/harness/harness.ts";
 import { Observer } from "../../../cli/lab/observer.ts";
 import { restart } from "../../../cli/lab/scenarios/restarts.ts";
 
-test("a restarted node without /status that wins an old term again is blamed for not persisting its term", async () => {
+test("if a node with no /status route restarts and wins an old term again, the lab reports an unpersisted term", async () => {
   const server = createServer((_, reply) => reply.writeHead(404).end());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const observer = new Observer(10_000, undefined, true);

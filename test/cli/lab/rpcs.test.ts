@@ -30,7 +30,7 @@ describe("parsing HTTP messages", () => {
   });
 
   test.each(['{"type":"vote"}\n', "\0\0\0\x05hello", "HTTP/1.1 101 Switching\r\n\r\n"])(
-    "the HTTP reader gives up on %j, which belongs to another protocol",
+    "the lab's HTTP parser stops parsing at the non-HTTP input %j",
     (bytes) => {
       const reader = new HttpReader(() => expect.unreachable());
       reader.push(Buffer.from(bytes));
@@ -83,7 +83,7 @@ describe("inferring the state of a program without /status from its RPCs", () =>
     return { inference, traffic, rpc, append };
   }
 
-  test("roles, and which nodes accepted a write, are inferred from RPCs", () => {
+  test("the lab infers from observed RPCs each node's role, and which nodes accepted a write", () => {
     const { inference, append } = elected();
     append("AB", { entries: [X] });
     append("AC", { entries: [X] }, false);
@@ -115,7 +115,7 @@ describe("inferring the state of a program without /status from its RPCs", () =>
     },
   );
 
-  test("a successful reply counts as replication if the follower's term rose only during the RPC", () => {
+  test("a successful AppendEntries reply counts as replication even if the follower saw a higher term while replying", () => {
     const { inference, traffic, append } = elected();
     const answer = traffic.record("A", "B", post("/append", { term: 1, entries: [X] }));
     append("CB", {}, true, 2);
@@ -124,7 +124,7 @@ describe("inferring the state of a program without /status from its RPCs", () =>
     expect(inference.violation).toBeNull();
   });
 
-  test("no log is inferred if the commands in the RPCs cannot be decoded", () => {
+  test("the lab does not reconstruct a node's log from RPCs whose commands it cannot decode", () => {
     const { inference, append } = elected();
     append("AB", { entries: [{ term: 1, command: "U0VUIHg9NQ==" }] });
     expect(inference.logOf("B")).toBeNull();
@@ -149,11 +149,14 @@ describe("inferring the state of a program without /status from its RPCs", () =>
   test.each([
     [-1, undefined],
     [0, "majority-commits"],
-  ])("for a write first sent with leaderCommit %i, the violated rule is %s", (leaderCommit, rule) => {
-    const { inference, append } = elected();
-    append("AB", { entries: [X], leaderCommit });
-    expect(inference.violation?.rule).toBe(rule);
-  });
+  ])(
+    "if a new entry's first AppendEntries already has leaderCommit %i, the lab reports this violation: %s",
+    (leaderCommit, rule) => {
+      const { inference, append } = elected();
+      append("AB", { entries: [X], leaderCommit });
+      expect(inference.violation?.rule).toBe(rule);
+    },
+  );
 
   test("a vote for a second candidate in one term is detected, and a repeated vote for the same candidate is allowed", () => {
     const { traffic, rpc } = elected();
@@ -168,21 +171,24 @@ describe("inferring the state of a program without /status from its RPCs", () =>
     ["vote, restart", "one-leader"],
     ["restart, vote", "survives-restart"],
     ["restart, vote, restart", "survives-restart"],
-  ])('a vote followed by "%s" in the same term violates the rule %s', (steps, rule) => {
-    const { traffic, rpc } = elected();
-    for (const step of steps.split(", ")) {
-      if (step === "restart") traffic.started("B");
-      else rpc("CB", post("/vote", { term: 1 }), { granted: true });
-    }
-    expect(doubleVote({ observer: { traffic } } as LabCluster)?.rule).toBe(rule);
-  });
+  ])(
+    "a node that votes twice in one term (steps after its first vote: %s) violates the rule %s",
+    (steps, rule) => {
+      const { traffic, rpc } = elected();
+      for (const step of steps.split(", ")) {
+        if (step === "restart") traffic.started("B");
+        else rpc("CB", post("/vote", { term: 1 }), { granted: true });
+      }
+      expect(doubleVote({ observer: { traffic } } as LabCluster)?.rule).toBe(rule);
+    },
+  );
 
   test.each([
-    ["in the term in which it stood", 1, false, true],
+    ["in the term of its own candidacy", 1, false, true],
     ["in a later term", 2, false, false],
     ["after a restart", 1, true, false],
   ])(
-    "the double-vote check handles a candidate that votes for a rival %s",
+    "a candidate's vote for a rival is a double vote only in the same term and without a restart: a vote %s",
     (_, term, isRestarted, isSecond) => {
       const { traffic, rpc } = elected();
       if (isRestarted) traffic.started("A");

@@ -7,7 +7,7 @@ test.each([
   ["1 2 old_log", [1, 2, 9]],
   ["-old-log,-10", [1, 2, 3, 4, 5, 6, 7, 8]],
   ["1-4,-Leader failure", [1, 2, 4]],
-])("--scenarios %j chooses %j", (list, numbers) => {
+])("`lab --scenarios` with the value %j selects the scenarios %j", (list, numbers) => {
   expect(readScenarioList(list).map((name) => SCENARIO_NAMES.indexOf(name) + 1)).toEqual(numbers);
 });
 

@@ -16,7 +16,7 @@ function trial() {
   return { cluster, settings: { dataDirectory, joins: null, secret: null, token: null } };
 }
 
-test("the advice for starting afresh never suggests deleting the data of only one member", () => {
+test("an error's advice on resetting a cluster never suggests deleting the data of only one member", () => {
   const { cluster, settings } = trial();
   expect(afreshAdvice(settings, LOCAL, false)).toBe(
     `To start afresh, stop all nodes and delete the data of each, here with: ${removalLine(settings.dataDirectory)}`,
@@ -26,7 +26,7 @@ test("the advice for starting afresh never suggests deleting the data of only on
   expect(afreshAdvice(settings, LOCAL, true)).toBe(`To start afresh: CTRL+C, then ${removalLine(cluster)}`);
 });
 
-test("deleting data is advised only for a local trial cluster whose directory has no other files", () => {
+test("an error advises deleting data only for a local test cluster whose directory holds no other files", () => {
   const { settings } = trial();
   expect(afreshAdvice(settings, [...LOCAL, "http://10.0.0.3:8000"], false)).toBeNull();
   for (const change of [{ secret: "s" }, { token: "t" }, { joins: {} }])

@@ -51,7 +51,7 @@ test.each<[Record<string, string>, string, object]>([
   [{ RAFT_HEARTBEAT: "900" }, "--election-timeout 600-900", { timings: { heartbeatMs: 100 } }],
   [{ RAFT_HEARTBEAT: "200" }, "--election-timeout 600-900", { timings: { heartbeatMs: 200 } }],
   [{ RAFT_CLIENT_PORT: "9000" }, "--port 9000", { port: 9000, clientPort: null }],
-])("flags win over the variables that conflict with them: %j, %s", (variables, typed, expected) => {
+])("command-line flags override conflicting environment variables: %j, %s", (variables, typed, expected) => {
   expect(read(variables, typed)).toMatchObject(expected);
 });
 
@@ -95,7 +95,7 @@ test("a suggested command line includes values from the environment, and unsets 
   expect(nodeLine(command, { "--peers": null, "--join": B })).not.toContain("RAFT_PEERS");
 });
 
-test("`start` does not pass flags from environment variables to its nodes, and fails if one is a security setting", () => {
+test("`start` withholds node settings in environment variables from its nodes, and fails if one concerns security", () => {
   vi.stubEnv("RAFT_JOIN", B);
   vi.stubEnv("RAFT_SECRET", "swordfish");
   dropVariables(nodeCommand(), "start");

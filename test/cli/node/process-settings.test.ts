@@ -21,7 +21,7 @@ function fileOf(name: string, content: string): string {
   return file;
 }
 
-test("the flags from the lab handout are enough to produce complete node settings", () => {
+test("the flags used in the student lab assignment are enough to configure a node", () => {
   expect(read({ peers: ["http://172.31.20.250:8001,http://172.31.16.147:8002"] })).toEqual({
     id: "A",
     port: 8000,
@@ -83,12 +83,12 @@ describe("timings", () => {
     return [heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs];
   };
   test.each<[string, Partial<NodeFlags>, number[]]>([
-    ["the handout's", { labTiming: true }, [50, 150, 300]],
+    ["--lab-timing alone", { labTiming: true }, [50, 150, 300]],
     ["a short heartbeat leaves the election timeout alone", { heartbeat: "20" }, [20, 500, 1000]],
-    ["a long heartbeat takes the election timeout with it", { heartbeat: "1000" }, [1000, 5000, 10_000]],
-    ["an election timeout takes the heartbeat with it", { electionTimeout: "150-300" }, [50, 150, 300]],
-    ["both", { heartbeat: "50", electionTimeout: "300-301" }, [50, 300, 301]],
-    ["flags win over the handout's", { labTiming: true, heartbeat: "30" }, [30, 150, 300]],
+    ["a long heartbeat raises the election timeout", { heartbeat: "1000" }, [1000, 5000, 10_000]],
+    ["a short election timeout shortens the heartbeat", { electionTimeout: "150-300" }, [50, 150, 300]],
+    ["both flags given", { heartbeat: "50", electionTimeout: "300-301" }, [50, 300, 301]],
+    ["--heartbeat overrides --lab-timing", { labTiming: true, heartbeat: "30" }, [30, 150, 300]],
   ])("the timing flags set the heartbeat and election timeout: %s", (_name, changes, expected) => {
     expect(timings(changes)).toEqual(expected);
   });

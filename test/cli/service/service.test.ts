@@ -75,6 +75,6 @@ test("`service` rejects RAFT_SECRET, because the node in the systemd unit would 
   expect(() => service()).toThrow("give --secret-file");
 });
 
-test("`service` rejects --replace with the node's own id, because the unit would repeat it at every start", () => {
+test("`service` rejects `--replace` with the node's own id, because systemd would pass the flag at every restart", () => {
   expect(() => service("--join", "10.0.0.2:8000", "--replace", "A")).toThrow("run that line once");
 });

@@ -113,7 +113,7 @@ test("the `start` screen writes nothing to the terminal while its content is unc
   expect(terminal.writes).toBe(1);
 });
 
-test("output is queued in order while the terminal is paused, and lines beyond the limit are counted", async () => {
+test("while the terminal is paused, log lines are queued in order, and lines beyond the limit are dropped and counted", async () => {
   const { terminal, screen, table } = open(24, 120);
   terminal.writableLength = 1;
   screen.line("first");

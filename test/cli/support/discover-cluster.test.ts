@@ -46,13 +46,13 @@ test("members that the CLI cannot reach are queried through the reachable node",
   });
 });
 
-test("a member that the relaying node cannot reach either counts as down", async () => {
+test("a member counts as down if neither the CLI nor the node that relays its requests can reach it", async () => {
   const relay = (id: string, status: object) =>
     id !== "C" ? Response.json(status) : Response.json({ code: "node-unreachable" }, { status: 502 });
   expect((await throughTunnel(relay)).summary).toBe("2 of 3 nodes follow A");
 });
 
-test("a node of release 0.1 cannot relay status requests, so its own health decides the summary", async () => {
+test("if the only reachable node cannot relay status requests (release 0.1), the quorum summary uses that node's health", async () => {
   const { summary } = await throughTunnel(() => Response.json({}, { status: 404 }));
   expect(summary).toBe("A is in touch with a majority");
 });
@@ -98,7 +98,7 @@ async function withToken(observe: (path: string, statusOf: (id: string) => objec
   return reports;
 }
 
-test("with a token, the status and health of a Worker's member are requested through the Worker by member id", async () => {
+test("when a token is used, the CLI queries each Durable Object member through the Worker's URL", async () => {
   const reports = await withToken((path, statusOf) => ({
     ...statusOf(path.split("/")[2]!),
     workerPath: "/raft",
@@ -106,7 +106,7 @@ test("with a token, the status and health of a Worker's member are requested thr
   expect(reports[1]).toMatchObject({ status: { node: "B" }, healthy: true, healthNote: "little space" });
 });
 
-test("with a token and a node of release 0.1, a member's row asks the user for that member's address", async () => {
+test("when a token is used and the given node cannot relay (release 0.1), the CLI asks for the other members' addresses", async () => {
   const reports = await withToken(() => null);
   expect(reports[1]).toMatchObject({ status: null, reason: "no answer through A: give this address too" });
   expect(assessCluster(reports).quorum).toBe(true);

@@ -30,7 +30,7 @@ test.each([
   ["RAFT_AUTOJOIN", "RAFT_AUTO_JOIN"],
   ["RAFT_SECERT", "RAFT_SECRET"],
   ["RAFT_TLS_CERT_FILE", "RAFT_TLS_CERT"],
-])("the warning for %s suggests %s", (name, meant) => {
+])("the warning for the misspelt environment variable %s suggests %s", (name, meant) => {
   expect(warnings({ [name]: "1" }, nodeCommand())).toEqual([
     `raft-lite: Warning: the variable ${name} is not read: did you mean ${meant}?`,
   ]);

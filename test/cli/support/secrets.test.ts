@@ -55,7 +55,7 @@ describe.each<[string, (file: string) => unknown]>([
   ["a client's token", readToken],
   ["a node's token", (file) => readCredentials("--token-file", file)],
   ["a node's secret", (file) => readCredentials("--secret-file", file)],
-])("%s", (_name, readFile) => {
+])("reading %s from a file", (_name, readFile) => {
   test.each<[string, RegExp]>([
     [`"${SECRET}" \r\n`, /quotes/],
     [`'${SECRET}'\n`, /quotes/],
@@ -70,7 +70,7 @@ describe.each<[string, (file: string) => unknown]>([
     [`admin,${SECRET},all\n`, /comma/],
     [`"shop";"${SECRET}";"write:shop/"\r\n`, /semicolon/],
     [`RAFT_TOKEN=${SECRET}\n`, /name of a variable/],
-  ])("the suspicious credential %j is read unchanged, with a warning", (content, cause) => {
+  ])("the credential %j, which looks like a mistake, is used unchanged, with a warning", (content, cause) => {
     expect(String(readFile(saved(content))).trim()).toBe(content.trim());
     expectWarned(cause);
   });
@@ -122,7 +122,7 @@ describe("a list of tokens", () => {
     expectWarned(cause);
   });
 
-  test("reloading a suspicious token file warns once", () => {
+  test("a token file that looks like a mistake causes only one warning, even if it is reloaded", () => {
     const text = `admin ${SECRET}; all`;
     vi.useFakeTimers();
     const followed = followCredentials("--token-file", saved(text), OTHER, () => undefined);

@@ -41,7 +41,7 @@ async function serve(...listeners: RequestListener[]) {
 }
 
 test.each(["SET x=5", "GET ticket"])(
-  "%s is sent again with the same call id after a lost response",
+  "%s is retried with the same call id (idempotency key) after a lost response",
   async (cmd) => {
     const { ids, send, printed } = await serve(breaks, answers(200, RESULT));
     await send(cmd);
@@ -50,7 +50,7 @@ test.each(["SET x=5", "GET ticket"])(
   },
 );
 
-test("a node of an earlier release gets the command once, without a call id", async () => {
+test("a command to a node of an earlier release is sent only once, without a call id (idempotency key)", async () => {
   const { ids, send } = await serve(answers(400, { code: "bad-parameter" }), breaks);
   await expect(send()).rejects.toThrow(/^cannot reach .* \(it may have been carried out/);
   expect(ids).toEqual([expect.any(String), undefined]);

@@ -34,7 +34,7 @@ test.for([
   },
 );
 
-test("the suggested first write is quoted correctly for each shell", () => {
+test("the example command for a first write is quoted correctly for POSIX shells, cmd.exe and PowerShell", () => {
   const options = { caFile: "my ca.pem", raftLite: "npx raft-lite" };
   expect(firstWriteLines("https://[::1]:8000", options, "darwin")).toEqual([
     `curl -X POST 'https://[::1]:8000/command' -d '{"cmd":"SET x=5"}' --cacert 'my ca.pem'`,

@@ -10,7 +10,7 @@ test.each([
   ["verify –h", "verify -h"],
   ["node --id A -- –x", "node --id A -- –x"],
   ["command SET x=a–b –", "command SET x=a–b –"],
-])("pasted dashes are normalised in %s", (typed, meant) => {
+])("Unicode dashes from copy and paste are normalised in the arguments %s", (typed, meant) => {
   expect(withHyphens(typed.split(" ")).join(" ")).toBe(meant);
 });
 

@@ -35,7 +35,7 @@ function store(name: string, tapes: readonly Tape[]): string {
   return directory;
 }
 
-test("`verify` exits with 0 for correct recordings, and lists what was checked and what was missing", async () => {
+test("`verify` exits with 0 for flight recordings without a violation, and lists its checks and any missing data", async () => {
   const [a, b] = healthy();
   b.add({ event: "stopped" });
   const directory = store("healthy", [a, b]);
@@ -188,7 +188,7 @@ describe("the text output of verify", () => {
     expect(await lines(a, b, c)).toContain("  terms led: A 1-3, 5");
   });
 
-  test("a node's starts are printed as a range, and a missing start is reported", async () => {
+  test("`verify` prints a node's boot numbers as a range, and reports a boot that left no recording", async () => {
     const [a, b, c] = healthy();
     c.open("started", healthyState("C"), { boot: 2 }).open("started", healthyState("C"), { boot: 4 });
     const text = await lines(a, b, c);

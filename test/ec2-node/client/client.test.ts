@@ -38,7 +38,7 @@ function limitOf(ms: number): Limit {
   return limit;
 }
 
-test("the client sends path prefix, token and body, and reads a chunked response that follows a 103", async () => {
+test("the client sends its path prefix, token and body, and reads a chunked response after 103 Early Hints", async () => {
   const seen: unknown[] = [];
   const { url } = await listen(
     createServer(async (request, response) => {

@@ -51,8 +51,8 @@ function afterCopy(work: (directory: string, storage: NodeStorage, root: string)
   });
 }
 
-describe("a directory that its process has copied", () => {
-  it("a data directory stays locked under every path until it is closed, even if the lock holder copies its files", () =>
+describe("the lock on a data directory after the locking process copies the files", () => {
+  it("a data directory stays locked, also via a symlink or relative path, after the locking process copies its files", () =>
     afterCopy(async (directory, storage, root) => {
       symlinkSync(directory, join(root, "link"), "junction");
       for (const path of [directory, join(root, "link"), relative(".", directory)])
@@ -68,7 +68,7 @@ describe("a directory that its process has copied", () => {
       await copy.close();
     }));
 
-  it("a data directory stays locked against worker threads and backups after the lock holder copies its files", () =>
+  it("worker threads and backups are still locked out of a data directory after the locking process copies its files", () =>
     afterCopy(async (directory, _storage, root) => {
       const worker = new Worker(OPENER, { argv: [directory, "today"], stdout: true });
       expect(String(await once(worker.stdout, "data")).trim()).toBe("directory-in-use");
@@ -92,7 +92,7 @@ describe.runIf(IS_LINUX)("on Linux", () => {
       expect(String(held.stdout).trim()).toBe("directory-in-use");
     }));
 
-  it("SQLite's lock is reacquired after each copy of the directory, under load, and excludes earlier releases", () =>
+  it("copying the data files drops SQLite's POSIX lock, so the storage retakes it to keep earlier releases out", () =>
     afterCopy(async (directory, storage, root) => {
       let rows = 1;
       for (let round = 0; round < 4; round++) {
@@ -126,21 +126,23 @@ describe.runIf(IS_LINUX)("on Linux", () => {
     ["a write", async (storage: NodeStorage) => storage.sql.exec("INSERT INTO t VALUES (2)")],
     ["closing", (storage: NodeStorage) => storage.close()],
     [
-      "locking again",
+      "retaking the lock",
       async (storage: NodeStorage) => {
         await vi.waitFor(() => expect(() => rowsIn(storage)).toThrow(), { timeout: 10_000 });
         await storage.sync();
       },
     ],
-  ])("%s fails and changes nothing if an earlier release has opened the directory meanwhile", (_, step) =>
-    afterCopy(async (directory, storage) => {
-      expect(openElsewhere(directory, "earlier")).toBe("opened");
-      // Block for longer than the interval between lock checks, in case the child process finished sooner.
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 110);
-      const before = readFileSync(join(directory, "raft.sqlite"));
-      await expect(step(storage)).rejects.toThrow(IN_USE);
-      expect(readFileSync(join(directory, "raft.sqlite")).equals(before)).toBe(true);
-    }),
+  ])(
+    "%s fails and changes nothing if an earlier release opened the directory while SQLite's lock was lost",
+    (_, step) =>
+      afterCopy(async (directory, storage) => {
+        expect(openElsewhere(directory, "earlier")).toBe("opened");
+        // Block for longer than the interval between lock checks, in case the child process finished sooner.
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 110);
+        const before = readFileSync(join(directory, "raft.sqlite"));
+        await expect(step(storage)).rejects.toThrow(IN_USE);
+        expect(readFileSync(join(directory, "raft.sqlite")).equals(before)).toBe(true);
+      }),
   );
 
   it("a restore locks the data directory while it runs", () =>

@@ -17,18 +17,20 @@ test.each([
   ["linux", ["directory", "directory"]],
   ["darwin", ["directory", "directory"]],
   ["win32", ["file"]],
-] as const)("on %s a new name and a rename are made durable by syncs of: %s", (platform, expected) =>
-  withDirectory(async (directory) => {
-    const synced: string[] = [];
-    vi.spyOn(fs, "fsyncSync").mockImplementation((fd) => {
-      synced.push(fs.fstatSync(fd).isFile() ? "file" : "directory");
-    });
-    syncBuiltinESMExports();
-    fs.writeFileSync(join(directory, "a"), "");
-    syncDirectory(directory, platform);
-    await renameDurably(join(directory, "a"), join(directory, "b"), platform);
-    expect([synced, fs.readdirSync(directory)]).toEqual([expected, ["b"]]);
-  }),
+] as const)(
+  "on %s, creating and renaming a file are made durable by calling fsync on: %s",
+  (platform, expected) =>
+    withDirectory(async (directory) => {
+      const synced: string[] = [];
+      vi.spyOn(fs, "fsyncSync").mockImplementation((fd) => {
+        synced.push(fs.fstatSync(fd).isFile() ? "file" : "directory");
+      });
+      syncBuiltinESMExports();
+      fs.writeFileSync(join(directory, "a"), "");
+      syncDirectory(directory, platform);
+      await renameDurably(join(directory, "a"), join(directory, "b"), platform);
+      expect([synced, fs.readdirSync(directory)]).toEqual([expected, ["b"]]);
+    }),
 );
 
 test("a rename that fails with EPERM is retried only on Windows", async () => {

@@ -311,7 +311,7 @@ describe("free space", () => {
     return steps;
   };
 
-  it("the database file shrinks in steps, and keeps as much free space as is in use", () =>
+  it("after deletions the database file shrinks in steps, but keeps free space up to the size of its live data", () =>
     withDirectory(async (directory) => {
       const storage = openNodeStorage(directory, { ...SHORT_WAL, keptFreeBytes: 100_000 });
       fill(storage);

@@ -44,7 +44,7 @@ test.each([
   }),
 );
 
-test("under Deno a checkpoint does not sync the database asynchronously, which would end SQLite's lock", () =>
+test("under Deno, a checkpoint avoids an asynchronous fsync of the database, which would release SQLite's lock", () =>
   withDirectory(async (directory) => {
     Object.assign(process.versions, { deno: "2.9.6" });
     onTestFinished(() => void Reflect.deleteProperty(process.versions, "deno"));

@@ -288,11 +288,11 @@ describe("a power failure at any moment", () => {
 
   const mutants: readonly [title: string, broken: Broken][] = [
     ["trusts the log that it reads after a failed sync", { trusts: (file) => !isDatabase(file) }],
-    ["trusts the database that a start made whose sync failed", { trusts: isDatabase }],
+    ["trusts a new database whose first sync failed", { trusts: isDatabase }],
     ["acknowledges before the log is durable", { lies: () => (file, now) => !now && !isDatabase(file) }],
-    ["voids the header before the database is durable", { lies: () => (file) => isDatabase(file) }],
+    ["invalidates the WAL header before the database is durable", { lies: () => (file) => isDatabase(file) }],
     [
-      "writes before the void header is durable",
+      "writes before the invalidated WAL header is durable",
       {
         lies: () => {
           let previous: SyncedFile | null = null;

@@ -27,7 +27,7 @@ async function connected(ready?: Promise<void>) {
   return { socket, ask, cancelled: () => cancel.mock.calls.length };
 }
 
-test("a list's stream is cancelled if the client disconnects before the list is ready", async () => {
+test("a streamed key listing is cancelled if the client disconnects before the response is ready", async () => {
   let finish = (): void => undefined;
   const { socket, ask, cancelled } = await connected(new Promise((resolve) => (finish = resolve)));
   await ask(1);
@@ -37,7 +37,7 @@ test("a list's stream is cancelled if the client disconnects before the list is 
 });
 
 test.each([1, 20])(
-  "all streams are cancelled if the client disconnects during the first of %i pipelined lists",
+  "all response streams are cancelled if the client disconnects during the first of %i pipelined key listings",
   async (count) => {
     const { socket, ask, cancelled } = await connected();
     await ask(count);

@@ -58,7 +58,7 @@ function slowNode() {
   return { node, asked };
 }
 
-describe("which requests use the fast lane", () => {
+describe("which requests use the fast lane, the HTTP parser that bypasses node:http", () => {
   const head = (text: string) => readHead(Buffer.from(text, "latin1"), new KnownHeaders()).type;
   const get = (path: string, ...headers: string[]) =>
     [`GET ${path} HTTP/1.1`, "host: n", ...headers, "", ""].join("\r\n");
@@ -66,25 +66,25 @@ describe("which requests use the fast lane", () => {
   test.each([
     ["a command", command("SET x=1")],
     ["a put", put("/v1/kv/x")],
-    ["a put of nothing", put("/v1/kv/x", "")],
+    ["a put with an empty body", put("/v1/kv/x", "")],
     ["a batch", put("/v1/kv").replace("PUT", "POST")],
     ["a read", get("/v1/kv/a/b//c")],
     ["a key in percent-encoding", get("/v1/kv/%C3%A4%2F%2e")],
-    ["a key with what may stand in a path", get("/v1/kv/!$&'()*+,-;=:@[]{}|^~\"")],
-    ["a condition", put("/v1/kv/x?cas=5&flags=7")],
-    ["a form of reading", get("/v1/kv/x?raw&stale&timeout=500ms")],
+    ["a key with punctuation", get("/v1/kv/!$&'()*+,-;=:@[]{}|^~\"")],
+    ["a put with cas and flags", put("/v1/kv/x?cas=5&flags=7")],
+    ["a read with raw, stale and timeout", get("/v1/kv/x?raw&stale&timeout=500ms")],
     ["a transaction", put("/v1/txn", "[]")],
     ["a transaction of Consul's Go client", put("/v1/txn?dc=dc1&stale=", "[]")],
     ["a blocking read", get("/v1/kv/x?index=5&wait=1m30.5s")],
-    ["a script's first blocking read", get("/v1/kv/x?index=&wait=")],
+    ["a blocking read with empty index and wait", get("/v1/kv/x?index=&wait=")],
     ["a list", get("/v1/kv/x?recurse")],
     ["a watch of Consul's Go client", get("/v1/kv/a/?consistent=&dc=dc1&index=5&recurse=&wait=15000ms")],
-    ["its list of keys", get("/v1/kv/a/?keys=&separator=%2F")],
+    ["a key listing with a separator", get("/v1/kv/a/?keys=&separator=%2F")],
     ["a watch of Python's clients", get("/v1/kv/a/?index=5&wait=10.0s&recurse=1&token=a-b&stale=True")],
     ["a key that begins with a dot", get("/v1/kv/.a/..b/%2e%2e%2e?raw")],
     ["a session's renewal", put(`/v1/session/renew/${crypto.randomUUID()}`, "")],
-    ["a probe", get("/health")],
-    ["a search for the leader", get("/status?log=0")],
+    ["a health check", get("/health")],
+    ["a status request without the log", get("/status?log=0")],
     ["a deletion", get("/v1/kv/x").replace("GET", "DELETE")],
     ["credentials", get("/v1/kv/x", "authorization: Bearer t")],
     [
@@ -92,54 +92,57 @@ describe("which requests use the fast lane", () => {
       get("/v1/kv/x", "user-agent: curl/8.0 (x; y)", "accept: */*", "connection: keep-alive"),
     ],
     ["Node's fetch", get("/v1/kv/x", "accept-language: *", "sec-fetch-mode: cors")],
-    ["the host as an address", get("/v1/kv/x").replace("host: n", "host: [::1]:8000")],
-  ])("the HTTP fast lane handles this request itself: %s", (_what, text) =>
+    ["an IPv6 address as Host", get("/v1/kv/x").replace("host: n", "host: [::1]:8000")],
+  ])("the HTTP fast lane handles this request without node:http: %s", (_what, text) =>
     expect(head(text)).toBe("request"),
   );
 
   test.each([
-    ["another route", get("/status")],
-    ["another method", get("/v1/kv/x").replace("GET", "HEAD")],
-    ["a method in other letters", get("/v1/kv/x").replace("GET", "get")],
-    ["a path in other letters", get("/V1/KV/x")],
-    ["a browser's", get("/v1/kv/x", "Origin: http://n")],
-    ["a newer browser's", get("/v1/kv/x", "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: cors")],
-    ["a browser's that says nothing of the page", get("/v1/kv/x", "Accept-Language: en")],
-    ["a transaction by another method", get("/v1/txn")],
+    ["an unsupported route", get("/status")],
+    ["a HEAD request", get("/v1/kv/x").replace("GET", "HEAD")],
+    ["a lower-case method", get("/v1/kv/x").replace("GET", "get")],
+    ["an upper-case path", get("/V1/KV/x")],
+    ["a browser request with Origin", get("/v1/kv/x", "Origin: http://n")],
+    [
+      "a browser request with Sec-Fetch-Site",
+      get("/v1/kv/x", "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: cors"),
+    ],
+    ["a browser request with only Accept-Language", get("/v1/kv/x", "Accept-Language: en")],
+    ["GET on the transaction route", get("/v1/txn")],
     ["a fragment behind a query", get("/v1/kv/x?index=5#b")],
     ["an unknown parameter", get("/v1/kv/x?more=1")],
-    ["a segment that leads elsewhere", get("/v1/kv/../../status")],
-    ["one that does in percent-encoding", get("/v1/kv/%2E%2e/x")],
-    ["one further down", get("/v1/kv/a/%2e%2e/b")],
-    ["one at the end", get("/v1/kv/a/.")],
-    ["one before a query", get("/v1/kv/a/.%2E?raw")],
-    ["a session's route by another method", get("/v1/session/create")],
-    ["a probe by another method", put("/health")],
+    ["a path with dot segments", get("/v1/kv/../../status")],
+    ["a percent-encoded dot segment", get("/v1/kv/%2E%2e/x")],
+    ["a dot segment inside the key", get("/v1/kv/a/%2e%2e/b")],
+    ["a dot segment at the end", get("/v1/kv/a/.")],
+    ["a dot segment before a query", get("/v1/kv/a/.%2E?raw")],
+    ["GET on the route that creates a session", get("/v1/session/create")],
+    ["PUT on the health route", put("/health")],
     ["a status with a log", get("/status?log=05")],
     ["a backslash", get("/v1/kv/a\\b")],
     ["a fragment", get("/v1/kv/a#b")],
-    ["what is not ASCII", get("/v1/kv/\u00e4")],
-    ["a path and an address", get("http://n/v1/kv/x")],
+    ["a non-ASCII path", get("/v1/kv/\u00e4")],
+    ["an absolute URL as the target", get("http://n/v1/kv/x")],
     ["HTTP/1.0", get("/v1/kv/x").replace("1.1", "1.0")],
-    ["no host", get("/v1/kv/x").replace("host: n\r\n", "")],
-    ["two hosts", get("/v1/kv/x", "host: m")],
-    ["a host that is none", get("/v1/kv/x").replace("host: n", "host: n:99999")],
-    ["two lengths", put("/v1/kv/x").replace("\r\n\r\n", "\r\ncontent-length: 1\r\n\r\n")],
-    ["a length that is no number", put("/v1/kv/x").replace("Length: 1", "Length: +1")],
+    ["no Host header", get("/v1/kv/x").replace("host: n\r\n", "")],
+    ["two Host headers", get("/v1/kv/x", "host: m")],
+    ["an invalid Host header", get("/v1/kv/x").replace("host: n", "host: n:99999")],
+    ["two Content-Length headers", put("/v1/kv/x").replace("\r\n\r\n", "\r\ncontent-length: 1\r\n\r\n")],
+    ["an invalid Content-Length", put("/v1/kv/x").replace("Length: 1", "Length: +1")],
     ["a put without a length", put("/v1/kv/x").replace("Content-Length: 1\r\n", "")],
     ["a read with a body", get("/v1/kv/x", "content-length: 0")],
     ["a body beyond the limit", put("/v1/kv/x").replace("Length: 1", "Length: 1048577")],
-    ["chunks", put("/v1/kv/x").replace("Content-Length: 1", "transfer-encoding: chunked")],
-    ["an expectation", put("/v1/kv/x").replace("\r\n\r\n", "\r\nexpect: 100-continue\r\n\r\n")],
+    ["a chunked body", put("/v1/kv/x").replace("Content-Length: 1", "transfer-encoding: chunked")],
+    ["Expect: 100-continue", put("/v1/kv/x").replace("\r\n\r\n", "\r\nexpect: 100-continue\r\n\r\n")],
     ["an upgrade", get("/v1/kv/x", "upgrade: h2c", "connection: upgrade")],
-    ["the end of a connection", get("/v1/kv/x", "connection: close")],
+    ["Connection: close", get("/v1/kv/x", "connection: close")],
     ["a header in two lines", get("/v1/kv/x", "a: b", " c")],
     ["a header without a name", get("/v1/kv/x", ": b")],
     ["a space before the colon", get("/v1/kv/x", "content-length : 5")],
-    ["a line that ends in less", get("/v1/kv/x").replace("host: n\r\n", "host: n\n")],
+    ["a line that ends in LF without CR", get("/v1/kv/x").replace("host: n\r\n", "host: n\n")],
     ["control characters", get("/v1/kv/x", "a: \u0000")],
-    ["half a head", "GET /v1/kv/x HTTP/1.1\r\nhost: n\r\n"],
-    ["a long head", get("/v1/kv/x", `a: ${"b".repeat(5000)}`)],
+    ["incomplete headers", "GET /v1/kv/x HTTP/1.1\r\nhost: n\r\n"],
+    ["oversized headers", get("/v1/kv/x", `a: ${"b".repeat(5000)}`)],
   ])("the HTTP fast lane passes this request to node:http: %s", (_what, text) =>
     expect(head(text)).toBe("other"),
   );
@@ -193,7 +196,7 @@ test("the fast lane hands a connection to node:http at the first unsupported req
   await raw.receive(/"node":"A"\}HTTP\/1\.1 200 [\s\S]*\}$/);
 });
 
-test("a request for node:http is served when pipelined behind a fast lane request", async () => {
+test("a request that the HTTP fast lane cannot handle is still served when pipelined behind one that it can", async () => {
   const raw = dial(await serve());
   raw.send(`${command("SET x=1")}GET /health?other HTTP/1.1\r\nhost: n\r\n\r\n`);
   await raw.receive(/"node":"A"\}$/);

@@ -156,7 +156,7 @@ test("any amount of input after the last response is dropped", async () => {
   await expect.poll(() => client.socket.writableLength, { timeout: 20_000 }).toBe(0);
 });
 
-test("when a connection moves to node:http, other connections do not overwrite its unread bytes", async () => {
+test("unread bytes of a connection that is handed to node:http are not overwritten by reads on other connections", async () => {
   const left: Socket[] = [];
   const { dial } = await serve({
     leave: (socket) => {

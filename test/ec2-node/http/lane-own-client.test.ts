@@ -11,7 +11,7 @@ test.each([
   ["client", overFetch],
   ["client/node", overPool],
 ])(
-  "the writes, reads, locks and probes of raft-lite/%s all use the fast lane",
+  "the client in raft-lite/%s sends writes, reads, locks and probes that all take the server's HTTP fast path",
   async (_entry, { createClient }) => {
     const seen: unknown[] = [];
     const note = (message: unknown) => seen.push((message as { request: IncomingMessage }).request.url);

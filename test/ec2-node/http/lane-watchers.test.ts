@@ -56,13 +56,13 @@ const HANG_UPS = [
 describe.each([
   ["the fast lane", true],
   ["node:http", false],
-])("in %s", (_name, hasFastLane) => {
-  describe.each(HANG_UPS)("a watcher that %s its connection frees its slot", (_how, hangUp) => {
+])("blocking reads served by %s", (_name, hasFastLane) => {
+  describe.each(HANG_UPS)("a client that %s its connection during a blocking read", (_how, hangUp) => {
     test.each([
-      ["alone", ""],
-      ["with a request behind it", get("x")],
-      ["with megabytes behind it", put("/v1/kv/y", "v".repeat(700_000)).repeat(2)],
-    ])("%s", async (_what, behind) => {
+      ["with nothing pipelined", ""],
+      ["with a request pipelined behind it", get("x")],
+      ["with large writes pipelined behind it", put("/v1/kv/y", "v".repeat(700_000)).repeat(2)],
+    ])("a blocking read (%s) stops waiting when its client disconnects", async (_what, behind) => {
       const { ask, waiting, requests } = await serve({ hasFastLane });
       const client = ask(WATCH);
       await waiting(1);
@@ -74,7 +74,7 @@ describe.each([
     });
   });
 
-  test("a client that disconnects before its blocking read starts to wait occupies no watcher slot", async () => {
+  test("a blocking read whose client has already disconnected does not count toward the watcher limit", async () => {
     const { solo, ask, requests } = await serve({ hasFastLane });
     const read = Promise.withResolvers<void>();
     solo.beforeRead = () => read.promise;
@@ -87,7 +87,7 @@ describe.each([
     expect(solo.waits.counters.started).toBe(0);
   });
 
-  test("a watcher beyond the limit is refused, and keeps its connection", async () => {
+  test("a blocking read beyond the watcher limit is rejected, and its connection stays open", async () => {
     const { solo, ask, waiting } = await serve({ hasFastLane });
     ask(WATCH);
     ask(WATCH);
@@ -99,7 +99,7 @@ describe.each([
     await third.receive(/"ModifyIndex":3/);
   });
 
-  test("a watcher counts as a connection until it hangs up", async () => {
+  test("a blocking read counts toward the connection limit until its client disconnects", async () => {
     const { ask, waiting } = await serve({ hasFastLane, maxConnections: 1 });
     const first = ask(WATCH);
     await waiting(1);
@@ -159,7 +159,7 @@ describe.each([
     expect(statuses(await client.receive(/key-not-found/))).toEqual([200, 404]);
   });
 
-  test("invalid bytes behind a blocking read close the connection after the response", async () => {
+  test("invalid bytes sent after a blocking read close the connection once the read is answered", async () => {
     const { solo, ask, waiting } = await serve({ hasFastLane });
     const client = ask(`${WATCH}\u0001`);
     await waiting(1);

@@ -42,7 +42,7 @@ test("an application's own /livez route serves authenticated requests, unless th
   expect(await call(`${node.url}/livez?token=sesame`)).toMatchObject(ALIVE);
 });
 
-test("/livez is served beyond the limit of connections", async ({ sandbox }) => {
+test("/livez responds even when the server has reached its connection limit", async ({ sandbox }) => {
   const server = await listen({ ...LOCAL, maxConnections: 0, handler: async () => new Response("served") });
   sandbox.atEnd(() => server.close(0));
   expect((await call(`${server.url}/health`)).status).toBe(503);

@@ -122,25 +122,25 @@ describe("listening", () => {
 
 describe("an invalid request", () => {
   test.each([
-    ["nonsense", "hello\r\n\r\n", 400, "bad-http"],
+    ["text that is not HTTP", "hello\r\n\r\n", 400, "bad-http"],
     ["TLS", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", 400, "bad-http"],
     [
-      "two lengths",
+      "two Content-Length headers",
       "POST /raft HTTP/1.1\r\nhost: x\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\n",
       400,
       "bad-http",
     ],
     [
-      "headers without an end",
+      "oversized headers",
       `GET / HTTP/1.1\r\nhost: x\r\nx: ${"y".repeat(70_000)}\r\n\r\n`,
       431,
       "headers-too-large",
     ],
-    ["no host", "GET /status HTTP/1.1\r\n\r\n", 400, "missing-host"],
-    ["two hosts", "GET /status HTTP/1.1\r\nhost: a\r\nHost: b\r\n\r\n", 400, "bad-host"],
-    ["a host that is none", "GET /status HTTP/1.1\r\nhost: <>\r\n\r\n", 400, "bad-host"],
-    ["a host that is none", "GET /status HTTP/1.1\r\nhost: x:99999\r\n\r\n", 400, "bad-url"],
-  ])("%s", async (_what, text, status, code) => {
+    ["no Host header", "GET /status HTTP/1.1\r\n\r\n", 400, "missing-host"],
+    ["two Host headers", "GET /status HTTP/1.1\r\nhost: a\r\nHost: b\r\n\r\n", 400, "bad-host"],
+    ["a Host with invalid characters", "GET /status HTTP/1.1\r\nhost: <>\r\n\r\n", 400, "bad-host"],
+    ["a Host with an invalid port", "GET /status HTTP/1.1\r\nhost: x:99999\r\n\r\n", 400, "bad-url"],
+  ])("an invalid HTTP request gets a JSON error response: %s", async (_what, text, status, code) => {
     const { port } = await serve();
     const raw = new RawClient(port);
     raw.send(Buffer.from(text, "latin1"));

@@ -78,7 +78,7 @@ describe.each([
   ["the fast lane", true],
   ["node:http", false],
 ])("unread responses, served by %s", (_name, hasFastLane) => {
-  test("while too many bytes are unread, large responses are refused with 429 and small ones are sent", async () => {
+  test("while clients leave too many response bytes unread, large responses get 429 and small ones are still sent", async () => {
     await serve(hasFastLane, 60_000);
     askAndLeave("/v1/kv/whole", 4);
     await areRefused();

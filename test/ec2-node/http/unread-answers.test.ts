@@ -30,7 +30,7 @@ function lists(count: number) {
   return { made, readers };
 }
 
-test("list responses that wait for memory resume in order as soon as memory is free", async () => {
+test("key listings that were paused at the memory limit resume in order as soon as memory is free", async () => {
   const { made } = lists(100);
   await vi.advanceTimersByTimeAsync(0);
   expect(made).toHaveLength(5);
@@ -39,7 +39,7 @@ test("list responses that wait for memory resume in order as soon as memory is f
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test("a cancelled list response leaves the queue for memory", async () => {
+test("a cancelled key listing is removed from the queue of responses that wait for memory", async () => {
   const { made, readers } = lists(20);
   await Promise.all(readers.slice(5, 15).map((reader) => reader.cancel()));
   await vi.advanceTimersByTimeAsync(50);
@@ -59,7 +59,7 @@ function connection(writableLength: number, rest: { readonly encrypted?: true } 
   return socket as typeof socket & Socket;
 }
 
-test("under memory pressure, the short timeout applies only to clients with unread response bytes", async () => {
+test("when response buffers are full, only clients with unread response bytes get a shorter socket timeout", async () => {
   const unread = new UnreadAnswers({ maxBytes: 16 * PIECE, timeoutMs: 120_000, shortTimeoutMs: 5000 });
   const [stalled, reading, queued] = [connection(8 * PIECE), connection(PIECE), connection(0)];
   for (const socket of [stalled, reading, queued]) unread.begin(socket, new ReadableStream());
@@ -71,7 +71,7 @@ test("under memory pressure, the short timeout applies only to clients with unre
   expect([stalled.timeout, reading.timeout]).toEqual([5000, 120_000]);
 });
 
-test("beyond the memory limit, a body already buffered for another client is still sent, except over TLS", () => {
+test("at the memory limit, a response that shares another client's buffer is still sent, except over TLS", () => {
   const unread = new UnreadAnswers({ maxBytes: 3 * PIECE });
   const statusOf = (body: Uint8Array, socket = connection(0)) =>
     unread.admit(nodeHttpHost.respond(body, { status: 200, headers: {} }), socket).status;
@@ -80,7 +80,7 @@ test("beyond the memory limit, a body already buffered for another client is sti
   expect(statusOf(shared, connection(0, { encrypted: true }))).toBe(429);
 });
 
-test("closing a connection cancels its list streams even if the responses emit no event, as in Node 22", () => {
+test("closing a connection cancels its streamed key listings, even on Node 22, where the responses emit no event", () => {
   const unread = new UnreadAnswers();
   const socket = new EventEmitter() as Socket;
   const cancel = vi.fn();

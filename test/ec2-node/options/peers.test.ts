@@ -9,17 +9,17 @@ const plain = (...addresses: string[]) => addresses.map((address) => ({ id: null
 describe("every notation of --peers is read", () => {
   test.each([
     [
-      "report 1",
+      "comma-separated URLs",
       ["http://172.31.20.250:8001,http://172.31.16.147:8002"],
       plain("http://172.31.20.250:8001", "http://172.31.16.147:8002"),
     ],
     [
-      "report 2, as the shell splits it",
+      "a list that the shell split after a comma",
       ["172.31.12.2:8000,", "172.31.1.6:8001"],
       plain("http://172.31.12.2:8000", "http://172.31.1.6:8001"),
     ],
     ["quoted with a space", ["h1:1, h2:2"], plain("http://h1:1", "http://h2:2")],
-    ["a comma of its own", ["h1:1", ",", "h2:2"], plain("http://h1:1", "http://h2:2")],
+    ["a comma as a separate argument", ["h1:1", ",", "h2:2"], plain("http://h1:1", "http://h2:2")],
     ["trailing commas", ["h1:1,,h2:2,"], plain("http://h1:1", "http://h2:2")],
     ["trailing slashes", ["http://h1:1/,http://h2:2//"], plain("http://h1:1", "http://h2:2")],
     [

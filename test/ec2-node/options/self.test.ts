@@ -18,8 +18,8 @@ function kept(list: string, changes: Partial<SelfDescription> = {}): string[] {
 
 describe("a node removes itself from its peer list", () => {
   test.each([
-    ["its own id, wherever it points", "A=http://10.9.9.9:1,B=h:2"],
-    ["loopback under the own port", "127.0.0.1:8000,h:2"],
+    ["its own id with any address", "A=http://10.9.9.9:1,B=h:2"],
+    ["loopback with its own port", "127.0.0.1:8000,h:2"],
     ["another loopback address", "127.0.1.1:8000,h:2"],
     ["localhost", "localhost:8000,h:2"],
     ["an address of this machine", "172.31.28.165:8000,h:2"],
@@ -43,10 +43,10 @@ describe("a node removes itself from its peer list", () => {
 describe("addresses that may be other nodes stay in the peer list", () => {
   test.each([
     ["another port of this machine", "localhost:8001", {}],
-    ["another machine under the same port", "172.31.20.250:8000", {}],
-    ["a name that only the network can tell", "node-a:8000", {}],
-    ["a path: something in front of nodes answers there", "http://127.0.0.1:8000/B", {}],
-    ["https, which a node does not speak", "https://127.0.0.1:8000", {}],
+    ["another machine with the same port", "172.31.20.250:8000", {}],
+    ["a host name that needs a DNS lookup", "node-a:8000", {}],
+    ["a URL with a path, which implies a proxy", "http://127.0.0.1:8000/B", {}],
+    ["an https URL, when the node has no TLS", "https://127.0.0.1:8000", {}],
     ["an interface it does not listen on", "172.31.28.165:8000", { host: "127.0.0.1" }],
     ["IPv6, when it listens on IPv4 alone", "[::1]:8000", {}],
   ])("an address that may be another node's stays in the peer list: %s", (_name, list, changes) => {

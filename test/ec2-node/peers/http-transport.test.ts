@@ -146,7 +146,7 @@ describe("HttpTransport", () => {
   });
 
   test.each([
-    ["what is not HTTP", "SSH-2.0-OpenSSH_9.2\r\n"],
+    ["bytes that are not HTTP", "SSH-2.0-OpenSSH_9.2\r\n"],
     ["half a header", "HTTP/1.1 200 OK\r\ncontent-le"],
     ["half a body", "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nhalf"],
     ["half a chunk", "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n10\r\nhalf"],

@@ -74,7 +74,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["C", "B"]);
   });
 
-  test("no disconnect is reported for a connection that carried two peers (a proxy) or no peer", async () => {
+  test("no peer is reported as disconnected when a connection used by two peers (a proxy), or by none, closes", async () => {
     const { address, closed, someClosed } = await setUp();
     const [proxy, stranger, peer] = [dial(), dial(), dial()];
     for (const name of ["B", "C", "B"]) await proxy.post(address, name, LONG_MS);
@@ -96,7 +96,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual([]);
   });
 
-  test("`tag()` ignores a request that did not arrive on a socket", async () => {
+  test("`tag()`, which links a connection to a peer id, ignores a request that did not arrive on a socket", async () => {
     const connections = new PeerConnections(() => expect.unreachable());
     connections.tag(new Request("http://node.test/raft"), "B");
   });

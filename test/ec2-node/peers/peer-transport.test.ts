@@ -174,7 +174,7 @@ describe("a peer stream", () => {
     }
   });
 
-  test("if the streams that were opened in advance are no longer valid, only one RPC fails", async () => {
+  test("if a change of the secret invalidates the pre-opened peer streams, only the first RPC fails", async () => {
     let secret = "old";
     const { url } = await harness.node(echo, () => secret);
     const transport = harness.transport(() => secret);
@@ -254,7 +254,7 @@ describe("a peer stream", () => {
     }
   });
 
-  test("no stream is requested from an address with a path prefix, which is never a node process", async () => {
+  test("the transport requests no stream upgrade from a URL with a path prefix, because node processes have no prefix", async () => {
     const methods: (string | undefined)[] = [];
     const url = await harness.plain((req, res) => {
       methods.push(`${req.method} ${req.url}`);
@@ -407,7 +407,7 @@ describe("a peer stream", () => {
       expect((await heartbeat).body).toBe("heartbeat");
     });
 
-    test("when the first pipelined RPC times out, all fail, and none is reported as unsent", async () => {
+    test("when the first pipelined RPC times out, all RPCs on the stream fail, and each counts as possibly delivered", async () => {
       const { url, transport } = await held();
       const rpcs = [50, LONG_MS].map((ms) => transport.post(url, `${ms}`, ms, "control"));
       const failed = { reason: { failure: "timeout" } };
@@ -474,7 +474,7 @@ describe("a peer stream", () => {
       await raw.receive(/body$/);
     });
 
-    test("exceeding the announced number of pipelined RPCs closes the stream", async () => {
+    test("a peer stream is closed if the caller pipelines more RPCs than the server's announced limit", async () => {
       const raw = await open(() => new Promise(() => undefined));
       await raw.receive(new RegExp(`raft-lite-pipeline: ${MAX_PIPELINED_RPCS}\r\n`));
       raw.send(...Array.from({ length: MAX_PIPELINED_RPCS + 1 }, () => encodeFrame(0, "call")));
@@ -517,8 +517,8 @@ describe("a peer stream", () => {
   });
 
   test.each([
-    ["a reply without a call", () => Buffer.concat([encodeFrame(200, "a"), encodeFrame(200, "b")])],
-    ["a reply without end", () => Buffer.from([255, 255, 255, 255, 0, 200, 0])],
+    ["an unsolicited reply", () => Buffer.concat([encodeFrame(200, "a"), encodeFrame(200, "b")])],
+    ["a reply with an oversized length", () => Buffer.from([255, 255, 255, 255, 0, 200, 0])],
   ])('after %s, the RPC fails as "broken" or the stream is not reused', async (_what, reply) => {
     const url = await harness.tcp((socket) => {
       let asked = false;

@@ -19,7 +19,7 @@ function watch(leader: KnownLeader | null = LEADER) {
 }
 
 describe("peer lost", () => {
-  test("the leader is reported as lost if its connection closes and a redial is refused", async () => {
+  test("a follower treats the leader as dead if the leader's connection closes and reconnecting is refused", async () => {
     const { peers, dialled, lost } = watch();
     const done = peers.connectionClosed("B");
     expect(dialled.map(({ address }) => address)).toEqual([LEADER.address]);
@@ -29,7 +29,7 @@ describe("peer lost", () => {
   });
 
   test.each(["accepted", "unknown"] as const)(
-    "the leader is not reported as lost if the redial's outcome is %s",
+    "a follower does not treat the leader as dead if the attempt to reconnect ends as %s",
     async (outcome) => {
       const { peers, dialled, lost } = watch();
       const done = peers.connectionClosed("B");
@@ -39,7 +39,7 @@ describe("peer lost", () => {
     },
   );
 
-  test("a dropped redial is retried, because the leader's process may be exiting", async () => {
+  test("a reconnect that the leader accepts and then drops is retried, because its process may be exiting", async () => {
     const { peers, dialled, lost } = watch();
     const done = peers.connectionClosed("B");
     dialled[0]?.answer("dropped");
@@ -49,7 +49,7 @@ describe("peer lost", () => {
     expect(lost).toEqual(["B"]);
   });
 
-  test("a peer that drops every redial is not reported as lost", async () => {
+  test("a peer that accepts and then drops every reconnect is not treated as dead", async () => {
     const { peers, dialled, lost } = watch();
     const done = peers.connectionClosed("B");
     for (let redial = 0; redial < 4; redial++) {
@@ -67,15 +67,15 @@ describe("peer lost", () => {
     ["a leader without an address", { ...LEADER, address: null }, "B"],
     ["a leader behind a path prefix", { ...LEADER, address: "http://127.0.0.1:8787/B" }, "B"],
     ["a leader behind TLS", { ...LEADER, address: "https://b.example" }, "B"],
-    ["an address that is none", { ...LEADER, address: "10.0.0.2:8001" }, "B"],
-  ])("a closed connection causes no redial: %s", async (_what, leader, closed) => {
+    ["an invalid leader address", { ...LEADER, address: "10.0.0.2:8001" }, "B"],
+  ])("a closed peer connection does not trigger a probe of the leader: %s", async (_what, leader, closed) => {
     const { peers, dialled, lost } = watch(leader);
     await peers.connectionClosed(closed);
     expect(dialled).toEqual([]);
     expect(lost).toEqual([]);
   });
 
-  test("a leader's address with only a trailing slash is redialled like one without a path", async () => {
+  test("the leader is still probed after a disconnect if its address ends in a slash", async () => {
     const { peers, dialled } = watch({ ...LEADER, address: "http://10.0.0.2:8001/" });
     void peers.connectionClosed("B");
     expect(dialled).toHaveLength(1);
@@ -83,10 +83,10 @@ describe("peer lost", () => {
 
   test.each([
     ["another leader", { id: "C", term: 4, address: "http://10.0.0.3:8002" }],
-    ["the same one in a later term", { ...LEADER, term: 4 }],
-    ["none", null],
+    ["the same node in a later term", { ...LEADER, term: 4 }],
+    ["no leader", null],
   ])(
-    "no loss is reported if the leader has changed to %s when the redial is refused",
+    "a refused probe of the old leader is ignored if the leader has meanwhile changed to %s",
     async (_what, later) => {
       const { peers, dialled, lost, world } = watch();
       const done = peers.connectionClosed("B");
@@ -97,7 +97,7 @@ describe("peer lost", () => {
     },
   );
 
-  test("only one redial runs at a time, and a later disconnect starts a new one", async () => {
+  test("only one probe of the leader runs at a time, and a later disconnect starts a new probe", async () => {
     const { peers, dialled } = watch();
     const first = peers.connectionClosed("B");
     await peers.connectionClosed("B");

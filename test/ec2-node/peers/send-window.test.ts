@@ -63,7 +63,7 @@ class Link {
 
 test.each([
   ["2 Mbit/s", 250, 2, 200],
-  ["2 Mbit/s, far away", 250, 100, 300],
+  ["2 Mbit/s with high latency", 250, 100, 300],
   ["512 kbit/s", 64, 20, 400],
 ])(
   "at %s, a large frame uses the full bandwidth without building a long queue",
@@ -111,7 +111,7 @@ test("the send window adapts when the round-trip time grows", async () => {
   expect(await send(MEGABYTE)).toBeLessThan(500);
 });
 
-test("the sender's own work does not count as the link's delay", async () => {
+test("the send window does not mistake delay from a busy sender for network congestion", async () => {
   const link = new Link(100_000, 1);
   link.idleShare = 0.01;
   const send = link.stream();

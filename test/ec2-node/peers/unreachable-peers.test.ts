@@ -98,7 +98,7 @@ test.skipIf(process.platform !== "linux")(
   },
 );
 
-describe.each(TRANSPORTS)("%s", (name, make) => {
+describe.each(TRANSPORTS)("unreachable peers with the transport %s", (name, make) => {
   test('an RPC fails as "unresolved" if the DNS lookup fails or is still pending', async () => {
     const pending = mockLookups();
     const transport = opened(make());

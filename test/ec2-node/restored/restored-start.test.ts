@@ -71,7 +71,7 @@ async function joiners(
 const ports = async (...given: Parameters<typeof joiners>) =>
   (await joiners(...given))?.map(({ port }) => port) ?? null;
 
-test("`startNode` on a restored directory rejects peers that have not joined, and the directory stays usable", async () => {
+test("`startNode` on a restored backup fails if it lists peers that are not members yet, and the data stays usable", async () => {
   cpSync(at("alone"), at("A"), { recursive: true });
   const { ports, release } = await reservePorts(1);
   onTestFinished(release);
@@ -110,7 +110,7 @@ test("once its peers have joined, a restored node starts with any form of the pe
   }
 });
 
-test("a restored node lists only the peers that have not joined yet", async () => {
+test("a node restored from a backup reports only those listed peers that still have to join", async () => {
   const { second, third } = urls;
   expect(await ports("two", [NOWHERE[0], second])).toEqual([1]);
   expect(await ports("two", [NOWHERE[0], second.replace("127.0.0.1", "localhost")])).toEqual([1]);
@@ -118,13 +118,13 @@ test("a restored node lists only the peers that have not joined yet", async () =
   expect(await ports("three", [second, third, ...NOWHERE.slice(2)])).toEqual([3, 4]);
 });
 
-test("the check for unjoined peers applies only to restored directories", async () => {
+test("only a node restored from a backup checks at startup that its listed peers are already members", async () => {
   expect(await ports("ordinary", NOWHERE)).toBeNull();
   expect(await ports("second", NOWHERE, { id: "second" })).toBeNull();
   expect(await ports("empty", NOWHERE)).toBeNull();
 });
 
-test("a restored node's join instructions give each address its id from the backup, or an unused id", async () => {
+test("the join commands that a restored node prints reuse each peer's id from the backup, or pick an unused id", async () => {
   const ids = async (directory: string, list: string[]) =>
     (await joiners(directory, list))?.map(({ id }) => id);
   expect(await ids("again", [urls.third, urls.second])).toEqual(["third", "second"]);

@@ -13,7 +13,7 @@ import type { InstalledCommand } from "./installed-command.ts";
 type Open = (sandbox: Sandbox) => InstalledCommand;
 
 export function testQuickUses(open: Open): void {
-  test.for(QUICK_USES)("$name", (use, { sandbox }) => runUse(use, open(sandbox)));
+  test.for(QUICK_USES)("with the installed CLI, $name", (use, { sandbox }) => runUse(use, open(sandbox)));
 }
 
 /** `sources`: keys of CREDENTIAL_SOURCES. */
@@ -37,7 +37,7 @@ const NOTE_MODULES = `
 
 /** Needs a Node with `registerHooks`. */
 export function testLoading(open: Open): void {
-  test("a command loads only what it needs", async ({ sandbox }) => {
+  test("an installed CLI command loads only the modules that it needs", async ({ sandbox }) => {
     const raftLite = open(sandbox);
     const hook = join(sandbox.directory, "note-modules.mjs");
     writeFileSync(hook, NOTE_MODULES);
@@ -76,7 +76,7 @@ export function testLoading(open: Open): void {
     expect(loadedBy("ec2")).toEqual(["sdk", "fetch"]);
   });
 
-  test("a node that is killed leaves its compiled code for the next start", async ({ sandbox }) => {
+  test("a killed node leaves its compile cache on disk for the next start", async ({ sandbox }) => {
     const cache = sandbox.folder("cache");
     const words = ["node", "--id", "A", "--host", "127.0.0.1", "--port", "0"];
     const node = open(sandbox).start(words, { NODE_COMPILE_CACHE: cache });

@@ -24,7 +24,7 @@ export async function runUse(use: CommandUse, raftLite: InstalledCommand): Promi
 /** The uses that together take only a few seconds. */
 export const QUICK_USES: readonly CommandUse[] = [
   {
-    name: "a cluster is started, used, disturbed, shrunk and verified",
+    name: "a cluster is started, used, given injected faults, shrunk and verified",
     commands: [
       "start",
       "command",
@@ -120,7 +120,7 @@ export const QUICK_USES: readonly CommandUse[] = [
     },
   },
   {
-    name: "a unit is made of the one for EC2",
+    name: "`service` generates a systemd unit from the EC2 unit",
     commands: ["service"],
     async run(raftLite) {
       expect(await raftLite.run(["service", "--id", "A"])).toMatch(/^NoNewPrivileges=/m);
@@ -154,7 +154,7 @@ async function passesLab(raftLite: InstalledCommand, flags: readonly string[]): 
 
 /** Needs moto. Its instances run nothing, so no node answers. */
 export const EC2_USE: CommandUse = {
-  name: "a cluster on an emulator of AWS is made, kept up and destroyed",
+  name: "a cluster on an emulator of AWS is created, maintained and destroyed",
   commands: [
     "ec2",
     ...["doctor", "up", "status", "ca", "command", "logs"].map((name) => `ec2 ${name}`),

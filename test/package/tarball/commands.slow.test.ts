@@ -20,10 +20,11 @@ beforeAll(() => {
 
 afterAll(() => project?.dispose());
 
-describe.each(RUNTIME_NAMES)("under %s", (name) => {
+describe.each(RUNTIME_NAMES)("the installed CLI under the runtime %s", (name) => {
   const open = (sandbox: Sandbox) => new InstalledCommand(sandbox, project, name);
 
-  if (name === PINNED) test.for(LAB_USES)("$name", (use, { sandbox }) => runUse(use, open(sandbox)));
+  if (name === PINNED)
+    test.for(LAB_USES)("with the installed CLI, $name", (use, { sandbox }) => runUse(use, open(sandbox)));
   else testQuickUses(open);
 
   testCredentials(open);

@@ -134,7 +134,7 @@ test.skipIf(CHROMIUM === null)(
   },
 );
 
-test("the guide's first Worker accepts a booking, and the seats example migrates its data", async ({
+test("the guide's first Worker accepts a booking, and the seats example then migrates that Worker's data", async ({
   sandbox,
 }) => {
   const [port] = await sandbox.ports(1);
@@ -156,7 +156,7 @@ test("the guide's first Worker accepts a booking, and the seats example migrates
   await stop();
 });
 
-describe("the guide to objects", () => {
+describe("the `defineObject` guide", () => {
   /** The guide's code blocks, keyed by the file name in each block's first line. */
   const files = Object.fromEntries(
     blocksOf("docs/guides/objects.md", "ts").flatMap((block) => {
@@ -174,11 +174,13 @@ describe("the guide to objects", () => {
   // Delete the folder, because the example's test run would otherwise pick up the guide's tests.
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-  test("the alarm test in the objects guide passes", () => {
+  test("the example test of an alarm in the `defineObject` guide passes", () => {
     expect(shell("vitest run", folder)).toMatch(/Tests +1 passed/);
   });
 
-  test("the Worker in the objects guide reports a held seat over its WebSocket", async ({ sandbox }) => {
+  test("the example Worker in the `defineObject` guide reports a seat reservation over its WebSocket", async ({
+    sandbox,
+  }) => {
     const [port] = await sandbox.ports(1);
     const stop = await wranglerDev(sandbox, folder, port!);
     const socket = new WebSocket(`ws://127.0.0.1:${port}/`);
@@ -194,7 +196,7 @@ describe("the guide to objects", () => {
     await stop();
   });
 
-  test("the job in the objects guide is retried with the same idempotency key until it succeeds", async ({
+  test("the example job in the `defineObject` guide is retried with the same idempotency key until it succeeds", async ({
     sandbox,
   }) => {
     const [port] = await sandbox.ports(1);
@@ -212,7 +214,7 @@ describe("the guide to objects", () => {
     expect(keys).toEqual([expect.any(String), keys[0]]);
   });
 
-  test("migration, rollback, copying and conversion work as the objects guide describes", () => {
+  test("migration, rollback, copying and conversion work as the `defineObject` guide describes", () => {
     writeFileSync(
       join(folder, "years.ts"),
       `import { startNode } from "raft-lite/node-host";

@@ -50,7 +50,7 @@ describe.each([
     return { bench, client, ask, stop };
   }
 
-  test("implementations of a released version's interfaces serve keys, application routes and peer RPCs", async () => {
+  test("custom implementations of an earlier release's interfaces still serve keys, application routes and peer RPCs", async () => {
     const { bench, client, ask, stop } = await cluster(() => new KeyValueStore());
     expect(await bench.settle(client.put("a/b", "1", { cas: 0 }))).toMatchObject({ ok: true });
     expect(await ask("/v1/kv/a/c?cas=0", { method: "PUT", body: "2" })).toBe("200 true");
@@ -79,9 +79,9 @@ describe.each([
 
   test.each([
     ["by hand", written.stateMachine, ""],
-    ["by a definition", () => defineStateMachine(written.definition).create(), "add "],
+    ["with `defineStateMachine`", () => defineStateMachine(written.definition).create(), "add "],
   ])(
-    "implementations of a released version's interfaces replicate a state machine made %s",
+    "custom implementations of an earlier release's interfaces still replicate a state machine written %s",
     async (_how, create, verb) => {
       const { bench, client, stop } = await cluster(create);
       await bench.settle(client.command(`${verb}2`));

@@ -11,7 +11,7 @@ import { firstReleaseMissing, unpackRelease } from "./support/release.ts";
 const token = "0123456789abcdef".repeat(2);
 
 test.skipIf(firstReleaseMissing !== null).for(["first", "second", "third", "fourth"] as const)(
-  "commands with a token work through one follower of the %s release",
+  "CLI commands that use a token work when given only the address of a follower on the %s release",
   async (name, { sandbox }) => {
     const file = join(sandbox.directory, "token");
     writeFileSync(file, token, { mode: 0o600 });

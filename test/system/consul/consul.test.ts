@@ -67,7 +67,7 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
   });
 
   test.for([1, 2])(
-    "`consul lock -n=%i` admits the next waiter when a holder exits",
+    "`consul lock -n=%i` gives the lock to the next waiting client when a holder exits",
     async (limit, { sandbox }) => {
       const consul = new Program(sandbox, "consul", await openStore(sandbox, start, "A"));
       const lock = ["lock", `-n=${limit}`];

@@ -79,7 +79,7 @@ describe.skipIf(!existsSync("/proc/self/environ"))("stopping `npm run dev`", () 
     ["SIGKILL", "itself"],
     ["SIGKILL", "wrangler"],
   ] as const)(
-    "`npm run dev`: %s to %s leaves no process behind and unlocks the state directory",
+    "`npm run dev` leaves no process behind and unlocks its state directory after %s is sent to %s",
     async ([signal, whom], { sandbox }) => {
       const [port] = (await sandbox.ports(1)) as [number];
       const state = sandbox.folder("state");

@@ -6,7 +6,7 @@ import { EdgeNode } from "./support/edge-node.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 import { countsOf, total } from "./support/object-counts.ts";
 
-test("a Durable Object that joins after log compaction gets a snapshot and becomes a voter, then all go quiet", async ({
+test("a Durable Object that joins after log compaction gets a snapshot and becomes a voter, then the cluster quiesces", async ({
   sandbox,
 }) => {
   const entry = "test/worker/support/counting-worker.ts";

@@ -164,7 +164,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
   });
 
   test.each(["a follower", "the leader"])(
-    "%s whose machine is gone comes back on another one, with its volume",
+    "%s whose machine is lost restarts on a new machine with its old data volume",
     async (which) => {
       explain();
       const node = which === "the leader" ? await cluster.leader() : await cluster.follower();

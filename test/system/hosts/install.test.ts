@@ -30,7 +30,7 @@ describe.skipIf(reason !== null)("a host", () => {
 
   const explain = () => onTestFailed(() => console.error(harness.sandbox.transcript()));
 
-  describe("at its first start", () => {
+  describe("a host at its first boot", () => {
     /** Returns a host on which the user data's files are written, but no command has run yet. */
     async function prepared(volume: Volume): Promise<Host> {
       const host = await harness.boot(node);
@@ -77,7 +77,7 @@ describe.skipIf(reason !== null)("a host", () => {
 
     test.each([
       ["a partition table", 510, "55aa"],
-      ["something unknown", 300_000, "01"],
+      ["unrecognised data", 300_000, "01"],
     ])("the boot script does not modify a volume that holds %s", async (_what, at, bytes) => {
       explain();
       const volume = await harness.createVolume();

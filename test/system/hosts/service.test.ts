@@ -14,7 +14,7 @@ const NODE_URL = "https://127.0.0.1:8000";
 const TLS = "--tls-cert keys/cert --tls-key keys/key --tls-ca keys/ca";
 
 test.skipIf(whyNoHosts() !== null)(
-  "a generated systemd unit runs with TLS, picks up a new token, survives kill -9, and stops on removal",
+  "a generated systemd unit runs with TLS, reloads its token, survives kill -9, and stops once the member is removed",
   async ({ sandbox }) => {
     const cloud = new Cloud(sandbox, "unused");
     cloud.addCheckout();

@@ -34,7 +34,7 @@ interface Case {
 }
 
 const CASES: Record<string, Case> = {
-  "a healthy cluster, at work and then quiet": {
+  "a healthy cluster, busy and then quiesced": {
     ids: "ABC",
     options: { quiesceAfterMs: 300 },
     fires: [],
@@ -71,7 +71,7 @@ const CASES: Record<string, Case> = {
       await cluster.scrape(MINUTES, () => put(left, "key?timeout=1"));
     },
   },
-  "leaders that do not last": {
+  "frequent leader changes": {
     ids: "ABC",
     fires: ["FrequentElections"],
     mayFire: ["Restarting"],
@@ -184,7 +184,7 @@ test("every alert rule has a test case in which it fires", () => {
 
 describe.skipIf(!has("promtool"))("promtool", () => {
   for (const [name, one] of Object.entries(CASES)) {
-    test(`${name}: ${one.fires.join(", ") || "no alert"}`, async ({ sandbox }) => {
+    test(`Prometheus alerts for ${name}: ${one.fires.join(", ") || "no alert"}`, async ({ sandbox }) => {
       const tls = one.certificateDays ? await certificate(sandbox, one.certificateDays) : undefined;
       const cluster = await ScrapedCluster.start(sandbox, one.ids, { ...one.options, tls });
       await one.run(cluster, sandbox);

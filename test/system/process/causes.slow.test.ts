@@ -7,7 +7,7 @@ import { until } from "../../support/process/until.ts";
 
 /** Tests that a node logs the causes of events, both on a terminal and in a pipe. */
 
-test.concurrent("a candidate logs the loss of the killed leader before its candidacy", async ({
+test.concurrent("after the leader is killed, a follower logs that it lost the leader before it logs becoming a candidate", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");

@@ -107,7 +107,9 @@ test("even with the secret, the peer routes are served only on the peer port", a
   ]);
 });
 
-test("a node that lists a peer by its client port logs that mistake", async ({ sandbox }) => {
+test("a node logs the mistake if its peer list gives a peer's client port instead of the peer port", async ({
+  sandbox,
+}) => {
   const [a, b] = (await twoPortCluster(sandbox, "AB")) as [TwoPorts, TwoPorts];
   const wrong = sandbox.node({ id: "B", port: b.node.port, words: ["--peers", `A=${a.clients.slice(7)}`] });
   a.node.start();

@@ -45,7 +45,7 @@ class KeyWriter {
   }
 }
 
-describe.each(HOSTS)("%s", (_host, start) => {
+describe.each(HOSTS)("the client against %s", (_host, start) => {
   test("when the leader is killed during writes, the client loses no acknowledged write and has no unknown outcome", async ({
     sandbox,
   }) => {

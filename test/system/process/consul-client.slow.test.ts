@@ -102,7 +102,7 @@ async function putOddKeys(cluster: Cluster<TestNode>, host: string): Promise<voi
   await expect(here.set("k".repeat(513), "")).rejects.toMatchObject({ statusCode: 413 });
 }
 
-describe.each(HOSTS)("%s", (host, start) => {
+describe.each(HOSTS)("the npm consul client against %s", (host, start) => {
   test("a follower serves keys, sessions, transactions and locks to the npm consul client", async ({
     sandbox,
   }) => {

@@ -97,7 +97,7 @@ describe.runIf(canMount())("a full disk", () => {
     await full.stop();
   });
 
-  test("a node that rejoined with `--replace` of its own id does not rejoin again after being wiped to free space", async ({
+  test("a node started with `--replace` of its own id does not rejoin a second time if its full disk is wiped", async ({
     sandbox,
   }) => {
     const cluster = await sandbox.cluster("ABC");

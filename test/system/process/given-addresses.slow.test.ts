@@ -63,11 +63,11 @@ afterAll(() => sandbox.dispose());
 const run = (address: string, ...words: string[]) =>
   runRaftLite(sandbox, address, [...words, "--token-file", tokenFile]);
 
-test("`status` reaches the leader only through the given address", async () => {
+test("`raft-lite status` queries the leader through the address that the user gave, never directly", async () => {
   expect((await run(gateway, "status")).stdout).toContain(`2 of 2 nodes follow ${leader.id}`);
 });
 
-test("`locks` fetches every lock's expiry time from the leader through the given address", async () => {
+test("`raft-lite locks` gets each lock's expiry time from the leader through the address that the user gave", async () => {
   expect((await run(gateway, "locks")).stdout.match(/ in \d+ s$/gm)).toHaveLength(LOCKS);
 });
 

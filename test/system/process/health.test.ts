@@ -34,7 +34,7 @@ test("`raft-lite health` reports only the given node, with the reason if it is u
   expect(await health(sandbox, ["--url", `${absent},${well.url}`])).toMatch(/^2: .*checks one node/);
 });
 
-test("`raft-lite health` needs no arguments in a TLS node's environment, and verifies an explicit address", async ({
+test("`raft-lite health` finds a TLS node from its environment variables, and verifies the certificate of a given URL", async ({
   sandbox,
 }) => {
   const [port, absent] = await sandbox.ports(2);

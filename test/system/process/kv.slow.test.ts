@@ -163,7 +163,7 @@ test("`locks` lists each lock once with the leader's expiry time, and `kv export
   expect((await kv("export", ".raft-lite/")).stdout).toBe("[]\n");
 });
 
-test("an export omits the client's locks, and its import changes only the keys that differ", async () => {
+test("`kv export` omits keys that only represent a lock, and `kv import` writes only the keys that differ", async () => {
   await using _plain = await client.lock("same/leader");
   await using overwritten = await client.lock("same/other");
   await client.put("same/other", "an address");
@@ -215,7 +215,7 @@ test("the aliases set, ls, rm and del work, and a Unicode dash in a key or value
   ).toHaveLength(3);
 });
 
-test("`raft-lite lock` warns if one of its own flags follows the program's name", async () => {
+test("`raft-lite lock` warns if one of its own flags is placed after the command that it should run", async () => {
   const ran = await runRaftLite(sandbox, address, ["lock", "late", "echo", "--try"]);
   expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining("--try is read as a flag of lock") });
 });

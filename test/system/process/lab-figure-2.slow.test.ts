@@ -62,7 +62,7 @@ function expectCaughtOrListed(run: Run, text: string): void {
 
 describe.concurrent("the lab", { timeout: 180_000 }, () => {
   test(
-    "the lab passes a correct program, and lists as unchecked only the rules that it never checks",
+    "the lab passes a correct Raft program, and checks every rule that it has a check for",
     rounds,
     async ({ sandbox }) => {
       const run = await judge(sandbox, "lab", []);
@@ -109,7 +109,7 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     expectListed(await judge(sandbox, "lab", edits, "--scenarios", "7"), FIGURE_2["checks-prev-term"].text);
   });
 
-  test("the lab detects a voter that ignores log length, even after an election without a write", async ({
+  test("the lab detects a node that ignores log length when voting, even if no write followed the last election", async ({
     sandbox,
   }) => {
     const { failure } = await judge(sandbox, "lab", BROKEN_RULES["compares-lengths"], "--scenarios", "8,9");

@@ -43,7 +43,7 @@ describe.concurrent("the lab", () => {
   });
 
   test.for(["", "--without /client"])(
-    "the lab reports a term that is not persisted as a survives-restart failure %s",
+    "the lab fails a program that does not persist currentTerm under the rule `survives-restart` %s",
     async (words, { sandbox }) => {
       const { failure } = await labRun(
         sandbox,

@@ -41,7 +41,7 @@ describe.concurrent.for(STUDENTS)("$server, peers as $peers, $route, status $sta
 });
 
 test.concurrent.for([...STUDENTS, ...FURTHER_STUDENTS])(
-  "a program that $fault (status format $status) fails the scenarios that target that bug",
+  "a student program with the bug $fault (status format $status) fails the scenarios that test for that bug",
   rounds,
   async (student, { sandbox }) => {
     const { code, failure, scenarios } = await judge(
@@ -88,7 +88,7 @@ describe.concurrent("the lab", () => {
   });
 
   test.for([PLAIN, WITHOUT_STATUS])(
-    "a program without persistence or the election restriction passes scenarios 1-8 (status format $status)",
+    "a program with no persistence or up-to-date log check still passes lab scenarios 1-8 (status format $status)",
     async (student, { sandbox }) => {
       const source = sourceOf(student, false, FAULTS["votes ignore the log"].edits);
       const { code, scenarios } = await judge(sandbox, student, source, "--in-memory", "--scenarios", "1-8");
@@ -136,7 +136,7 @@ describe.concurrent("the lab", () => {
     expect([code, summary]).toEqual([3, expect.stringContaining("only the lengths of the logs")]);
   });
 
-  test("the lab detects a voter that rejects a stale log only if the last terms are equal", async ({
+  test("the lab detects the bug of checking a candidate's log only when the last log terms are equal", async ({
     sandbox,
   }) => {
     const source = sourceOf(PLAIN, false, [
@@ -162,7 +162,7 @@ describe.concurrent("the lab", () => {
     expect(failed.filter((one) => !/catches-up|majority-commits/.test(one))).toEqual([]);
   });
 
-  test("the lab passes a leader that serves no request while it waits for a majority", async ({
+  test("the lab passes a program whose leader blocks all other requests while it waits for a majority", async ({
     sandbox,
   }) => {
     const source = sourceOf(PLAIN, false, [

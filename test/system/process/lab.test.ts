@@ -12,8 +12,14 @@ import { until } from "../../support/process/until.ts";
 
 /** The peer arguments in the format of each original lab report, as the shell splits them. */
 const REPORTS: readonly (readonly [report: string, peers: (ports: readonly number[]) => string[]])[] = [
-  ["report 1", (ports) => ["--peers", ports.map((port) => `http://127.0.0.1:${port}`).join(",")]],
-  ["report 2", ([one, two]) => ["--peers", `127.0.0.1:${one},`, `127.0.0.1:${two}`]],
+  [
+    "--peers as comma-separated URLs",
+    (ports) => ["--peers", ports.map((port) => `http://127.0.0.1:${port}`).join(",")],
+  ],
+  [
+    "--peers as two host:port arguments",
+    ([one, two]) => ["--peers", `127.0.0.1:${one},`, `127.0.0.1:${two}`],
+  ],
 ];
 
 async function labCluster(
@@ -110,7 +116,7 @@ test.concurrent("every node accepts each of the lab's command routes, fields and
   await two.process.line(`[Node ${two.id}] Apply → Set  y=a=b c`);
 });
 
-test.concurrent("with raft-forward: never, a follower rejects a command in the original lab's format", async ({
+test.concurrent("with the header `raft-forward: never`, a follower rejects a command with the student lab's error format", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");

@@ -70,7 +70,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     },
   );
 
-  test("lock waiters are served in order, skip a killed waiter, exit on their own and leave no session", async () => {
+  test("clients get a lock in queue order, a killed client is skipped, and the others exit and leave no session", async () => {
     const first = await client.lock("queue");
     const queued = (count: number) =>
       until(

@@ -70,7 +70,7 @@ test("a cluster grows from three to five nodes, and its leader and a dead node a
   expect(await g.insist("GET x")).toMatchObject({ result: "1" });
 });
 
-test("with a secret and a token, rejected joins, a learner, removals and a join after a restore all work", async ({
+test("joining, adding a learner, removing members and restoring behave correctly with a secret and a token set", async ({
   sandbox,
 }) => {
   for (const name of ["secret", "token"]) writeFileSync(join(sandbox.directory, name), `the-${name}`);
@@ -136,7 +136,7 @@ test("a wiped member prints the command that lets it rejoin under its id", async
   expect(await succeeds(old.process)).toContain("was removed from its cluster");
 });
 
-test("under `raft-lite start`, a wiped node frees its port for the rejoin command that it prints", async ({
+test("under `raft-lite start`, a node whose data was wiped prints a rejoin command and frees its port for that command", async ({
   sandbox,
 }) => {
   const [port] = await sandbox.ports(3);
@@ -157,7 +157,9 @@ test("under `raft-lite start`, a wiped node frees its port for the rejoin comman
     .line("[Node B] Has joined the cluster as a voter");
 });
 
-test("members with a separate client port and host are stored with their peer port", async ({ sandbox }) => {
+test("the member list stores a node's peer port, even if the node has a separate client port and host", async ({
+  sandbox,
+}) => {
   const ports = await sandbox.ports(6);
   const nodes: ProcessNode[] = [];
   for (const [at, id] of ["A", "B", "C"].entries()) {

@@ -106,7 +106,7 @@ describe.concurrent("a data directory", () => {
   });
 });
 
-describe.concurrent("an id", () => {
+describe.concurrent("an invalid node id", () => {
   test.for(["../x", "..", "a/b", "", "a b", "status", "x".repeat(33), "\u001b[2J"])(
     "the node id %j is a usage error",
     async (id, { sandbox }) => {

@@ -19,7 +19,7 @@ async function backUp(sandbox: Sandbox, ...source: string[]): Promise<string> {
   return file;
 }
 
-test("if the leader is killed during an alarm, the alarm fires on the next leader, and the recordings pass `verify`", async ({
+test("if the leader is killed while a `defineObject` alarm runs, the next leader fires the alarm, and `verify` passes", async ({
   sandbox,
 }) => {
   const cluster = await ledgerNodes(sandbox, "ABC");
@@ -87,7 +87,7 @@ describe("a backup", () => {
   }
 
   test.for(["running", "stopped"])(
-    "a backup of a %s node has the object's state, migration and alarm, and other nodes join after a restore",
+    "a backup of a %s node keeps a `defineObject` state, migration and alarm, and nodes can join after a restore",
     async (kind, { sandbox }) => {
       const old = await released(sandbox);
       await old.deploy("converting");
@@ -112,7 +112,7 @@ describe("a backup", () => {
     },
   );
 
-  test("if a backup's log ends inside a multi-entry state change, the restored node drops it and accepts new writes", async ({
+  test("if a backup has only some of the log entries of a large write, the restored node drops that write and carries on", async ({
     sandbox,
   }) => {
     const cluster = await ledgerNodes(sandbox, "AB");
@@ -136,7 +136,7 @@ describe("a backup", () => {
     expect((await node.read()).memos.map(({ length }) => length)).toEqual([4, 600_000]);
   });
 
-  test("a backup taken before conversion to `defineObject` restores for the old program, and can then be converted", async ({
+  test("a backup taken before a move to `defineObject` restores under the old state machine, and can then be converted", async ({
     sandbox,
   }) => {
     const old = await released(sandbox);

@@ -23,7 +23,7 @@ async function openDraft(sandbox: Sandbox) {
 }
 
 describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
-  test("a draft is kept when the stored value changes, and overwrites that value only after it is reread", async ({
+  test("an unsaved edit is kept if another client changes the key, and can be saved only after the key is reread", async ({
     sandbox,
   }) => {
     const { client, seen, box, save, stored } = await openDraft(sandbox);
@@ -49,7 +49,9 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     expect(seen.errors).toEqual([]);
   });
 
-  test("a draft is kept when its key is deleted, and saving recreates the key", async ({ sandbox }) => {
+  test("an unsaved edit is kept when its key is deleted, and saving recreates the key", async ({
+    sandbox,
+  }) => {
     const { client, seen, save, stored } = await openDraft(sandbox);
     await client.delete("motto");
     await save("Not saved");
@@ -59,7 +61,7 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     expect(await stored()).toBe("mine");
   });
 
-  test("a draft is kept after a failed read, a failed write and a declined reload, until Cancel", async ({
+  test("an unsaved edit survives a failed read, a failed write and a declined page reload, until the user presses Cancel", async ({
     sandbox,
   }) => {
     const { seen, box, save } = await openDraft(sandbox);
@@ -78,14 +80,14 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     expect(await box.inputValue()).toBe("old");
   });
 
-  test("text typed during a save is kept as a draft", async ({ sandbox }) => {
+  test("text typed while a save is in progress is kept as an unsaved edit", async ({ sandbox }) => {
     const { seen, box, save, stored } = await openDraft(sandbox);
     await seen.page.route("**/v1/kv", (route) => box.fill("mine, and more").then(() => route.continue()));
     await save("Saved motto. The text that you typed after that is not saved.");
     expect([await stored(), await box.inputValue()]).toEqual(["mine", "mine, and more"]);
   });
 
-  test("a draft is kept when the token changes, and the page adapts to the new permissions", async ({
+  test("an unsaved edit is kept when the token changes, and the page adapts to the new permissions", async ({
     sandbox,
   }) => {
     const [admin, reader] = ["a".repeat(32), "r".repeat(32)];

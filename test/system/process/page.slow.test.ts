@@ -85,7 +85,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     );
   });
 
-  test("on a phone, the page asks for a token once, and shows a node that only its serving node can reach", async ({
+  test("on a phone, the page asks for a token only once, and shows a node that the browser cannot reach directly", async ({
     sandbox,
   }) => {
     writeFileSync(join(sandbox.directory, "token"), "sesame");
@@ -131,7 +131,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
   });
 });
 
-test("a node of `raft-lite start` restarts after an injected crash, and stays partitioned", async ({
+test("under `raft-lite start`, a partitioned node is still partitioned after an injected crash and restart", async ({
   sandbox,
 }) => {
   const {
@@ -151,7 +151,7 @@ test("a node of `raft-lite start` restarts after an injected crash, and stays pa
   });
 });
 
-test("a manually started node with RAFT_CHAOS=1 can cut its own links, but allows no other fault", async ({
+test("a manually started node with RAFT_CHAOS=1 can be partitioned from its peers, but allows no other injected fault", async ({
   sandbox,
 }) => {
   const [port] = await sandbox.ports(1);

@@ -18,7 +18,7 @@ function leaderLock({ url }: ProcessNode): Promise<object> {
   );
 }
 
-describe.skipIf(missingPackages.length > 0)("Debian's programs, unmodified", () => {
+describe.skipIf(missingPackages.length > 0)("unmodified Consul clients from Debian packages", () => {
   test.concurrent("python3-consul uses keys and sessions", async ({ sandbox }) => {
     const cluster = await sandbox.cluster("A");
     cluster.start();

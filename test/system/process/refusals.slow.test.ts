@@ -76,7 +76,7 @@ function takeDirectory(sandbox: Sandbox, from: keyof typeof STOCKED, id: string)
   cpSync(source, join(sandbox.folder(".raft-lite"), id), { recursive: true });
 }
 
-describe.concurrent("a wiped directory under its old id", () => {
+describe.concurrent("a node that restarts with a wiped data directory and its old id", () => {
   test.for(ordersOf(1))(
     "a wiped node that uses its old id is refused (start order %s)",
     async (order, { sandbox }) => {
@@ -139,7 +139,7 @@ describe.concurrent("a node of another cluster", () => {
   );
 });
 
-describe.concurrent("two nodes of one id", () => {
+describe.concurrent("two nodes with the same id", () => {
   test.for(ordersOf(0))(
     "of two nodes with the same id, one is refused (start order %s)",
     async (order, { sandbox }) => {
@@ -167,7 +167,7 @@ describe.concurrent("two nodes of one id", () => {
   );
 });
 
-describe.concurrent("one node under two URLs of a list", () => {
+describe.concurrent("a peer list that has two URLs for the same node", () => {
   test.for(ORDERS)(
     "a node that lists one peer under two URLs is refused (start order %s)",
     async (order, { sandbox }) => {
@@ -191,7 +191,7 @@ describe.concurrent("one node under two URLs of a list", () => {
 
 describe.concurrent("peer lists of different length", () => {
   test.for(ordersOf(1))(
-    "a node whose peer list has another length is refused (start order %s)",
+    "a node whose peer list implies a different cluster size is refused (start order %s)",
     async (order, { sandbox }) => {
       const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
       const words = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];

@@ -82,7 +82,7 @@ describe("`npm start`", () => {
   });
 
   test.for(["--port PORT", "--port=PORT"])(
-    "`npm start` suggests a working command if %s comes before the --",
+    "`npm start` suggests a corrected command if %s is given before npm's `--` separator",
     async (flag, { sandbox }) => {
       const { port, directory } = await place(sandbox);
       const typed = `npm start ${flag.replace("PORT", String(port))} -- --nodes 1 --data-dir '${directory}'`;
@@ -94,7 +94,9 @@ describe("`npm start`", () => {
     },
   );
 
-  test("`npm start` names all flags that npm consumed before the --", async ({ sandbox }) => {
+  test("`npm start` lists all flags that npm consumed because they came before the `--` separator", async ({
+    sandbox,
+  }) => {
     const refused = type(sandbox, "npm start --nodes 0 --port 0", CHECKOUT);
     await refused.line(/kept --nodes and --port for itself: type the same flags behind npm start --$/);
   });

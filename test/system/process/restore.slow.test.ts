@@ -44,7 +44,7 @@ async function source(sandbox: Sandbox): Promise<string> {
   return url;
 }
 
-test("nodes that each restored the backup refuse to start, and one node's suggested commands form a cluster", async ({
+test("if a backup is restored on all three nodes, each refuses to start and prints commands that form one cluster", async ({
   sandbox,
 }) => {
   writeFileSync(join(sandbox.directory, "file"), storedBackup());
@@ -108,7 +108,7 @@ test("a restored node starts with a --peers list that names only itself", async 
 });
 
 test.skipIf(firstReleaseMissing !== null)(
-  "a directory restored by release 0.2 also rejects peers that have not joined",
+  "a node restored by release 0.2 refuses to start if `--peers` lists nodes that are not members yet",
   async ({ sandbox }) => {
     writeFileSync(join(sandbox.directory, "file"), storedBackup());
     const bin = join(unpackRelease(sandbox, "second").folder, "bin/raft-lite.js");

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 
-test("a node logs that it resumes from stored data, until the lab guide's command deletes that data", async ({
+test("a restarted node logs that it resumes from stored data, but not after the lab guide's cleanup command has run", async ({
   sandbox,
 }) => {
   const page = readFileSync(join(CHECKOUT, "docs/start/lab.md"), "utf8");

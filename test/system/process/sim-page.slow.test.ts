@@ -146,7 +146,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     expect(await seen.page.innerText(".scene")).not.toContain("With Raft");
   });
 
-  test("the simulator fits 360 px in every scene, after the user takes over, and with a long command", async ({
+  test("the simulator fits a 360 px wide screen in every lesson scene, under manual control, and with a long command", async ({
     sandbox,
   }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);

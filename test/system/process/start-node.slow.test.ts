@@ -213,8 +213,8 @@ describe("a node embedded with `startNode`", () => {
   });
 
   test.each([
-    ["alone", undefined],
-    ["beside lines, which only count at such a rate", () => undefined],
+    ["without a log callback", undefined],
+    ["with a log callback, which gets only summaries at this rate", () => undefined],
   ])("`onEvent` receives an event for every stage of every command: %s", async (_name, log) => {
     const steps = new Map<string, number>();
     const node = await start({

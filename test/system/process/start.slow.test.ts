@@ -99,7 +99,7 @@ describe.concurrent("`start`", () => {
     ["CTRL+C, under npx", "npx", ["raft-lite", "start"], "group", "SIGINT"],
     ["SIGTERM to npm start", "npm", ["start", "--"], "process", "SIGTERM"],
     ["kill -9 of npx", "npx", ["raft-lite", "start"], "process", "SIGKILL"],
-    ["kill -9 of itself", PINNED_NODE, ["bin/raft-lite.js", "start"], "process", "SIGKILL"],
+    ["kill -9 of the `start` process", PINNED_NODE, ["bin/raft-lite.js", "start"], "process", "SIGKILL"],
   ] as const)(
     "`start` stops all nodes and keeps their data: %s",
     async ([, command, before, whom, signal], { sandbox }) => {

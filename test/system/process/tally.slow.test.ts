@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { exerciseTally } from "../../package/support/tally-cluster.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 
-test("the tally example counts and queues every request exactly once, despite kill -9", async ({
+test("the tally example (a counter and a queue) applies every request exactly once, despite kill -9", async ({
   sandbox,
 }) => {
   const words = [

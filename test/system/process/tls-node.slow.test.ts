@@ -75,7 +75,7 @@ test("both ports serve clients without a certificate, and refuse plain HTTP", as
   );
 });
 
-test("over TLS, a blocking read returns its change even with a pipelined request, and ends on disconnect", async ({
+test("over TLS, a blocking read returns the new value even with a request pipelined behind it, and ends on disconnect", async ({
   sandbox,
 }) => {
   const node = await start(sandbox, "A", { tls: (await writeSet(sandbox.directory, own)).files });
@@ -138,7 +138,7 @@ test("the peer routes reject callers without a trusted certificate, even in a re
   expect(await ask(`${url}/raft`, { agent, method: "POST" })).toMatchObject({ status: 403, isResumed: true });
 });
 
-test("peers get streams over TLS, and removing a CA ends its connections and TLS sessions", async ({
+test("peer streams work over TLS, and removing a trusted CA ends the connections and TLS sessions that relied on it", async ({
   sandbox,
 }) => {
   const { files, pem } = await writeSet(sandbox.directory, own);

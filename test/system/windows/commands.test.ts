@@ -230,7 +230,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     expect(readdirSync(sandbox.directory)).toEqual([]);
   });
 
-  test("cmd.exe passes quoted words on as they are, and removes only the directory that was named", async ({
+  test("arguments quoted for cmd.exe arrive unchanged, and the suggested delete command removes only the named directory", async ({
     sandbox,
   }) => {
     writeEcho(sandbox, "unused");

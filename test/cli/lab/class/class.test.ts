@@ -80,9 +80,12 @@ describe("the {submission} placeholder", () => {
     ['"{submission}\\a"', "C:\\b", '"C:\\b\\a"'],
     ['"{submission}\\a"', "C:\\b%OS%", '"C:\\b"%"OS"%"\\a"'],
     ["{submission}", "C:\\{id}", '"C:\\{"id"}"'],
-  ] as const)("the submission path is quoted for cmd.exe in %s: %s", ([template, folder, line]) => {
-    expect(withSubmission(template, folder, "win32")).toBe(line);
-  });
+  ] as const)(
+    "on Windows, the command template %s gets the submission path %s quoted for cmd.exe",
+    ([template, folder, line]) => {
+      expect(withSubmission(template, folder, "win32")).toBe(line);
+    },
+  );
 
   test.for([
     ["python3 {submission}/node.py --dir . >/dev/null 2>&1", undefined],
@@ -92,7 +95,7 @@ describe("the {submission} placeholder", () => {
     ["python3 {submission}/node.py 2>> errors.log", "errors.log"],
     ['"$PWD/run.sh" {submission}', "$PWD"],
   ] as const)(
-    "in the template %s, the word that depends on the current directory is %s",
+    "`localWord` finds the argument of the command template %s that depends on the working directory: %s",
     ([template, word]) => {
       expect(localWord(template)).toBe(word);
     },
@@ -139,7 +142,7 @@ describe("the submissions", () => {
     ["zips", "out", "only files such as a.zip: unpack"],
     ["in", "in/.", "over the students' files"],
   ] as const)(
-    "the submissions directory %s with the report directory %s is rejected",
+    "`lab --each` rejects the submissions directory %s combined with the report directory %s",
     ([directory, out, message]) => {
       put("in/anna/report.md", "zips/a.zip");
       expect(() => findSubmissions(join(root, directory), join(root, out))).toThrow(
@@ -163,7 +166,7 @@ describe("the table of results for a class of students", () => {
   });
 
   test.for("=1+1 +a -a @a 007 1e5 12-3 1.10 Mar-3 5% (5) TRUE 123456789012".split(" "))(
-    "class.csv marks the name %s as text for spreadsheets",
+    "class.csv escapes the submission name %s so that spreadsheets read it as text",
     (name) => expect(firstCell(name)).toBe(`'${name}`),
   );
 
@@ -216,15 +219,18 @@ test.for([
   { stretch: 2, pauseMs: 0, isStarved: false },
   { stretch: 8, pauseMs: 0, isStarved: true },
   { stretch: 1, pauseMs: 60_000, isStarved: true },
-])("with a slowdown of $stretch times after a pause of $pauseMs ms, isStarved is $isStarved", (machine) => {
-  vi.useFakeTimers();
-  vi.spyOn(process, "cpuUsage").mockImplementation((before) => {
-    if (before) vi.setSystemTime(Date.now() + 15 * machine.stretch);
-    return { user: 15_000, system: 0 };
-  });
-  const [load, since] = [new MachineLoad(), Date.now()];
-  vi.setSystemTime(since + machine.pauseMs);
-  vi.advanceTimersByTime(5000);
-  load.close();
-  expect([load.wasStarved(since), load.wasStarved(Date.now() + 1)]).toEqual([machine.isStarved, false]);
-});
+])(
+  "a machine slowed by a factor of $stretch after a pause of $pauseMs ms counts as overloaded: $isStarved",
+  (machine) => {
+    vi.useFakeTimers();
+    vi.spyOn(process, "cpuUsage").mockImplementation((before) => {
+      if (before) vi.setSystemTime(Date.now() + 15 * machine.stretch);
+      return { user: 15_000, system: 0 };
+    });
+    const [load, since] = [new MachineLoad(), Date.now()];
+    vi.setSystemTime(since + machine.pauseMs);
+    vi.advanceTimersByTime(5000);
+    load.close();
+    expect([load.wasStarved(since), load.wasStarved(Date.now() + 1)]).toEqual([machine.isStarved, false]);
+  },
+);

@@ -42,7 +42,7 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     ["in a deep folder with spaces", { "lab 3/src/My Raft (1).PY": NODE }],
     ["without an extension", { raft: `#!/usr/bin/env python3\n${NODE}`, NOTES: NODE }],
     [
-      "among clutter",
+      "among macOS metadata and virtual environment files",
       { "lab/raft.py": NODE, "__MACOSX/a.py": NODE, "._a.py": NODE, "e/pyvenv.cfg": "", "e/Lib/a.py": NODE },
     ],
     ["in a folder that is a virtual environment", { "raft.py": NODE, "pyvenv.cfg": "" }],
@@ -53,9 +53,9 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
       { "lab3/node.py": NODE, "lab2/node.py": NODE.replace("vote", "time") },
     ],
     ["that imports its server", { "main.py": `import node\n${MAIN}`, "node.py": SERVER }],
-    ["that only imports", { "launch.py": "import raft.node", "raft/node.py": NODE }],
+    ["whose entry file has only an import", { "launch.py": "import raft.node", "raft/node.py": NODE }],
     ["in a package", { "a/raft/__main__.py": `from . import core\n${MAIN}`, "a/raft/core.py": SERVER }],
-  ])("the start script finds a program %s", ([, files], { sandbox }) => {
+  ])("the start script finds a student's program %s", ([, files], { sandbox }) => {
     expect(start(sandbox, files)).toEqual({ code: 0, lines: [`Starting ${Object.keys(files)[0]}`, USUAL] });
   });
 
@@ -71,7 +71,9 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     expect(start(sandbox, { "a.py": source }).lines[1]).toBe(words);
   });
 
-  test("the start script names the other candidates when several files match equally well", ({ sandbox }) => {
+  test("if several files could be the student's program, the start script lists the files that it did not choose", ({
+    sandbox,
+  }) => {
     expect(start(sandbox, { "a2.py": NODE, "b.py": NODE }).lines[0]).toBe("Starting b.py, not a2.py");
   });
 
@@ -82,7 +84,9 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     expect([code, basename(lines[1]!)]).toEqual([7, "own"]);
   });
 
-  test("the start script recognises parseArgs options, which are declared without dashes", ({ sandbox }) => {
+  test("the start script detects the flags of a program that declares them with `parseArgs`, without dashes", ({
+    sandbox,
+  }) => {
     const source = `require("node:util").parseArgs({ strict: false, options: { name: { type: "string" } } });
       console.log(...process.argv.slice(2));`;
     expect(start(sandbox, { "a.cjs": source }).lines[1]).toBe("--name A --port 1 --peers B=x");
