@@ -17,7 +17,7 @@ const steps = 600;
 
 test.each([
   ["", []],
-  [", nor one in which members come and go", ["X", "Y", "Z"]],
+  [", with membership changes", ["X", "Y", "Z"]],
 ])(`none of ${runs} random schedules violates a Raft invariant%s`, { timeout: 3_600_000 }, (_, newcomers) => {
   for (const seed of seeds(runs)) {
     try {

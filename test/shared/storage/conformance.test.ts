@@ -21,10 +21,10 @@ const mutants: readonly {
   {
     title: "forgets to sync",
     wrap: overriding(() => ({ sync: async () => {} })),
-    caughtBy: "with power failures: keeps what was synced, and of the rest whole transactions in order",
+    caughtBy: "with power failures: a crash loses only the newest unsynced transactions, each as a whole",
   },
   {
-    title: "lets a sync share one that began before the write",
+    title: "reuses a sync that began before the write",
     wrap: overriding((storage) => {
       let running: Promise<void> | null = null;
       const sync = (): Promise<void> => {
@@ -35,17 +35,17 @@ const mutants: readonly {
       };
       return { sync };
     }),
-    caughtBy: "with power failures: covers with a sync what was written while an earlier one was under way",
+    caughtBy: "with power failures: a second sync makes writes durable that were made during the first sync",
   },
   {
     title: "writes a transaction statement by statement",
     wrap: overriding(() => ({ transactionSync: (work) => work() })),
-    caughtBy: "with power failures: keeps what was synced, and of the rest whole transactions in order",
+    caughtBy: "with power failures: a crash loses only the newest unsynced transactions, each as a whole",
   },
   {
     title: "keeps what a failed transaction wrote",
     wrap: overriding(() => ({ transactionSync: (work) => work() })),
-    caughtBy: "takes a transaction back when it throws, tables included",
+    caughtBy: "a transaction that throws is rolled back, including its new tables",
   },
   {
     title: "binds the whole buffer of a view",
@@ -53,10 +53,10 @@ const mutants: readonly {
       const whole = bindings.map((value) => (ArrayBuffer.isView(value) ? value.buffer : value));
       return sql.exec(query, ...(whole as SqlValue[]));
     }),
-    caughtBy: "binds just the bytes of a view",
+    caughtBy: "binding a buffer view binds only the view's bytes",
   },
   {
-    title: "restarts a cursor",
+    title: "returns a cursor's rows twice",
     wrap: overridingSql((sql, query, bindings) => {
       const rows = sql.exec(query, ...bindings).toArray();
       return {
@@ -65,7 +65,7 @@ const mutants: readonly {
         [Symbol.iterator]: () => rows[Symbol.iterator](),
       };
     }),
-    caughtBy: "hands each row of a cursor out once",
+    caughtBy: "a cursor returns each row only once",
   },
   {
     title: "forgets its alarm",
@@ -82,7 +82,7 @@ const mutants: readonly {
         },
       }))(inner);
     },
-    caughtBy: "keeps the alarm over a restart",
+    caughtBy: "the alarm survives a restart",
   },
 ];
 

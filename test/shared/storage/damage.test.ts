@@ -94,7 +94,7 @@ describe("a corrupt entry", () => {
     }
   });
 
-  it("opening the log detects an entry whose empty origin columns were filled in", () => {
+  it("opening the log reports corruption if an entry that is not a client command has values in its `origin_*` columns", () => {
     expectDamage("UPDATE entries SET origin_boot = 0 WHERE idx = 1", /entries, idx=1: origin_boot is set/);
     expectDamage(
       "UPDATE entries SET origin_node = '', origin_boot = 0, origin_sequence = 0, origin_floor = 0 WHERE idx = 1",

@@ -154,7 +154,7 @@ describe("LogStore.open", () => {
 });
 
 describe("LogStore.append", () => {
-  it("an entry's ordinal counts only client commands, not other log entries", () => {
+  it("an entry's `ordinal` is its position among client commands, and does not count other log entries", () => {
     const { log, storage } = openA();
     const written = append(
       { storage, log },

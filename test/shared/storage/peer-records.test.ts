@@ -14,7 +14,7 @@ function saved(): CrashingStorage {
   return storage;
 }
 
-test("`PeerRecords` keeps the peers' data directory records and the node's own problem across a restart", () => {
+test("`PeerRecords` keeps its records of peers' data directories, and this node's recorded problem, across a restart", () => {
   const records = PeerRecords.open(saved());
   expect([...records.stores.values(), records.problem]).toEqual([known, "is an older copy"]);
 });

@@ -37,7 +37,7 @@ export function testStorage(name: string, make: MakeStorage, canCrash: boolean):
 const CRASHES = 25;
 
 export const storageChecks: readonly StorageCheck[] = [
-  check("gives every type of value back as it was bound", async ({ storage: { sql } }) => {
+  check("every type of bound SQL value is read back unchanged", async ({ storage: { sql } }) => {
     sql.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, v)");
     const bytes = new Uint8Array([0, 1, 127, 128, 255]);
     const values: SqlValue[] = [
@@ -61,7 +61,7 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(rows[9]!.v).toBeInstanceOf(ArrayBuffer);
   }),
 
-  check("puts a table into the place of another", async ({ storage }) => {
+  check("a query reads the new table after a rename has replaced the old table", async ({ storage }) => {
     const { sql } = storage;
     sql.exec("CREATE TABLE t (key BLOB PRIMARY KEY, v) WITHOUT ROWID");
     sql.exec("INSERT INTO t VALUES (?, ?)", new Uint8Array([1]), "before");
@@ -79,14 +79,14 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(read()).toBe("after");
   }),
 
-  check("keeps whole numbers whole in INTEGER columns", async ({ storage: { sql } }) => {
+  check("an INTEGER column stores the largest safe integers exactly", async ({ storage: { sql } }) => {
     sql.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER NOT NULL)");
     sql.exec("INSERT INTO t VALUES (?, ?)", Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER - 1);
     const row = sql.exec<{ id: number; n: number; type: string }>("SELECT *, typeof(n) AS type FROM t").one();
     expect(row).toEqual({ id: Number.MAX_SAFE_INTEGER, n: Number.MAX_SAFE_INTEGER - 1, type: "integer" });
   }),
 
-  check("binds just the bytes of a view", async ({ storage: { sql } }) => {
+  check("binding a buffer view binds only the view's bytes", async ({ storage: { sql } }) => {
     const buffer = new Uint8Array([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]).buffer;
     const views = [new Uint8Array(buffer, 3, 4), new DataView(buffer, 3, 4), new Uint16Array(buffer, 4, 2)];
     const found = views.map((view) => plain(sql.exec<{ v: ArrayBuffer }>("SELECT ? AS v", view).one().v));
@@ -99,7 +99,7 @@ export const storageChecks: readonly StorageCheck[] = [
     );
   }),
 
-  check("does not keep hold of bound memory", async ({ storage: { sql } }) => {
+  check("changing a buffer after an INSERT does not change the row", async ({ storage: { sql } }) => {
     sql.exec("CREATE TABLE t (v BLOB)");
     const bytes = new Uint8Array([1, 2, 3]);
     sql.exec("INSERT INTO t VALUES (?)", bytes);
@@ -107,7 +107,7 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(plain(sql.exec<{ v: ArrayBuffer }>("SELECT v FROM t").one().v)).toEqual({ bytes: [1, 2, 3] });
   }),
 
-  check("takes 100 bindings and refuses 101", async ({ storage: { sql } }) => {
+  check("`exec` accepts 100 bound parameters and rejects 101", async ({ storage: { sql } }) => {
     const query = (count: number): string =>
       `SELECT ${Array.from({ length: count }, () => "?").join(" + ")} AS sum`;
     const ones = Array.from({ length: 100 }, () => 1);
@@ -115,13 +115,13 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(() => sql.exec(query(101), ...ones, 1)).toThrow();
   }),
 
-  check("runs several statements that bind nothing", async ({ storage: { sql } }) => {
+  check("one `exec` runs several statements without parameters", async ({ storage: { sql } }) => {
     sql.exec("CREATE TABLE a (v); CREATE TABLE b (v); -- a ';' in a comment\nINSERT INTO a VALUES ('x;y');");
     expect(sql.exec("SELECT v FROM a").toArray()).toEqual([{ v: "x;y" }]);
     expect(sql.exec("SELECT v FROM b").toArray()).toEqual([]);
   }),
 
-  check("reports an SQL error and goes on", async ({ storage: { sql } }) => {
+  check("an SQL error throws, and the storage stays usable", async ({ storage: { sql } }) => {
     sql.exec("CREATE TABLE t (id INTEGER PRIMARY KEY)");
     sql.exec("INSERT INTO t VALUES (1)");
     expect(() => sql.exec("SELEC 1")).toThrow();
@@ -130,7 +130,7 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(sql.exec("SELECT id FROM t").toArray()).toEqual([{ id: 1 }]);
   }),
 
-  check("hands each row of a cursor out once", async ({ storage: { sql } }) => {
+  check("a cursor returns each row only once", async ({ storage: { sql } }) => {
     const three = "SELECT 1 AS n UNION ALL SELECT 2 UNION ALL SELECT 3";
     expect([...sql.exec<{ n: number }>(three)].map((row) => row.n)).toEqual([1, 2, 3]);
     const cursor = sql.exec<{ n: number }>(three);
@@ -142,18 +142,18 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(cursor.toArray()).toEqual([]);
   }),
 
-  check("one() wants exactly one row", async ({ storage: { sql } }) => {
+  check("`one()` throws unless the result has exactly one row", async ({ storage: { sql } }) => {
     expect(sql.exec("SELECT 7 AS n").one()).toEqual({ n: 7 });
     expect(() => sql.exec("SELECT 1 AS n WHERE 0").one()).toThrow();
     expect(() => sql.exec("SELECT 1 AS n UNION ALL SELECT 2").one()).toThrow();
   }),
 
-  check("returns the rows of a writing statement", async ({ storage: { sql } }) => {
+  check("an INSERT with RETURNING returns its rows", async ({ storage: { sql } }) => {
     sql.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, v)");
     expect(sql.exec("INSERT INTO t (v) VALUES ('a') RETURNING id, v").one()).toEqual({ id: 1, v: "a" });
   }),
 
-  check("counts what it holds in databaseSize, without free pages", async ({ storage: { sql } }) => {
+  check("`databaseSize` counts stored data, but not free pages", async ({ storage: { sql } }) => {
     sql.exec("CREATE TABLE t (v)");
     const before = sql.databaseSize;
     sql.exec("INSERT INTO t VALUES (zeroblob(100000))");
@@ -162,7 +162,7 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(sql.databaseSize - before).toBeLessThan(10_000);
   }),
 
-  check("commits a transaction as a whole and returns its result", async ({ storage }) => {
+  check("`transactionSync` commits all writes and returns its callback's result", async ({ storage }) => {
     const { sql } = storage;
     sql.exec("CREATE TABLE t (v)");
     const result = storage.transactionSync(() => {
@@ -174,7 +174,7 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(sql.exec("SELECT v FROM t").toArray()).toEqual([{ v: 1 }, { v: 2 }]);
   }),
 
-  check("takes a transaction back when it throws, tables included", async ({ storage }) => {
+  check("a transaction that throws is rolled back, including its new tables", async ({ storage }) => {
     const { sql } = storage;
     sql.exec("CREATE TABLE t (v)");
     sql.exec("INSERT INTO t VALUES (0)");
@@ -193,7 +193,7 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(sql.exec("SELECT v FROM t").toArray()).toEqual([{ v: 0 }, { v: 2 }]);
   }),
 
-  check("goes on with a transaction that caught an SQL error", async ({ storage }) => {
+  check("a transaction still commits if it catches an SQL error", async ({ storage }) => {
     const { sql } = storage;
     sql.exec("CREATE TABLE t (id INTEGER PRIMARY KEY)");
     storage.transactionSync(() => {
@@ -204,7 +204,7 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(sql.exec("SELECT id FROM t").toArray()).toEqual([{ id: 1 }, { id: 3 }]);
   }),
 
-  check("holds rows of 2 MB", async (under) => {
+  check("a row of 2 MB is read back unchanged after a restart", async (under) => {
     const { sql } = under.storage;
     sql.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB)");
     const bytes = new Uint8Array(2_000_000).map((_, index) => index * 31);
@@ -216,14 +216,14 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(storage.sql.exec("SELECT length(v) AS n FROM t").one()).toEqual({ n: bytes.length });
   }),
 
-  check("resolves every sync, also of nothing and of many at once", async ({ storage }) => {
+  check("`sync` resolves with no pending writes, and when called concurrently", async ({ storage }) => {
     await storage.sync();
     storage.sql.exec("CREATE TABLE t (v)");
     await Promise.all([storage.sync(), storage.sync(), storage.sync()]);
     await storage.sync();
   }),
 
-  check("keeps everything over a restart", async (under) => {
+  check("synced and unsynced writes survive a clean restart", async (under) => {
     under.storage.sql.exec("CREATE TABLE t (v)");
     under.storage.transactionSync(() => under.storage.sql.exec("INSERT INTO t VALUES (1)"));
     await under.storage.sync();
@@ -232,7 +232,7 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(storage.sql.exec("SELECT v FROM t").toArray()).toEqual([{ v: 1 }, { v: 2 }]);
   }),
 
-  check("has one alarm", async ({ storage }) => {
+  check("`setAlarm` replaces the previous alarm, and `deleteAlarm` clears it", async ({ storage }) => {
     expect(await storage.getAlarm()).toBeNull();
     await storage.deleteAlarm();
     await storage.setAlarm(FAR_FUTURE);
@@ -243,30 +243,33 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(await storage.getAlarm()).toBeNull();
   }),
 
-  check("keeps the alarm over a restart", async (under) => {
+  check("the alarm survives a restart", async (under) => {
     await under.storage.setAlarm(FAR_FUTURE);
     expect(await (await under.restart()).getAlarm()).toBe(FAR_FUTURE);
   }),
 
-  crashCheck("keeps an alarm over a crash once setAlarm has resolved", async (under, random) => {
+  crashCheck("an alarm survives a crash once `setAlarm` has resolved", async (under, random) => {
     await under.storage.setAlarm(FAR_FUTURE);
     expect(await (await under.crash(random)).getAlarm()).toBe(FAR_FUTURE);
   }),
 
-  crashCheck("keeps what was synced, and of the rest whole transactions in order", async (under, random) => {
-    await startPairs(under.storage);
-    const synced = Math.floor(random() * 10);
-    for (let n = 1; n <= synced; n++) writePair(under.storage, n);
-    await under.storage.sync();
-    const written = synced + Math.floor(random() * 10);
-    for (let n = synced + 1; n <= written; n++) writePair(under.storage, n);
-    const kept = pairsOf(await under.crash(random));
-    expect(kept).toBeGreaterThanOrEqual(synced);
-    expect(kept).toBeLessThanOrEqual(written);
-  }),
+  crashCheck(
+    "a crash loses only the newest unsynced transactions, each as a whole",
+    async (under, random) => {
+      await startPairs(under.storage);
+      const synced = Math.floor(random() * 10);
+      for (let n = 1; n <= synced; n++) writePair(under.storage, n);
+      await under.storage.sync();
+      const written = synced + Math.floor(random() * 10);
+      for (let n = synced + 1; n <= written; n++) writePair(under.storage, n);
+      const kept = pairsOf(await under.crash(random));
+      expect(kept).toBeGreaterThanOrEqual(synced);
+      expect(kept).toBeLessThanOrEqual(written);
+    },
+  ),
 
   crashCheck(
-    "covers with a sync what was written while an earlier one was under way",
+    "a second sync makes writes durable that were made during the first sync",
     async (under, random) => {
       await startPairs(under.storage);
       writePair(under.storage, 1);
@@ -280,12 +283,15 @@ export const storageChecks: readonly StorageCheck[] = [
     },
   ),
 
-  crashCheck("keeps the same data over a second crash right after the first", async (under, random) => {
-    await startPairs(under.storage);
-    for (let n = 1; n <= 5; n++) writePair(under.storage, n);
-    const kept = pairsOf(await under.crash(random));
-    expect(pairsOf(await under.crash(random))).toBe(kept);
-  }),
+  crashCheck(
+    "data that survived one crash also survives an immediate second crash",
+    async (under, random) => {
+      await startPairs(under.storage);
+      for (let n = 1; n <= 5; n++) writePair(under.storage, n);
+      const kept = pairsOf(await under.crash(random));
+      expect(pairsOf(await under.crash(random))).toBe(kept);
+    },
+  ),
 ];
 
 const FAR_FUTURE = Date.UTC(2100, 0, 1);

@@ -6,7 +6,7 @@ import { StateWriter } from "../../../../shared/util/state-writer.ts";
 
 const outcome = (result: unknown) => ({ index: 3, ordinal: 1, term: 2, schema: 2, result });
 
-test("a put's result is serialised without StateWriter, under the same size limit", () => {
+test("a put's result is serialised on a fast path that skips `StateWriter` but still enforces the size limit", () => {
   const write = vi.spyOn(StateWriter.prototype, "write");
   onTestFinished(() => write.mockRestore());
   const put = outcome({ ok: true, results: [{ ok: true, ModifyIndex: 3 }] });
@@ -26,10 +26,10 @@ test("`outcomeToText` produces the same text as StateWriter for any result", () 
 
 test.each([
   ["a getter", Object.defineProperty({}, "a", { enumerable: true, get: () => 1 })],
-  ["a symbol", { [Symbol("a")]: 1 }],
-  ["a named item", Object.assign([1], { a: 1 })],
-  ["a hole", Object.assign(new Array(1), { a: 1 })],
-  ["a class", new Error("a")],
-])("a result with %s is not stored for retries", (_what, result) => {
+  ["a symbol key", { [Symbol("a")]: 1 }],
+  ["an array with a named property", Object.assign([1], { a: 1 })],
+  ["a sparse array", Object.assign(new Array(1), { a: 1 })],
+  ["a class instance", new Error("a")],
+])("a command's result is not stored for retries if it contains %s", (_what, result) => {
   expect(outcomeToText(outcome(result), 256)).toBeNull();
 });

@@ -324,7 +324,7 @@ test("commands are counted in bulk only while a summary replaces the per-entry l
 describe("late wake-ups", () => {
   const late = (lateMs: number): NodeEvent["trace"] => ({ type: "late-wake", lateMs });
 
-  test("repeated late wake-ups are summarised once a minute, until a minute passes without one", () => {
+  test("repeated warnings about late timers are summarised once a minute, until no timer is late for a minute", () => {
     const log = logOf("A");
     for (let second = 0; second < 70; second++) log.report(1000 * second, late(300 - second));
     log.poll(120_000);
@@ -341,9 +341,12 @@ describe("late wake-ups", () => {
   test.each([
     [false, ["late-wake", "late-wakes", "stopped"]],
     [true, ["late-wake", "late-wake", "late-wake", "stopped"]],
-  ])("pending late wake-ups are logged when the node stops (verbose: %s)", (verbose, events) => {
-    const log = logOf("A", { format: "json", verbose });
-    log.report(0, late(200), late(200), late(200), { type: "stopped" });
-    expect(log.lines.map((line) => JSON.parse(line).event)).toEqual(events);
-  });
+  ])(
+    "a stopping node logs the late-timer warnings that it has not summarised yet (verbose: %s)",
+    (verbose, events) => {
+      const log = logOf("A", { format: "json", verbose });
+      log.report(0, late(200), late(200), late(200), { type: "stopped" });
+      expect(log.lines.map((line) => JSON.parse(line).event)).toEqual(events);
+    },
+  );
 });

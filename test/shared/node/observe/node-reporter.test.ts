@@ -19,10 +19,10 @@ const entries = () => [
 
 describe("a committed command", () => {
   test.each([
-    ["is counted and an event, when the counter wants it shown", true, false, 1, 1],
-    ["is only counted, when the counter wants no more", true, true, 1, 0],
+    ["is counted and emitted if the counter does not suppress events", true, false, 1, 1],
+    ["is only counted if the counter suppresses events", true, true, 1, 0],
     ["is counted when there is no event listener", false, false, 1, 0],
-    ["is an event when there is no counter", true, null, 0, 1],
+    ["is emitted as an event if there is no counter", true, null, 0, 1],
   ])("a committed command %s", (_name, listens, answer, asked, told) => {
     const counted: unknown[] = [];
     const events: NodeEvent[] = [];

@@ -21,12 +21,12 @@ function withCalls(untils: readonly number[]): AppliedCalls {
 const codeOf = (until: number, calls: Parameters<typeof callRefusal>[1], current = NOW) =>
   callRefusal({ id: "new", until }, calls, { applied: NOW, current })?.code;
 
-test("admission checks a call's expiry against the timestamp of the applied log, not against the wall clock", () => {
+test("a call id's expiry is checked against the timestamp of the applied log, not against the wall clock", () => {
   expect(codeOf(NOW - 1, withCalls([]))).toBe("call-expired");
   expect(codeOf(NOW, withCalls([]), NOW + DAY_MS)).toBeUndefined();
 });
 
-test("calls with a far-future expiry are limited in number, and never crowd out other calls", () => {
+test("call ids that expire far in the future are limited in number, so they never crowd out other requests", () => {
   expect(codeOf(NOW + DAY_MS, withCalls(Array(999).fill(NOW + DAY_MS)))).toBeUndefined();
   const crowded = withCalls(Array(1000).fill(NOW + DAY_MS));
   expect([codeOf(NOW + DAY_MS, crowded), codeOf(NOW + 15_000, crowded)]).toEqual([

@@ -35,7 +35,7 @@ describe("`execute`", () => {
     ]);
   });
 
-  test("`execute` sends a text command unchanged, or as the state machine converts it", async () => {
+  test("`execute` sends a text command unchanged, unless the state machine converts the text", async () => {
     for (const [stateMachine, cmd] of [
       [machine, "push é"],
       [upperCase, "PUSH É"],

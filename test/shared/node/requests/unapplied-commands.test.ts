@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { UnappliedCommands } from "../../../../shared/node/requests/unapplied-commands.ts";
 
-test("an unapplied command is found by its node, boot and sequence number until it is applied", () => {
+test("a logged command can be looked up by its sender, restart count and sequence number until it is applied", () => {
   const unapplied = new UnappliedCommands();
   unapplied.add({ node: "A", boot: 1, sequence: 1 }, 10);
   unapplied.add({ node: "B", boot: 1, sequence: 1 }, 11);

@@ -72,7 +72,7 @@ describe.each(Object.entries(makers))("a %s", (_role, make) => {
   });
 });
 
-test("two Raft instances that get the same events produce byte-identical state and work", () => {
+test("two Raft instances that get the same events produce byte-identical state and output", () => {
   const run = () => {
     const node = new Solo({ seed: 5 });
     const texts: string[] = [];

@@ -45,7 +45,7 @@ describe("while probing", () => {
     [10, 0, 12, 3, null],
     [10, 9, 9, 3, null],
   ])(
-    "a probe backtracks on a rejection unless it is stale (next %i, match %i, rejected %i, hint %i)",
+    "in probe state, a rejection lowers `nextIndex` unless it is stale (next %i, match %i, rejected %i, hint %i)",
     (next, match, rejected, hint, expected) => {
       const progress = probe(next, match);
       progress.paused = true;
@@ -66,7 +66,7 @@ describe("while probing", () => {
     [10, 9, 9, "replicate", 10],
     [10, 4, 2, "probe", 10],
   ])(
-    "a probe at next %i, match %i that gets an acknowledgement of %i ends in state %s",
+    "a probed follower with next index %i and match index %i that acknowledges index %i ends in state `%s`",
     (next, match, acked, state, expected) => {
       const progress = probe(next, match);
       acknowledged(progress, acked, 1);
@@ -88,7 +88,7 @@ describe("while replicating", () => {
     expect(progress).toMatchObject({ nextIndex: 13, matchIndex: 10 });
   });
 
-  test("a pipelined follower's in-flight window holds sixteen times as many messages", () => {
+  test("pipelining makes a follower's in-flight window hold sixteen times as many messages", () => {
     const progress = replicate();
     while (windowIsOpen(progress, window, true)) recordSent(progress, progress.nextIndex, 1, 1);
     expect(progress.inflight).toHaveLength(16 * window.maxInflightMessages);
@@ -104,7 +104,7 @@ describe("while replicating", () => {
     expect(windowIsOpen(progress, window)).toBe(true);
   });
 
-  test("a loss halves the byte limit of the in-flight window", () => {
+  test("a lost message halves the byte limit of the in-flight window", () => {
     const progress = replicate();
     recordLost(progress);
     acknowledged(progress, 9, 1);
@@ -115,7 +115,7 @@ describe("while replicating", () => {
   });
 
   test.each([0, Number.POSITIVE_INFINITY])(
-    "the in-flight window keeps its full size if messages are configured to at most %d bytes",
+    "the in-flight window keeps its full size if the message size limit is configured as %d bytes",
     (maxBytes) => {
       const progress = { ...replicate(), maxBytes };
       recordSent(progress, 10, 99, 1);
@@ -140,7 +140,7 @@ describe("while replicating", () => {
     expect(progress).toMatchObject({ matchIndex: 30, nextIndex: 31 });
   });
 
-  test("one rejection returns a follower to probe state, above its match index", () => {
+  test("one rejection returns a follower to probe state, and `nextIndex` stays above its match index", () => {
     const progress = replicate();
     recordSent(progress, 20, 1, 1);
     recordSent(progress, 30, 1, 1);
@@ -161,7 +161,7 @@ describe("while replicating", () => {
   });
 });
 
-test("the message size limit halves with each loss, down to a minimum, and grows again with acknowledgements", () => {
+test("the message size limit halves with each lost message, down to a minimum, and grows with acknowledgements", () => {
   const progress = replicate();
   const sizes = Array.from({ length: 8 }, () => {
     recordSent(progress, progress.nextIndex, 1, 1);
@@ -176,7 +176,7 @@ test("the message size limit halves with each loss, down to a minimum, and grows
   expect(grown).toEqual([32, 64, 128, 256, 512, 1024, 1024, 1024]);
 });
 
-test("a loss never raises a message size limit that is already below the minimum", () => {
+test("a lost message never raises a message size limit that is already below the minimum", () => {
   const progress = createProgress("A", 1, 0, 100);
   recordLost(progress);
   expect(progress.maxBytes).toBe(100);
@@ -201,7 +201,7 @@ test("a follower's stall timer starts at the first in-flight message, and restar
 });
 
 /** Simulates a follower that stores the entries that it receives, over a network that drops, duplicates and reorders messages. */
-test("progress never overestimates the follower under loss and reordering, and converges once messages arrive", () => {
+test("a follower's match index is never too high under message loss and reordering, and converges once messages arrive", () => {
   const event = fc.record({
     kind: fc.constantFrom("send", "send", "deliver", "deliver", "answer", "answer", "lose", "lost", "beat"),
     pick: fc.nat(5),

@@ -49,13 +49,13 @@ test("any two majorities share a member, with or without unclaimed voter slots",
 
 describe("an election", () => {
   test.each([
-    ["nothing yet", [], [], "pending"],
+    ["no votes yet", [], [], "pending"],
     ["one of three", ["A"], [], "pending"],
     ["two of three", ["A", "B"], [], "won"],
     ["one against one", ["A"], ["B"], "pending"],
     ["two against", ["A"], ["B", "C"], "lost"],
-    ["the same one twice", ["A", "A"], [], "pending"],
-    ["non-members", ["A", "X", "Y"], [], "pending"],
+    ["a duplicate vote", ["A", "A"], [], "pending"],
+    ["votes of non-members", ["A", "X", "Y"], [], "pending"],
     ["refusals of non-members", ["A"], ["X", "Y"], "pending"],
   ] as const)("votes among three nodes are tallied correctly: %s", (_how, granted, refused, result) => {
     expect(voteResult(configurationOf(["A", "B", "C"]), { granted, refused })).toBe(result);

@@ -82,7 +82,7 @@ test("truncating the log lowers its durable index", () => {
   expect(log.durableIndex).toBe(2);
 });
 
-test("entry sizes are kept only for the newest entries, but for far more than an in-flight window", () => {
+test("`TermLog` remembers the sizes of only the newest entries, but of far more entries than can be in flight", () => {
   const log = createTermLog([], 0, 0);
   const entries = 50_000;
   for (let index = 1; index <= entries; index++)
@@ -148,7 +148,7 @@ test.each([
   [[1, 2], 3, 1, true],
   [[], 0, 0, true],
 ] as const)(
-  "against the log %j, a last entry of term %i and index %i is up to date: %s",
+  "up-to-date check: a voter's log %j against a candidate's last term %i and last index %i gives %s",
   (terms, term, index, upToDate) => {
     expect(isUpToDate(logOf(terms), term, index)).toBe(upToDate);
   },

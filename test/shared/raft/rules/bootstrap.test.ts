@@ -109,7 +109,7 @@ test("the first leader's first entry names the cluster and its members", () => {
   expect(names(node)).toEqual(["N", "A", null]);
 });
 
-test("a discovered configuration is ignored once the log has a configuration", () => {
+test("the configuration from peer discovery is ignored once the log has a configuration", () => {
   const node = founder(["b"]);
   node.step({ type: "discovered", configuration: configurationOf(["N", "X", "Y"]) });
   expect(names(node)).toEqual(["N", "A", null]);
@@ -134,7 +134,7 @@ test.each([
   [0, "Candidate"],
   [1, "Leader"],
 ])(
-  "with commit index %i, a node with two votes among three members and two unclaimed voter slots is a %s",
+  "with commit index %i, a node that has the votes of two of three members (five voter slots) ends as %s",
   (leaderCommit, role) => {
     const node = empty(null);
     const first = configurationEntry(1, 1, configurationOf(["N", "A", "B"], ["c", "d"]));
@@ -196,12 +196,12 @@ test("a leader fills no unclaimed voter slot before it has committed an entry of
 });
 
 test.each([
-  ["before an entry of the own term is committed", () => founder(["B"], true), "B"],
-  ["of a member", () => founder(["B"]), "A"],
-  ["of the leader itself", () => founder(["B"]), "N"],
-  ["when no slot is open", () => leader(), "C"],
+  ["before the leader has committed an entry of its term", () => founder(["B"], true), "B"],
+  ["if it comes from a member", () => founder(["B"]), "A"],
+  ["if it comes from the leader itself", () => founder(["B"]), "N"],
+  ["if all slots are taken", () => leader(), "C"],
   ["at a follower", () => new Solo(), "B"],
-])("a leader rejects a claim to a voter slot %s", (_when, make, id) => {
+])("a request for an unclaimed voter slot is rejected %s", (_when, make, id) => {
   const node = make();
   const { lastIndex } = node.view;
   node.step(claim(id));
@@ -234,7 +234,7 @@ test("a configuration is in effect on append, and is rolled back with its entry"
   expect(node.view.configurationIndex).toBe(1);
 });
 
-test("when the whole log is replaced, the discovered configuration applies again", () => {
+test("when a node's whole log is replaced, the node falls back to the configuration from peer discovery", () => {
   const node = empty(configurationOf(["N", "A"]));
   const mine = {
     index: 1,
@@ -248,7 +248,7 @@ test("when the whole log is replaced, the discovered configuration applies again
   expect(node.view).toMatchObject({ configurationIndex: 0, configuration: configurationOf(["N", "A"]) });
 });
 
-test("older configurations are kept only as far back as they could be needed", () => {
+test("a node discards older configurations once it can no longer need them", () => {
   const node = founder(["B"]);
   node.step(claim("B"));
   node.persist();

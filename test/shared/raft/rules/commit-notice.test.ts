@@ -17,7 +17,7 @@ function commitOne(node: Solo): ReturnType<Solo["step"]> {
 
 const appends = (work: ReturnType<Solo["step"]>, to: string) => sent(work, "AppendEntries", to);
 
-test("without a delay for commit notices, a commit is announced at once", () => {
+test("with `commitNoticeMs` 0, the leader sends a new commit index to its followers at once", () => {
   const node = leader();
   expect(appends(commitOne(node), "A")).toMatchObject([{ leaderCommit: node.view.lastIndex }]);
 });
@@ -45,7 +45,7 @@ describe("with a delay for commit notices", () => {
     expect(appends(work, "A")).toMatchObject([{ leaderCommit: committed, range: { first: committed + 1 } }]);
   });
 
-  test("without new entries, a commit is announced once, after the delay", () => {
+  test("if no new entries follow, the leader sends the new commit index once, after `commitNoticeMs`", () => {
     const node = delayingLeader();
     node.timeout();
     const at = node.now;
@@ -58,7 +58,7 @@ describe("with a delay for commit notices", () => {
     expect(node.step({ type: "deadline" }).send).toEqual([]);
   });
 
-  test("a follower that acknowledges later gets the commit index within the same delay", () => {
+  test("a follower that acknowledges an entry after its commit also gets the commit index within `commitNoticeMs`", () => {
     const node = delayingLeader();
     node.timeout();
     commitOne(node);
@@ -81,7 +81,7 @@ describe("with a delay for commit notices", () => {
     expect(appends(next, "A")).toMatchObject([{ round: (appends(work, "A")[0]?.round ?? 0) + 1 }]);
   });
 
-  test("only the follower whose client waits for the entry is notified at once", () => {
+  test("the leader sends a new commit index at once only to the follower whose client waits for the entry", () => {
     const node = delayingLeader();
     node.timeout();
     node.step({ type: "propose", proposals: [{ size: 1 }], awaitedBy: "A" });

@@ -42,7 +42,7 @@ describe("an acknowledgement", () => {
 });
 
 describe("a write", () => {
-  test("term and vote are written in the same write as the entries", () => {
+  test("term and vote go to disk in the same write as the log entries", () => {
     const { persist } = new Solo().receive(append("A", 5, [1, 1], entriesOf([5], 2)));
     expect(persist).toMatchObject({
       number: 1,
@@ -83,7 +83,7 @@ describe("a write", () => {
     expect(durable).toEqual([1, 1, 2]);
   });
 
-  test("entries that are replaced in the same loop turn in which their write completes do not count as durable", () => {
+  test("entries that replace others just as the old entries' disk write completes do not count as durable", () => {
     const node = new Solo();
     const { persist } = node.receive(append("A", 2, [1, 1], entriesOf([2, 2, 2], 2)));
     node.step(

@@ -34,10 +34,10 @@ test("at bootstrap, the other nodes campaign in id order, all within the minimum
 });
 
 test.each<[string, Configuration, SoloOptions]>([
-  ["a listed node has not answered", configurationOf(["N", "X"], ["y"]), {}],
+  ["a node in its peer list has not responded", configurationOf(["N", "X"], ["y"]), {}],
   ["an election has begun", N_FIRST, { term: 1 }],
   ["it has low priority", N_FIRST, { settings: { electionPriority: "low" } }],
-  ["its settings say so", N_FIRST, { settings: { waitsToFound: true } }],
+  ["`waitsToFound` is set", N_FIRST, { settings: { waitsToFound: true } }],
 ])("at bootstrap, a node waits for a full election timeout if %s", (_why, configuration, options) => {
   const node = discovered(configuration, options);
   expect(node.timeout().trace).toMatchObject([{ type: "pre-candidate", cause: "timeout" }]);
@@ -54,7 +54,7 @@ test("at bootstrap, a rejected pre-vote is retried quickly for one election time
   expect(node.work.deadline - node.now).toBeGreaterThanOrEqual(electionTimeoutMinMs);
 });
 
-test("a node that has voted gives the candidate a whole election timeout", () => {
+test("at bootstrap, a node that has voted waits a whole election timeout before it campaigns itself", () => {
   const configuration = configurationOf(["N", "A", "X"]);
   const node = discovered(configuration);
   node.receive(requestVote("A", 1, [0, 0]));

@@ -99,7 +99,7 @@ describe("a voter", () => {
   test.each([
     ["no candidate yet", null, true],
     ["the same candidate", "A", true],
-    ["another", "B", false],
+    ["another candidate", "B", false],
   ])("a voter grants at most one vote per term (already voted for: %s)", (_whom, votedFor, granted) => {
     const node = new Solo({ term: 3, ...(votedFor === null ? {} : { votedFor }) });
     const work = node.receive(requestVote("A", 3, [1, 1]));

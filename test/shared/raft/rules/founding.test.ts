@@ -30,7 +30,7 @@ const answersOf = (node: Solo) => [
 ];
 
 describe("a log that begins with a rival bootstrap entry of the same term", () => {
-  test("a follower with a rival bootstrap entry rejects AppendEntries, and sends the leader back to index 0", () => {
+  test("a follower whose bootstrap entry differs from the leader's rejects AppendEntries with the hint index 0", () => {
     const node = follower([1, 1, 1]);
     node.receive(fromA([1, 1], []));
     expect(answersOf(node)).toMatchObject([{ success: false, conflictIndex: 0, conflictTerm: 0 }]);
@@ -64,8 +64,8 @@ describe("a log that begins with a rival bootstrap entry of the same term", () =
 
 describe("a log that is not replaced", () => {
   test.each<[string, Partial<AppendEntries>]>([
-    ["of the same cluster", { logClusterId: own }],
-    ["of a leader that does not say which, as one by hand", {}],
+    ["with the same cluster id", { logClusterId: own }],
+    ["without a cluster id, such as a manual request", {}],
   ])("a follower keeps its log on an AppendEntries %s", (_what, rest) => {
     const node = follower([1, 1]);
     node.receive(append("A", 1, [1, 1], entriesOf([1], 2), rest));

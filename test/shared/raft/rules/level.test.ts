@@ -31,7 +31,7 @@ test("the feature level rises once all members support it", () => {
   expect(node.view.lastIndex).toBe(lastIndex);
 });
 
-test("the state machine's version rises once all members know it, and the feature level is kept", () => {
+test("the state machine version rises once all members support it, and the cluster's feature level stays unchanged", () => {
   const node = leader();
   raise(node, "A", "B");
   node.persist();
@@ -73,7 +73,7 @@ test("a minority never raises the feature level, however long the other members 
   expect(levelOf(node)).toBe(2);
 });
 
-test("a cluster stays awake while a feature level change waits for a dead member, since each wake restarts the wait", () => {
+test("a leader does not quiesce while it waits out a dead member's timeout in order to raise the feature level", () => {
   const node = leader({ settings: { quiesceAfterMs: 10_000 } });
   while (levelOf(node) === undefined && node.now < 2 * timeoutMs) {
     beat(node, 1, "A");
@@ -85,7 +85,7 @@ test("a cluster stays awake while a feature level change waits for a dead member
 
 test.each([
   ["a member of an older release answers", ["A", "B", "C"], ["A", "B"]],
-  ["no majority knows the level", ["A", "B"], ["A"]],
+  ["no majority supports the new level", ["A", "B"], ["A"]],
 ])("a pending feature level change does not keep the cluster awake when %s", (_when, alive, knownBy) => {
   const node = leader({ peers: ["A", "B", "C", "D"], settings: { quiesceAfterMs: 10_000 } });
   do {

@@ -77,7 +77,7 @@ describe("a message", () => {
     expect(appends(node.receive(ack("A", 2, 4)))).toEqual(["4: 5..7"]);
   });
 
-  test("an AppendEntries with the first entry marks that entry as committed, however much it is shortened", () => {
+  test("an AppendEntries that starts at index 1 carries `leaderCommit` 1, even if the sender may shorten the message", () => {
     const node = leader({ log: [1, 1, 1, 1], term: 1, commit: 1 }, false);
     const [message] = sent(node.receive(reject("A", 2, 4, [0, 0])), "AppendEntries", "A");
     expect(message).toMatchObject({ prevLogIndex: 0, upTo: true, leaderCommit: 1 });

@@ -42,7 +42,7 @@ test("a follower that lost an entry counts towards commits again once it acknowl
   expect(node.view.commitIndex).toBe(4);
 });
 
-test("a rejection is not taken for data loss if it predates the acknowledgement or names an unsent round", () => {
+test("a rejected AppendEntries is not reported as follower data loss if its heartbeat round is stale or was never sent", () => {
   const node = leader();
   node.propose(2);
   node.receive(ack("A", 2, 3, { round: 1 }));
@@ -53,7 +53,7 @@ test("a rejection is not taken for data loss if it predates the acknowledgement 
 
 test.each([
   ["the last committed entry", [3, 2]],
-  ["an earlier one", [2, 2]],
+  ["an earlier committed entry", [2, 2]],
 ] as const)(
   "a follower reports a leader that contradicts %s, until it hears from another leader",
   (_which, prev) => {

@@ -50,7 +50,7 @@ test("a new leader changes no member before an entry of its own term is committe
   expect(node.view.configuration?.learners).toMatchObject([{ id: "D" }]);
 });
 
-test("in a replacement, a node gets its vote before the one that it replaces is removed", () => {
+test("when a voter is replaced, a node gets its vote before the one that it replaces is removed (promote, then remove)", () => {
   const node = leaderOfTwo();
   node.step(join({ replaces: "A" }));
   expect(beat(node, "A", "B", "D")).toEqual(["N A B", "N A B D", "N B D"]);
@@ -63,7 +63,7 @@ test("in a replacement, an unreachable old voter is removed before the new node 
   expect(beat(node, "B", "D")).toEqual(["N A B", "N B", "N B D"]);
 });
 
-test("if a new voter crashes before the voter that it replaces is removed, the new voter can be replaced too", () => {
+test("a replacement voter that crashes before the old voter is removed can itself be replaced", () => {
   const node = leaderOfTwo();
   for (let i = 0; i < 2; i++) {
     node.step({ type: "remove", id: "B" });

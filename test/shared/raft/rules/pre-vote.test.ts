@@ -37,9 +37,9 @@ test("a pre-vote for an old term is rejected with the voter's term, which the pr
 });
 
 test.each([
-  ["grants for another term", voteReply("A", 1, true, { requestTerm: 3, preVote: true })],
-  ["votes", voteReply("A", 1, true, { requestTerm: 2 })],
-  ["grants of a non-member", preVoteReply("X", 2, true)],
+  ["pre-votes for another term", voteReply("A", 1, true, { requestTerm: 3, preVote: true })],
+  ["real votes", voteReply("A", 1, true, { requestTerm: 2 })],
+  ["pre-votes from a non-member", preVoteReply("X", 2, true)],
 ])("%s do not make a pre-candidate a candidate", (_what, message) => {
   const node = new Solo({ term: 1 });
   node.timeout();

@@ -38,7 +38,7 @@ function agree(node: Solo, asked: Solo["work"], ...ids: readonly string[]): void
 }
 
 describe("a leader asks to enter the quiet state", () => {
-  test("a leader asks its followers to enter the quiet state with the first heartbeat after `quiesceAfterMs` of idleness", () => {
+  test("a leader asks its followers to quiesce with the first heartbeat after `quiesceAfterMs` of idleness", () => {
     const node = idleLeader();
     const work = node.timeout();
     expect(asks(work).map(({ to }) => to)).toEqual(["A", "B"]);
@@ -58,10 +58,10 @@ describe("a leader asks to enter the quiet state", () => {
   });
 
   test.each<[string, (node: Solo) => void]>([
-    ["a command came", (node) => void commit(node)],
-    ["a read came", (node) => void readOnce(node)],
-    ["a follower's read came", (node) => void readOnce(node, "A")],
-  ])("a leader restarts its idle time if %s", (_what, disturb) => {
+    ["a command arrives", (node) => void commit(node)],
+    ["a read arrives", (node) => void readOnce(node)],
+    ["a follower's read arrives", (node) => void readOnce(node, "A")],
+  ])("a leader restarts the idle period that precedes quiescence if %s", (_what, disturb) => {
     const node = idleLeader();
     disturb(node);
     const since = node.now;
@@ -106,7 +106,7 @@ describe("a leader asks to enter the quiet state", () => {
     expect(node.now - since).toBeGreaterThanOrEqual(quiesceAfterMs - 100);
   });
 
-  test("a request to enter the quiet state stays valid for longer than one heartbeat, so that slow responses count", () => {
+  test("a leader's request to quiesce stays valid for longer than one heartbeat, so that slow responses count", () => {
     const node = idleLeader();
     const first = node.timeout();
     const second = node.timeout();
@@ -115,7 +115,7 @@ describe("a leader asks to enter the quiet state", () => {
     expect(node.view.quiet).toBe(true);
   });
 
-  test("a leader abandons a request to enter the quiet state within an election timeout, and wakes the followers that agreed", () => {
+  test("a leader abandons an unconfirmed request to quiesce within an election timeout, and wakes followers that agreed", () => {
     const node = idleLeader();
     const since = node.now;
     agree(node, node.timeout(), "A");
@@ -128,7 +128,7 @@ describe("a leader asks to enter the quiet state", () => {
     expect(node.view).toMatchObject({ role: "Leader", quiet: false });
   });
 
-  test("a leader ignores an agreement to an earlier request to enter the quiet state", () => {
+  test("a leader ignores a follower's late acknowledgement of an earlier request to quiesce", () => {
     const node = idleLeader();
     const earlier = node.timeout();
     agree(node, earlier, "A");
@@ -189,10 +189,10 @@ describe("a follower enters the quiet state", () => {
   });
 
   test.each<[string, (node: Solo) => void, Parameters<typeof request>]>([
-    ["its log goes on", (node) => follow(node, 3), [2, 1]],
-    ["its log is not so long", () => undefined, [3, 2]],
-    ["another leads a later term", (node) => laterLeader(node), [2, 1]],
-    ["its disk does not answer", (node) => void node.step({ type: "storage-stalled" }), [2, 1]],
+    ["its log is longer than the leader's", (node) => follow(node, 3), [2, 1]],
+    ["its log is shorter than the leader's", () => undefined, [3, 2]],
+    ["another node leads a later term", (node) => laterLeader(node), [2, 1]],
+    ["its disk has stalled", (node) => void node.step({ type: "storage-stalled" }), [2, 1]],
   ])("a follower does not enter the quiet state when %s", (_what, prepare, at) => {
     const node = follower();
     prepare(node);
@@ -224,7 +224,7 @@ describe("a follower enters the quiet state", () => {
     node.persist();
   }
 
-  test("a woken follower grants a pre-vote only after its leader has failed to respond", () => {
+  test("a follower that wakes from quiescence grants a pre-vote only after its leader has failed to respond", () => {
     const node = follower();
     node.receive(request(2, 1));
     node.sleep(10_000);

@@ -27,7 +27,7 @@ test("a read starts a heartbeat round, and is confirmed when a majority has ackn
   expect(node.receive(ack("A", 2, 2, { round: 2 })).reads).toEqual([{ readId: 7, readIndex: 2 }]);
 });
 
-test("acknowledgements of what was sent before the read do not confirm it", () => {
+test("acknowledgements of messages that were sent before a read arrived do not confirm that read", () => {
   const node = leader();
   node.timeout();
   node.step(read(7));

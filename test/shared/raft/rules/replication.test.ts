@@ -30,7 +30,7 @@ describe("a leader", () => {
     expect(spans(sent(work, "AppendEntries"))).toEqual(["2", "2"]);
   });
 
-  test("a leader never sends a commit index above the last index that the message verifies", () => {
+  test("a heartbeat's `leaderCommit` never exceeds its `prevLogIndex`", () => {
     const node = leader({}, false);
     node.receive(ack("A", 2, 2));
     expect(node.view.commitIndex).toBe(2);
@@ -118,12 +118,12 @@ describe("a follower", () => {
   );
 
   test.each([
-    ["new ones", [3, 2], [3], [4], 0],
-    ["one it has", [2, 1], [2], [], 0],
-    ["some it has, some new", [2, 1], [2, 3], [4], 0],
+    ["only new entries", [3, 2], [3], [4], 0],
+    ["an entry that is already in its log", [2, 1], [2], [], 0],
+    ["known entries followed by new entries", [2, 1], [2, 3], [4], 0],
     ["a conflict", [2, 1], [3, 3], [3, 4], 3],
-    ["a conflict at the end of known ones", [1, 1], [1, 3], [3], 3],
-    ["fewer than it has", [1, 1], [1], [], 0],
+    ["known entries followed by a conflict", [1, 1], [1, 3], [3], 3],
+    ["known entries that end before its last entry", [1, 1], [1], [], 0],
   ] as const)(
     "a follower writes only missing entries, and truncates only on a conflict: %s",
     (_what, prev, terms, written, truncated) => {

@@ -12,11 +12,11 @@ const roles = {
 
 describe.each(Object.entries(roles))("a %s in term 3", (_role, make) => {
   test.each([
-    ["append", append("A", 7, [1, 1])],
-    ["append's answer", reject("A", 7, 1, [0, 0])],
-    ["vote's answer", voteReply("A", 7, false)],
-    ["candidate of a transfer", requestVote("A", 7, [9, 9], { leadershipTransfer: true })],
-  ])("a node becomes a follower in the higher term of a message: %s", (_kind, message) => {
+    ["AppendEntries", append("A", 7, [1, 1])],
+    ["AppendEntries response", reject("A", 7, 1, [0, 0])],
+    ["RequestVote response", voteReply("A", 7, false)],
+    ["RequestVote of a leadership transfer", requestVote("A", 7, [9, 9], { leadershipTransfer: true })],
+  ])("a node becomes a follower and adopts the higher term of an incoming %s", (_kind, message) => {
     const node = make();
     const { trace, persist } = node.receive(message);
     expect(node.view).toMatchObject({ role: "Follower", term: 7 });
@@ -26,10 +26,10 @@ describe.each(Object.entries(roles))("a %s in term 3", (_role, make) => {
   });
 
   test.each([
-    ["append", append("A", 2, [1, 1], [], { leaderCommit: 1 })],
+    ["AppendEntries", append("A", 2, [1, 1], [], { leaderCommit: 1 })],
     ["acknowledgement", ack("A", 2, 9)],
     ["vote", voteReply("A", 2, true)],
-    ["order to stand", { type: "TimeoutNow", from: "A", to: "N", term: 2 } as const],
+    ["TimeoutNow", { type: "TimeoutNow", from: "A", to: "N", term: 2 } as const],
   ])("a message from an earlier term does not change a node's state: %s", (_kind, message) => {
     const node = make();
     const before = node.view;
@@ -47,7 +47,7 @@ describe.each(Object.entries(roles))("a %s in term 3", (_role, make) => {
     expect(send).toMatchObject([{ type: "AppendEntriesResponse", success: false, term: 3 }]);
   });
 
-  test("the rejection of an earlier term's AppendEntries omits its round number, which the sender may reuse", () => {
+  test("a node that rejects a stale-term AppendEntries does not echo its heartbeat round, which the sender may reuse", () => {
     const { send } = make().receive({ ...append("A", 2, [1, 1]), round: 7 });
     expect(send).toMatchObject([{ success: false, round: 0 }]);
   });

@@ -53,14 +53,14 @@ test.each([
   },
 );
 
-test("no entries are deferred by default, or before the first entry of a deferral window commits", () => {
+test("a leader sends entries to all followers if `thriftyMs` is unset, or until a commit shows which are fastest", () => {
   const plain = leader();
   expect([put(plain, "AB"), put(plain, "AB")]).toEqual(["AB", "AB"]);
   const distant = thrifty();
   expect([put(distant, ""), put(distant, "")]).toEqual(["AB", "AB"]);
 });
 
-test("entries go to both followers if the leader's disk is the slowest", () => {
+test("a leader defers entries for neither follower if its own disk is slower than both followers", () => {
   const node = thrifty();
   node.propose();
   acks(node, "AB");
@@ -68,7 +68,7 @@ test("entries go to both followers if the leader's disk is the slowest", () => {
   expect(put(node, "AB")).toBe("AB");
 });
 
-test("a follower outside the quorum gets its deferred entries and the commit index in one message after the delay", () => {
+test("a follower outside the fastest quorum gets its deferred entries and the commit index later, in one message", () => {
   const node = thrifty();
   const since = node.now;
   for (const ids of ["AB", "A", "A"]) put(node, ids);
@@ -85,14 +85,14 @@ test("after a single put, the commit index reaches all followers without extra d
   expect(sent(node.timeout(), "AppendEntries")).toMatchObject([{ leaderCommit: 3 }, { leaderCommit: 3 }]);
 });
 
-test("a sequential client's put starts the next deferral window without a timer", () => {
+test("under sequential puts, deferred entries reach the slower follower with a later put, without a timer", () => {
   const node = thrifty();
   put(node, "AB");
   expect(Array.from({ length: 10 }, () => put(node, "A"))).toEqual([...Array(9).fill("A"), "AB"]);
   expect(put(node, "A")).toBe("A");
 });
 
-test("if the quorum's follower stalls, one commit is delayed until the deferral window ends", () => {
+test("if the only follower that gets entries at once stalls, one commit is delayed until the other follower takes over", () => {
   const node = thrifty();
   const since = node.now;
   put(node, "AB");
@@ -130,7 +130,7 @@ test.each([
   expect([put(node, "AB"), put(node, "A")]).toEqual(["AB", "A"]);
 });
 
-test("the target of a transfer gets its entries at once", () => {
+test("a leader does not defer entries for the target of a leadership transfer", () => {
   const node = thrifty();
   put(node, "AB");
   put(node, "A");
@@ -138,14 +138,14 @@ test("the target of a transfer gets its entries at once", () => {
   expect(sent(acks(node, "B"), "TimeoutNow", "B")).toHaveLength(1);
 });
 
-test("large entries are not deferred", () => {
+test("a leader sends large entries to all followers at once, without deferring them", () => {
   const node = thrifty();
   put(node, "AB");
   const propose = () => called(node.step({ type: "propose", proposals: [{ size: 100_000 }] }));
   expect([propose(), propose()]).toEqual(["A", "AB"]);
 });
 
-test("a lagging follower keeps catching up during a deferral window", () => {
+test("a lagging follower keeps catching up while the leader defers new entries for slower followers", () => {
   const node = thrifty({ settings: { maxMessageEntries: 1, maxInflightMessages: 1 } });
   for (let puts = 0; puts < 3; puts++) {
     node.sleep(thriftyMs);
@@ -163,7 +163,7 @@ test("a normal-priority follower gets entries at once, even if a low-priority fo
   expect(called(node.propose())).toBe("AB");
 });
 
-test("if both followers have low priority, entries are deferred for one of them", () => {
+test("if both followers have low election priority, the leader still defers entries for one of them", () => {
   const node = thrifty();
   acks(node, "AB", { lowPriority: true });
   node.propose();

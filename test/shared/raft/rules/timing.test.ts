@@ -46,7 +46,7 @@ describe("an election timeout", () => {
   });
 });
 
-test("a deadline event that arrives early changes nothing", () => {
+test("a timer event that arrives before its deadline does not change the Raft state", () => {
   const node = new Solo();
   node.now = node.work.deadline - 1;
   node.step({ type: "unreachable", peer: "A" });
@@ -189,7 +189,7 @@ describe("a lost connection to the leader", () => {
     }
   });
 
-  test("after a leader is lost, the lower id has precedence for at most one election timeout", () => {
+  test("after a leader is lost, the follower with the lower id wins pre-vote ties for at most one election timeout", () => {
     const node = follower();
     node.step(lost);
     node.timeout();
@@ -219,7 +219,7 @@ describe("a timer that fires more than a heartbeat late", () => {
     expect(sent(node.step({ type: "deadline" }), "RequestVote")).toHaveLength(2);
   });
 
-  test("a late election timer postpones the election again if a message arrived in between", () => {
+  test("an election timer that fires late postpones the election every time, if the leader was heard in between", () => {
     const node = new Solo();
     for (let i = 0; i < 3; i++) {
       node.now = node.work.deadline + 5000;
@@ -234,7 +234,7 @@ describe("a timer that fires more than a heartbeat late", () => {
     expect(sent(node.step({ type: "deadline" }), "RequestVote")).toHaveLength(2);
   });
 
-  test("a leader that wakes late does not step down, and sends heartbeats at once", () => {
+  test("a leader whose timer fires late does not step down, and sends heartbeats at once", () => {
     const node = leader();
     node.now += 60_000;
     const work = node.step({ type: "deadline" });
@@ -251,7 +251,7 @@ describe("a timer that fires more than a heartbeat late", () => {
     expect(node.view.role).toBe("Follower");
   });
 
-  test("a late wake-up extends the deadline of a leadership transfer", () => {
+  test("if the leader's timer fires late, the deadline of its leadership transfer is extended", () => {
     const node = leader();
     node.propose();
     node.step({ type: "transfer", to: "A" });

@@ -20,7 +20,7 @@ test("a transfer target gets TimeoutNow at once if it is up to date, and otherwi
   expect(sent(behind.receive(ack("A", 2, 3)), "TimeoutNow")).toEqual([]);
 });
 
-test("proposals and claims to voter slots are rejected during a leadership transfer", () => {
+test("a leader rejects proposals and requests for unclaimed voter slots during a leadership transfer", () => {
   const node = leader();
   node.propose();
   node.step(transfer("A"));
@@ -92,9 +92,9 @@ test("after TimeoutNow the target campaigns at once, without a pre-vote, and mar
 });
 
 test.each([
-  ["of another than its leader", "B", 1],
+  ["from a node other than the leader", "B", 1],
   ["of an earlier term", "A", 0],
-  ["of a term that it has not heard of from its leader", "A", 2],
+  ["of a later term than the follower's", "A", 2],
 ])("a TimeoutNow %s is ignored", (_what, from, term) => {
   const node = new Solo();
   node.receive(append("A", 1, [1, 1]));

@@ -75,7 +75,7 @@ describe("the two send queues (lanes) of a peer link", () => {
 
   test.each<[string, NodeMessage[], Lane]>([
     ["entries", Array.from({ length: 5 }, (_, i) => entries(6 + i, 1, 700_000)), "entries"],
-    ["forwards", Array.from({ length: 5 }, (_, i) => forward(i, 700_000)), "entries"],
+    ["Forward messages", Array.from({ length: 5 }, (_, i) => forward(i, 700_000)), "entries"],
   ])("one RPC carries as many %s as fit, but at least one", (_what, messages, lane) => {
     const made = link(...messages);
     const taken = [];
@@ -181,7 +181,7 @@ describe("the reply to a peer's RPC", () => {
     expect(made.take("control")).toEqual([]);
   });
 
-  test("a reply that waits for the disk carries only the messages that also wait for the disk", () => {
+  test("an RPC reply that is held until a disk sync carries only the messages that need that sync", () => {
     const made = link();
     const held = open(made, "entries");
     held.slot.waitsFor = 3;
@@ -192,7 +192,7 @@ describe("the reply to a peer's RPC", () => {
     expect(held.sent).toEqual([[acknowledged]]);
   });
 
-  test("an immediate reply carries no message that must wait for the disk", () => {
+  test("an RPC reply that is sent at once carries no message that must wait for a disk sync", () => {
     const made = link();
     const { slot, sent } = open(made, "entries");
     made.add(acknowledged, true);

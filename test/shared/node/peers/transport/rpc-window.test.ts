@@ -24,10 +24,10 @@ test("RPCs to a distant peer are pipelined at intervals of an eighth of the roun
 });
 
 test.each([
-  ["a near peer", measured(3), {}],
+  ["a low-latency peer", measured(3), {}],
   ["a peer that has not answered yet", new RpcWindow(), {}],
-  ["a transport that keeps no order", measured(80), { isOrdered: false }],
-  ["a large call", measured(80), { bytes: 300_000 }],
+  ["an unordered transport", measured(80), { isOrdered: false }],
+  ["a large RPC", measured(80), { bytes: 300_000 }],
 ])("RPCs are sent one at a time, without pipelining, with %s", (_what, window, rpc) => {
   begin(window, 100, rpc);
   expect(window.opensAt("entries")).toBe(NEVER);
@@ -51,7 +51,7 @@ test("after a failure, RPCs are sent one at a time until one succeeds", () => {
   expect(window.opensAt("entries")).toBe(310);
 });
 
-test("a peer counts as distant after two seconds of slow RPCs, but not after a single one", () => {
+test("a peer is classed as distant, which enables pipelining, after two seconds of slow RPCs but not after one slow RPC", () => {
   const window = measured(1);
   const opensAfter = (at: number) => {
     window.end(begin(window, at), true, at + 80);
