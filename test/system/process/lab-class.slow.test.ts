@@ -93,13 +93,17 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
   });
 
   test.for([
-    ["echo no such library; exit 1", false],
-    ["echo out of memory; exit 1", true],
-    [`exec node -e 'http.createServer((_, r) => r.writeHead(500).end()).listen({port}, "127.0.0.1")'`, false],
-    ["exec sleep 100", true],
+    ["echo no such library; exit 1", false, "no such library"],
+    ["echo out of memory; exit 1", true, "out of memory"],
+    [
+      `exec node -e 'http.createServer((_, r) => r.writeHead(500).end()).listen({port}, "127.0.0.1")'`,
+      false,
+      "HTTP 500",
+    ],
+    ["exec sleep 100", true, "listen"],
   ] as const)(
     "a lab run reports whether machine load can explain the failure of `%s`",
-    async ([script, expected], { signal }) => {
+    async ([script, expected, cause], { signal }) => {
       const { argv, execArgv } = process;
       Object.assign(process, { argv: [argv[0], join(CHECKOUT, "bin/raft-lite.js")], execArgv: [] });
       const flags = [`--cmd=: {id} {port} {addresses}; ${script}`, "--patience=10"];
@@ -107,6 +111,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
       Object.assign(process, { argv, execArgv });
       const end = await ended;
       expect(end).toMatchObject({ outcome: { verdict: "not judged" }, mayComeFromLoad: expected });
+      expect(end.outcome).toMatchObject({ summary: expect.stringContaining(cause) });
       expect(end.outcome).not.toHaveProperty("mayComeFromLoad");
     },
   );

@@ -112,8 +112,10 @@ describe.concurrent("the alarm of a group", () => {
   it("an alarm handler can send many commands without increasing the RPC depth", async () => {
     let sent = 0;
     const { stage, room } = staged(async (group) => {
-      for (sent = 1; sent <= 40; sent++)
-        expect([await group.add(), await group.count()]).toEqual([sent, sent]);
+      for (let n = 1; n <= 40; n++) {
+        expect([await group.add(), await group.count()]).toEqual([n, n]);
+        sent = n;
+      }
       await group.set(null);
     });
     await room.set(1);

@@ -63,9 +63,10 @@ describe("a store that has dropped its caches", () => {
         return bytes;
       });
       // Use the median of many stores, because a collection may also free unused code, or what earlier tests have left.
-      const median = freed.sort((a, b) => a - b)[7];
-      expect(median).toBeGreaterThan(8000);
-      expect(median).toBeLessThan(150_000);
+      const median = freed.toSorted((a, b) => a - b)[7];
+      const samples = `bytes freed by each store: ${freed.join(", ")}`;
+      expect(median, samples).toBeGreaterThan(8000);
+      expect(median, samples).toBeLessThan(150_000);
     },
   );
 
