@@ -14,7 +14,10 @@ interface Call {
 export class Child<Own extends Functions> {
   readonly #process: ChildProcess;
 
-  /** `wrapper` is a command that execs its arguments, such as `unshare`. */
+  /**
+   * `wrapper` is an optional command prefix through which Node is started, such as `unshare` and its flags. The wrapper must
+   * `exec` Node, so that both have one process id.
+   */
   constructor(file: string, wrapper: readonly string[] = []) {
     const [execPath, ...execArgv] = [...wrapper, process.execPath, ...process.execArgv];
     this.#process = fork(join(import.meta.dirname, file), { execPath: execPath!, execArgv });

@@ -24,8 +24,8 @@ export const MEMBERS = [0, 1, 2];
 /** The type that statfs(2) reports for tmpfs. Benchmarks avoid this in-memory file system, because a sync costs nothing there. */
 const TMPFS = 0x0102_1994;
 /**
- * The members count as idle if they use no processor time for this long. The value exceeds two ticks of the processor-time
- * clock.
+ * The members count as idle if they use no processor time for this long. Linux reports processor time in ticks of 10 ms, so
+ * the wait must span several ticks to notice a busy member.
  */
 const IDLE_MS = 25;
 const IDLE_WITHIN_MS = 2000;
@@ -55,7 +55,10 @@ export abstract class BenchCluster {
   readonly directory: string;
   readonly #processes: ChildProcess[] = [];
   readonly #relays: Disposable[] = [];
-  /** Three ports each for clients, peers, relays and elections. */
+  /**
+   * The cluster's twelve ports. Each of the three members has a port for clients, for peers, for its delaying proxy and for
+   * elections.
+   */
   #reserved: ReservedPorts | undefined;
   #isDistant = false;
 
@@ -101,7 +104,10 @@ export abstract class BenchCluster {
     return this.#reserved!.ports[3 + member]!;
   }
 
-  /** The port that the member's peers dial. */
+  /**
+   * Returns the port to which the member's peers connect. If latency is added, that is the port of a delaying proxy in front
+   * of the member.
+   */
   protected dialedPort(member: number): number {
     return this.#isDistant ? this.#reserved!.ports[6 + member]! : this.peerPort(member);
   }

@@ -17,7 +17,10 @@ const SCENARIOS: readonly (readonly [Load, Scenario])[] = [
 ];
 /** The warm-up uses many clients, so that the JIT compiler of every member optimises its code quickly. */
 const WARM_UP: Scenario = { ...PUTS, clients: 96, at: "all" };
-/** Short rounds are enough, because the time is spent waiting and varies little. */
+/**
+ * The length of a round. It can be short, because the fixed network delay dominates each request's latency, so few samples
+ * give a stable figure.
+ */
 const ROUND_MS = 500;
 
 export async function measureDistance(

@@ -30,7 +30,7 @@ const PRICES = {
 /** The memory that is billed for each Durable Object. */
 export const OBJECT_GB = 0.128;
 
-/** 30 days. */
+/** The seconds in a month of 30 days. */
 const MONTH_SECONDS = 2_592_000;
 
 type Item = keyof typeof PRICES;
@@ -86,8 +86,9 @@ export function monthOf(usage: Usage, seconds: number): Usage {
 }
 
 /**
- * Returns the usage of a month in which a quiet (quiesced) cluster is woken every `everySeconds`. Throws if the cluster
- * needs longer than that interval to quiesce again, because such a load was not measured.
+ * Returns the usage of a month in which a quiet (quiesced) cluster is woken every `everySeconds`. `cycle` is the measured
+ * usage from one wake-up until the cluster is quiet again. Throws if that cycle is longer than `everySeconds`: the cluster
+ * would then never quiesce, so the measurement does not apply.
  */
 export function monthOfCycles(cycle: Usage, cycleSeconds: number, everySeconds: number): Usage {
   if (cycleSeconds <= everySeconds) return monthOf(cycle, everySeconds);

@@ -39,7 +39,10 @@ const {
 } = readFlags(USAGE, { only: "", quick, ...defaults });
 if (only !== "" && !PARTS.includes(only))
   refuse(`--only takes one of ${PARTS.join(", ")}, not ${only}`, USAGE);
-/** Counting rows takes many commands, because keys are flushed to the store's tables 1,024 entries at a time. */
+/**
+ * The number of commands over which the billed rows are averaged. The store writes keys to its tables only once in 1,024
+ * entries, so fewer commands could miss those rows.
+ */
 const rowCommands = quick ? 1024 : 4096;
 
 function progress(line: string): void {
@@ -70,7 +73,8 @@ async function measure(): Promise<Measurements> {
   const load = await measureLoad(edge, COMMANDS_A_SECOND, loadSeconds);
   progress(`rows of ${rowCommands} commands`);
   const rowsPerCommand = await measureRows(edge, rowCommands);
-  // The wake cycles are measured last, because a new cluster has few rows to read when it wakes.
+  // Measure the cost of waking up last, when the cluster holds data. A new cluster reads few rows when it wakes, and would
+  // look too cheap.
   const cycles: Measured[] = [];
   for (let n = 1; n <= cycleCount; n++) {
     progress(`quiet until no object is in memory, then one command: ${n} of ${cycleCount}`);

@@ -108,7 +108,8 @@ async function oldGroup(groups: CountedGroups): Promise<Row[]> {
     rowsWritten += await fill(COMPACTION_PUTS / SAMPLES);
     samples.push(await wake(groups, "old", "put"));
   }
-  // Upkeep is the rows written per put, minus the one row that each member writes for the put's log entry.
+  // A single sampled put usually misses periodic work such as compaction. So add that work's average cost (`upkeep`): all
+  // rows written per put, minus the one row that each member writes for the put's log entry.
   const upkeep = rowsWritten / COMPACTION_PUTS - MEMBERS.length;
   const mean = (item: keyof Usage) => sum(samples.map((one) => one[item])) / SAMPLES;
   const put: Usage = {

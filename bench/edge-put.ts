@@ -18,7 +18,10 @@ import type { Table } from "./tables.ts";
 const ROUTES = ["/plain/", "/v1/kv/"];
 const WARM_UP_PUTS = 1000;
 const PUTS_PER_ROUND = 200;
-/** Time for the followers to finish their work after the response. */
+/**
+ * A wait before the processor time is read. The followers still store and apply a put after the client has its response, and
+ * that time must be counted.
+ */
 const SETTLE_MS = 100;
 
 export async function putTable(sandbox: Sandbox, rounds: number): Promise<Table> {
@@ -49,7 +52,7 @@ export async function putTable(sandbox: Sandbox, rounds: number): Promise<Table>
     const before = cpuUsOf(pid);
     const numbers = Array.from({ length: count }, () => sent++);
     await eachAtOnce(numbers, clients, async (number) => {
-      // Each value is new, because SQLite does not write a row that stays the same.
+      // Use a new value for each put. SQLite skips the write of an unchanged row, so a repeated value would look too cheap.
       const options = { method: "PUT", body: String(number).padEnd(256, "x"), agent };
       const { status, text } = await call(`${origin}${route}key${number % 100}`, options);
       if (status !== 200) throw new Error(`a put was answered with ${status} ${text}`);

@@ -32,8 +32,8 @@ export async function measureStarts(
 }
 
 /**
- * Launches the cluster and times its first write. The puts overlap, because a member without a leader may block a put for a
- * long time.
+ * Launches the cluster and times its first write. A new put is sent at fixed intervals, without waiting for earlier puts. A
+ * member without a leader may block a put for a long time, and waiting for that put would inflate the result.
  */
 async function firstWrite(cluster: BenchCluster): Promise<FirstWrite> {
   await cluster.prepare();
@@ -54,7 +54,10 @@ async function firstWrite(cluster: BenchCluster): Promise<FirstWrite> {
   return first;
 }
 
-/** Fills Node's compile cache, which is written at a clean exit. Otherwise start time and memory would depend on earlier runs. */
+/**
+ * Starts a cluster and stops one node cleanly, because Node writes its compile cache only at a clean exit. The measured
+ * nodes then always find a full cache, so their start time and memory do not depend on earlier runs.
+ */
 export async function fillCompileCache(contender: Contender): Promise<void> {
   await using cluster = contender.create();
   if (!(cluster instanceof RaftLiteCluster)) return;

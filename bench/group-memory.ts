@@ -7,7 +7,10 @@ import { Isolate } from "./isolate.ts";
 const EVICTED_AFTER_MS = 10_000;
 const ROUNDS = 3;
 
-/** Measures the memory of the isolate that runs `CountedGroups`. The figures include the counters, which survive an eviction. */
+/**
+ * Measures the memory of the V8 isolate that runs `CountedGroups`. The isolate's size includes the benchmark's own usage
+ * counters, which stay in memory when a Durable Object is evicted.
+ */
 export class WeighedGroups {
   readonly groups: CountedGroups;
   readonly #inspectorPort: number;

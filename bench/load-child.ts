@@ -9,8 +9,9 @@ import { GrpcConnection } from "./systems/grpc.ts";
 import { ZooKeeperConnection } from "./systems/zookeeper-connection.ts";
 
 /**
- * The load generator, the same for every system, in a process of its own. Each client sends its next request when the last
- * reply is complete. Connections stay open. The requests are made beforehand, so that a request costs little here.
+ * The load generator, which runs in its own process and is the same for every system. Each client keeps its connection open,
+ * and sends its next request when the previous response is complete. The requests are encoded in advance, so that the
+ * generator takes little processor time from the servers.
  */
 
 export interface Job {
@@ -22,8 +23,8 @@ export interface Job {
   readonly warmUpMs: number;
   readonly measureMs: number;
   /**
-   * If set, the clients send only this many requests, and the measurement ends with the last response. Use it only in a job
-   * without a warm-up.
+   * If set, the clients send only this many requests, and the measurement ends with the last response. The job must have no
+   * warm-up: responses during a warm-up are not counted, so the count would never reach this number.
    */
   readonly requests?: number;
 }
@@ -49,7 +50,10 @@ const received = Buffer.allocUnsafe(256 << 10);
  */
 const CLIENTS_PER_CONNECTION = 8;
 
-/** A measurement that has had no response is extended until the first response, by at most this time. */
+/**
+ * If no request has succeeded when a measurement should end, there is nothing to compute figures from. The measurement then
+ * waits up to this much longer for the first response.
+ */
 const STALL_MS = 10_000;
 
 interface Tally {

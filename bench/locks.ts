@@ -12,8 +12,8 @@ import { warmUpOf } from "./speed.ts";
  */
 
 /**
- * The minimum number of lock acquisitions in a round. It is high enough to dilute each contender's first acquisition, which
- * may include creating a session.
+ * The minimum number of lock acquisitions in a round. A contender's first acquisition may be slow, because it may create a
+ * session. With ten acquisitions per contender, that cost has little effect on the average.
  */
 const MIN_TURNS = 10 * LOCK_CONTENDERS;
 

@@ -56,7 +56,10 @@ export function installPackage(source: string, project: string): InstalledPackag
   };
 }
 
-/** Copies the sources, because a build writes into their folder. A commit is built with the tools of this checkout. */
+/**
+ * Copies a checkout or a commit to the folder `to`, so that the build does not write into the original. A commit has no
+ * node_modules, so it uses those of the current checkout.
+ */
 function copySources(source: string, to: string): void {
   const checkout = isCheckout(source) ? resolve(source) : null;
   if (checkout === null) {

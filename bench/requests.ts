@@ -58,7 +58,8 @@ export function zooKeeperCallsOf(workload: Workload): Buffer[] {
 
 function spelled<Request>(workload: Workload, spell: Spelling<Request>): Request[] {
   const { isRead, putsPerWrite, keys = KEY_COUNT } = workload;
-  // Keys get two values each, so that every put changes its key.
+  // Generate two different values for each key. Clients cycle through these requests, so with one value a repeated put would
+  // leave its key unchanged.
   const count = Math.ceil((2 * keys) / putsPerWrite);
   return Array.from({ length: count }, (_, position) => {
     if (isRead) return spell.read(keyOf(position % keys));
@@ -111,7 +112,10 @@ function base64(text: string): string {
   return Buffer.from(text).toString("base64");
 }
 
-/** Returns random base64 text, so that compression can save a system at most a quarter of its size. */
+/**
+ * Returns random base64 text. Such text compresses by at most a quarter, so a system that compresses values gains little
+ * advantage.
+ */
 export function randomText(bytes: number): string {
   return randomBytes(bytes).toString("base64url").slice(0, bytes);
 }

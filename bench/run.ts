@@ -55,7 +55,7 @@ const unknown = parts.find((part) => !PARTS.includes(part as Part));
 if (unknown !== undefined) refuse(`--only knows ${PARTS.join(", ")}, not ${unknown}`, USAGE);
 
 const pace: Pace = { rounds: flags.rounds, roundMs: 1000 * flags.seconds, warmUpMs: quick ? 300 : 3000 };
-/** The number of rounds for loads whose figures vary little. */
+/** A reduced number of rounds. It saves time on loads whose figures vary little between rounds. */
 const fewRounds = Math.min(flags.rounds, 3);
 const FIRST_WARM_UP_MS = quick ? 1500 : 20_000;
 

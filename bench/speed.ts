@@ -72,7 +72,8 @@ export async function warmUp(cluster: BenchCluster, warmUpMs: number): Promise<v
 /** Writes the first `keys` keys, so that reads find them. */
 export async function fillKeys(cluster: BenchCluster, keys: number): Promise<void> {
   await cluster.createKeys(keys);
-  // Send one extra request, because the generator starts at a random position in its cycle of requests.
+  // Send one request more than the keys need. The generator starts at a random position in its list of requests, and where
+  // the list wraps around, two requests may write some of the same keys.
   await send(cluster, { ...TRANSACTION, keys }, 4, Math.ceil(keys / TRANSACTION.putsPerWrite) + 1);
 }
 

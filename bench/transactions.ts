@@ -7,14 +7,17 @@ import type { Pace, Sample } from "./speed.ts";
 import { sampleOf, send, warmUpWith } from "./speed.ts";
 
 /**
- * Measures transactions. Each round first writes every key with an individual put, and then overwrites every key once in
- * transactions. A second pass of transactions would be cheaper, because it would find each transaction's old values stored
- * side by side.
+ * Measures transactions. Each round first writes every key with an individual put, and then measures transactions that
+ * overwrite every key once. Only once, because a repeated transaction would find its old values stored side by side, and
+ * would look too cheap.
  */
 
 const CLIENTS = 16;
 const PUT_CLIENTS = 128;
-/** A wait that covers etcd's deferred work: etcd commits to its database up to 100 ms after a write. */
+/**
+ * etcd commits to its database up to 100 ms after a write. The benchmark waits this long, so that the processor time of that
+ * commit is counted with the write.
+ */
 const DEFERRED_MS = 120;
 
 export async function measureTransactions(

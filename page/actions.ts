@@ -28,7 +28,10 @@ const START_WAIT_MS = 20_000;
 const START_AGAIN_MS = 300;
 /** The limit of a request's body. */
 const MAX_VALUE_BYTES = 1_048_576;
-/** Larger values are not sent in a batch, because JSON may need six bytes for one byte of a value. */
+/**
+ * The largest value that is saved through the JSON batch route. JSON escapes may turn one byte into six, so a larger value
+ * could exceed the size limit of a request.
+ */
 const MAX_BATCH_VALUE_BYTES = 128 * 1024;
 
 export async function sendCommand(node: SeenNode | undefined, cmd: string, timeout = "5s"): Promise<string> {
@@ -42,7 +45,10 @@ export async function sendCommand(node: SeenNode | undefined, cmd: string, timeo
   return `${shown}: ${leader} committed ${shortened(cmd, 40)} at index ${index}, in term ${term}.`;
 }
 
-/** Wakes quiet (quiesced) nodes with a harmless read, because they would not notice an injected fault. */
+/**
+ * Wakes quiet (quiesced) nodes with a harmless read. Quiet nodes exchange no heartbeats, so they would not notice an
+ * injected fault such as a crashed leader.
+ */
 export async function wake(watcher: Watcher, except?: SeenNode): Promise<void> {
   const sleeping = watcher.reached.filter((node) => node !== except && node.report.raft.quiet);
   await Promise.all(sleeping.map(({ url }) => get(`${url}/v1/kv/lost?timeout=1s`)));
@@ -87,8 +93,8 @@ export async function changeKey(
   // Remove the quotes around `flags` in the JSON text. The node expects a JSON number, but a JavaScript number would round a
   // 64-bit value.
   const batch = JSON.stringify({ ops: [operation] }).replace(/,"flags":"(\d+)"/, ',"flags":$1');
-  // Use a PUT for a large value, because a batch's JSON counts against the size limit. The keys . and .. always need a
-  // batch, because a URL path cannot hold them.
+  // Send a large value as the raw body of a PUT, because JSON escapes could push a batch over the size limit. The keys `.`
+  // and `..` always use a batch, because the browser would remove them from a URL path.
   const answer =
     value !== null && bytes > MAX_BATCH_VALUE_BYTES && !/^\.\.?$/.test(key)
       ? await upload<boolean>(

@@ -10,7 +10,10 @@ const DIRECT_AGAIN_MS = 3000;
  * cut off or has not joined.
  */
 const MAX_TRIES = 10;
-/** How long `node-unreachable` is retried: three nodes may each wait 1.5 s for a hung member. */
+/**
+ * How long a poll through a load balancer is retried after `node-unreachable`. Each attempt may be relayed by a different
+ * node, which waits 1.5 s for a hung member. The time allows three such attempts.
+ */
 const UNREACHABLE_RETRY_MS = 4000;
 /**
  * How long a failed poll through a proxy is retried. A retry may help, because the proxy may be a load balancer that the
@@ -48,8 +51,9 @@ export class NodePaths {
   }
 
   /**
-   * Whether a member must be polled through the page's own address. Behind a proxy, a member's address must not get the
-   * token, because in the browser's network it may belong to another program.
+   * Whether a member must be polled through the page's own address, and never directly. That is the case behind a load
+   * balancer. It is also the case behind a proxy if polls carry a token: in the browser's network, the member's address may
+   * belong to another program, which would then get the token.
    */
   isOnlyRelayed(id: string): boolean {
     return this.isBalanced || (this.#isProxied && hasToken() && id !== this.#first.node);
@@ -80,8 +84,8 @@ export class NodePaths {
     }
     const canRelay = this.#first.workerPath === undefined && relay !== node.url;
     const isRelayed = node.isRelayed && canRelay;
-    // The direct request may have failed only because the node was starting. It is retried in parallel with the relay,
-    // because it may hang.
+    // While a node is polled through a relay, retry the direct path now and then: that path may have failed only because the
+    // node was starting. Do not await the direct request, because it may hang.
     if (isRelayed && Date.now() >= (this.#directAt.get(node) ?? 0)) {
       this.#directAt.set(node, Date.now() + DIRECT_AGAIN_MS);
       void this.#ask(node, query, null).then(({ ok }) => {

@@ -48,8 +48,8 @@ export function votersOf({ raft }: ObserveReply): number {
 }
 
 /**
- * Returns a peer's lag, or null if unknown. The lag is ignored until the peer has responded, because a leader before release
- * 0.4 reports its own log length in that case.
+ * Returns a peer's lag, or null until the peer has responded to the leader. For a peer that has not responded, a leader
+ * before release 0.4 reports its whole log length as the lag, which would mislead.
  */
 export function knownLag({ matchIndex, lag }: PeerStatus): number | null {
   return matchIndex ? lag : null;

@@ -40,8 +40,8 @@ export function situationOf(nodes: readonly SeenNode[]): Situation | null {
   // each other.
   const reachesMajority = ({ report }: LiveNode) =>
     report.raft.clusterSize - report.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
-  // The leader's followers are used as the working nodes only if they are a majority. The responses are from different
-  // moments, so the page may see a new leader before its followers.
+  // If a majority follows the leader, exactly those nodes count as working. Otherwise judge each node by its connectivity.
+  // The nodes are polled at different moments, so right after an election healthy followers may not yet name the new leader.
   const following = linked.filter(({ report }) => report.leader === leader?.id);
   const takesPart = (node: SeenNode) =>
     isLive(node) &&
@@ -168,8 +168,8 @@ export function shownNode(node: SeenNode): ShownNode {
 }
 
 /**
- * A node's timer ring is drawn full until this fraction of the election timeout has passed, because heartbeats reset the
- * timer too often to draw.
+ * The ring that shows a node's remaining election timeout stays full until this fraction of the timeout has passed.
+ * Heartbeats reset the timer many times a second, so the ring would otherwise flicker.
  */
 const USUAL_SILENCE = 0.25;
 

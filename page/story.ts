@@ -11,8 +11,8 @@ const MAX_TIMELINE_EVENTS = 300;
 /** Writes that are less than this time apart are merged into one sentence of the timeline. */
 const SAME_WRITES_MS = 1500;
 /**
- * Clock skew below this threshold is not corrected. The estimate includes a response's travel time, so a correction could
- * put events out of order.
+ * Event times are corrected only if a node's clock differs from the browser's by more than this. The measured difference
+ * includes the response's travel time, so correcting a small difference could put events out of order.
  */
 const SAME_CLOCK_MS = 1000;
 
@@ -40,7 +40,7 @@ export class Story {
   #writes: { readonly key: number; readonly count: number } | null = null;
   /** When the leader of a term was lost. */
   #loss: { readonly term: number; readonly time: number } | null = null;
-  /** The newest election, as long as the failover time has not been added to its sentence in the timeline. */
+  /** The newest election, which is kept until `#timeChange` has added the failover's duration to its sentence in the timeline. */
   #election: Pick<TimelineEvent, "key" | "term" | "time"> | null = null;
 
   /** Adds the events of a node's report. `before` is the same node's previous report. */
@@ -109,8 +109,9 @@ export class Story {
   }
 
   /**
-   * Adds the failover time to an election's sentence. The page may learn of the lost leader and of the election in either
-   * order.
+   * Adds the duration of a failover, from the loss of the old leader to the election, to the election's sentence. The page
+   * may learn of these two events in either order, so this method is called after each, and does nothing until both are
+   * known.
    */
   #timeChange(): void {
     const [loss, election] = [this.#loss, this.#election];

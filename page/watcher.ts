@@ -19,8 +19,9 @@ const LATE_MS = 240;
 /** The duration of the animation of a message and its response (picture.css). */
 const MESSAGE_MS = 1800;
 /**
- * How long the routing Worker tries a Raft group's members before it reports that all members are stopped. The Worker skips
- * an unresponsive member after 2 s.
+ * The timeout of the page's first request. For a group of Durable Objects, the routing Worker tries the members for this
+ * long before it reports that all are stopped. The Worker skips an unresponsive member after 2 s, so the timeout must be
+ * longer than that.
  */
 const FIND_MS = 3000;
 
@@ -103,8 +104,8 @@ export class Watcher {
         this.#takeMembers(answer.body);
         return;
       }
-      // Once one node is restarted, `npm start` stops responding on the other nodes' ports. Try the next port to find that
-      // node.
+      // While all nodes are stopped, `npm start` itself responds on their ports. Once one node is restarted, only that
+      // node's port responds. So if this port has gone silent, try the next port to find the restarted node.
       if (answer.status === 0 && ports.length > 0) {
         base = this.#home = ports[(ports.indexOf(base) + 1) % ports.length]!;
         continue;
@@ -116,8 +117,8 @@ export class Watcher {
       // If the Durable Object that served the page is stopped, query the routing Worker instead.
       const own = ids.find((id) => base.endsWith(`/${id}`));
       if (own !== undefined && base === this.#home) base = base.slice(0, -own.length - 1);
-      // In an empty group every node gets the URL `base`, so the first command goes there. `base` may be the URL of the
-      // group or of a member.
+      // A group that was never written to is created by its first command. Give every node the URL `base`, so that this
+      // command is sent there, whether `base` is the URL of the group or of one member.
       else if (this.isEmptyGroup)
         this.nodes = (answer.problem.nodes ?? []).map((id) => newNode(id, base, "empty"));
       else this.nodes = ids.map((id) => newNode(id, `${base}/${id}`, "crashed"));
@@ -158,8 +159,8 @@ export class Watcher {
       const answer = await this.#paths!.poll(node, query, this.reached.find((other) => other !== node)?.url);
       const { runMs, wasPaused } = timer.stop();
       if (!this.nodes.includes(node)) return;
-      // Poll again if the tab was paused: a sleeping laptop breaks its connections, and an old response would look like
-      // clock skew.
+      // If the browser tab was paused during the poll, discard the result and poll once more. A failure may only mean that
+      // the laptop slept, and the timestamp of a long-delayed response would look like clock skew.
       isRepeated = wasPaused && !isRepeated;
       if (isRepeated) {
         await this.pause(0);

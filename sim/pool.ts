@@ -3,7 +3,10 @@ import { fork } from "node:child_process";
 import type { SeedResult } from "./run-seed.ts";
 import { noResult } from "./run-seed.ts";
 
-/** The real time after which a seed counts as hung. On a busy machine a worker may get only a hundredth of a processor. */
+/**
+ * The real time after which a seed counts as hung. The limit is generous, because on a busy machine a worker process may get
+ * only a hundredth of a processor.
+ */
 const limitMs = 1_800_000;
 
 /** Runs seeds in worker processes. `onResult` gets the results in the order of the seeds. `objects`: see `Arguments`. */

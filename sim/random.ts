@@ -72,7 +72,7 @@ export class Random {
   }
 }
 
-/** FNV-1a. */
+/** Returns the 32-bit FNV-1a hash of `text`. */
 function hash(text: string): number {
   let state = 0x811c9dc5;
   for (let at = 0; at < text.length; at++) state = Math.imul(state ^ text.charCodeAt(at), 0x01000193);

@@ -48,8 +48,9 @@ const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 const storeLimits = { dirtyKeys: 5, dirtyChanges: 30, keysPerFlush: 1, deletedKeys: 1, trimmedBytes: 0 };
 
 /**
- * A store that exercises `prepare`: it looks up the keys before every prefix deletion, and yields to other work before it
- * applies each entry.
+ * A store that tests the `prepare` hook, with which a state machine spreads slow work over several loop turns before
+ * `apply`. It looks up the keys before every prefix deletion. It also reports each entry as not ready at least once, so that
+ * other work runs before the entry is applied.
  */
 class PreparingStore extends KeyValueStore {
   #prepared = 0;

@@ -109,7 +109,7 @@ export class VirtualCluster {
       host,
       recorder: new Recorder({ clock: host.clock, release: RELEASE, onRecord: () => undefined }),
       onEvent: () => undefined,
-      // Count the entries instead of printing a log line for each entry, as a real node does under load.
+      // A real node under load counts its entries instead of printing a log line for each entry. Do the same here.
       countEntries: () => true,
       onFatal: fail,
     });

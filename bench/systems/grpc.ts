@@ -28,8 +28,8 @@ const FRAME_HEAD_BYTES = 9;
 const MAX_FRAME_BYTES = 16_384;
 const FIRST_WINDOW_BYTES = 65_535;
 /**
- * The size limit of a message. A message is sent only when all of it fits the flow-control window, and a server may keep
- * half of the window closed.
+ * The size limit of a gRPC message. This client waits until a whole message fits into the HTTP/2 flow-control window of 64
+ * KB. A server may keep half of that window closed, so a larger message might never be sent.
  */
 const MAX_MESSAGE_BYTES = 32_000;
 /** A message's header holds a compression flag and the length. */
@@ -46,7 +46,10 @@ export class GrpcConnection {
   readonly #socket: Socket;
   readonly #unsent: (Pending & { readonly call: GrpcCall })[] = [];
   readonly #streams = new Map<number, Pending & { body: Buffer }>();
-  /** A copy of the server's HPACK dynamic table, newest header first. The few paths that are used here never fill the table. */
+  /**
+   * A copy of the server's HPACK dynamic table, newest header first. Eviction is not implemented, because this client's few
+   * distinct headers never fill the table.
+   */
   readonly #indexed: string[] = [];
   #output: Buffer[] = [];
   #input: Buffer = NOTHING;
@@ -133,8 +136,8 @@ export class GrpcConnection {
   }
 
   /**
-   * Encodes a header: as a literal the first time, and by its index afterwards, as gRPC's own clients do. No two headers
-   * here have the same value.
+   * Encodes a header with HPACK: as a literal the first time, and by its table index afterwards, as gRPC's own clients do.
+   * The table is searched by value alone, which works because no two of this client's headers have the same value.
    */
   #header(name: string, value: string): number[] {
     const age = this.#indexed.indexOf(value);

@@ -13,8 +13,8 @@ export interface KeyDraft extends Editable {
 export const drafts: Map<string, KeyDraft> = new Map();
 
 /**
- * Updates a draft to refer to the key's current stored version, and marks the conflict. A deleted key gets the index 0, so
- * that Save creates the key again.
+ * Rebases a draft on the key's current stored version, and marks the conflict. Save is a compare-and-set on that version's
+ * index. For a deleted key the index is 0, which means "absent", so Save creates the key again.
  */
 export function rebase(box: string, stored: KeyPreview | undefined): void {
   const draft = drafts.get(box);

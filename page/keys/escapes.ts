@@ -10,8 +10,8 @@ const ESCAPE = /\\(?:[nrt]|u[\da-fA-F]{4})/;
 const BYTE_ORDER_MARK = "\ufeff";
 
 /**
- * Formats a key for display. If the text contains an escape, backslashes are doubled, so that different keys never look the
- * same.
+ * Formats a key for display, with escape sequences for invisible characters. If the result contains anything that reads as
+ * an escape, the key's own backslashes are doubled. Otherwise a tab would look the same as a backslash followed by `t`.
  */
 export function keyText(key: string): string {
   const escaped = (text: string) => printable(text).replace(INVISIBLE, unicodeEscapes);

@@ -25,9 +25,15 @@ export const NOT_READ: FoundList<never> = { items: [], next: null, isComplete: f
 const CHECK_EVERY_MS = 50;
 /** The debounce time of a search. */
 const TYPING_MS = 150;
-/** The list is read again after this time if the read failed, or if it shows times that count down. */
+/**
+ * A list is read again after this time even if the store has not changed, in two cases: the last read failed, or the list
+ * shows the remaining times of locks or sessions.
+ */
 const AGAIN_MS = 1000;
-/** After this many changes, a list is reread only every few seconds, because each read costs a busy node milliseconds. */
+/**
+ * The cluster counts as busy if the store's index has advanced by more than this since a list was last read. The list is
+ * then reread only every `BUSY_EVERY_MS`, because each read costs the node milliseconds.
+ */
 const MANY_CHANGES = 200;
 const BUSY_EVERY_MS = 3000;
 /** If a search needed several requests, the page waits at least this multiple of the search's duration before repeating it. */

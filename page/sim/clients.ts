@@ -8,8 +8,8 @@ export const CLIENT_LATENCY_MS = 40;
 const MAX_CLIENTS = 2;
 
 /**
- * A simulated client. It talks to one node, and knows only that node's responses. After the node restarts, the client asks
- * it again.
+ * A simulated client that sends one command to one node. It gets OK only when that node has committed the command. If the
+ * node crashes, the client keeps waiting, as if it asked again after the restart.
  */
 export interface SimClient {
   readonly node: string;

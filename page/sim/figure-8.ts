@@ -22,7 +22,8 @@ const SECTION = "Raft paper, section 5.4.2 and Figure 8";
 function* toMajority(simulation: Simulation): Script {
   for (const node of simulation.nodes) {
     node.hardState = { term: 1, votedFor: null };
-    // With one entry per message, an old entry can arrive without the leader's no-op, as it does after a long backlog.
+    // Figure 8 needs an entry of an old term to reach a follower without the new leader's no-op entry. Normally both travel
+    // in one message, so allow only one entry per message. A real cluster splits messages like that after a long backlog.
     node.maxMessageEntries = 1;
   }
   yield* found(simulation);

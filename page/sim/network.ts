@@ -1,12 +1,18 @@
 import type { Message } from "../../shared/raft/types.ts";
 
 export interface Packet {
-  /** The message's sequence number, from 1. Links refer to messages by this number. */
+  /**
+   * The message's sequence number, from 1. A shareable URL uses this number to say which message the user has dropped,
+   * delayed or repeated.
+   */
   readonly number: number;
   readonly message: Message;
   /** Whether this is the response to a message with entries. */
   readonly isReceipt: boolean;
-  /** At the time `fromMs`, the message had travelled the fraction `fromPart` of its path. */
+  /**
+   * The starting point of the message's animation: at the time `fromMs`, it had travelled the fraction `fromPart` of its
+   * path. A delay updates both fields, so that the drawn message slows down instead of jumping back.
+   */
   fromMs: number;
   fromPart: number;
   arrivesMs: number;

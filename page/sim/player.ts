@@ -195,7 +195,8 @@ export class Player {
       atMs: now,
     };
     const choices = [...this.#moment.choices.filter(({ atMs }) => atMs <= now), choice];
-    // Leave some room in the link, because the time and digest of a later moment may be longer.
+    // Reject the action if the shareable URL would become too long. Keep 10 characters spare, because the URL also holds the
+    // time and a state digest, which may get longer as the simulation plays on.
     if (writeLink({ ...this.moment, choices }).length > MAX_LINK - 10) {
       this.notice = "The link cannot hold more choices. Go back, or press Reset.";
       return;

@@ -80,8 +80,8 @@ export class SimNode {
 
   /** Makes the node's election timeout expire now. */
   timeOut(now: number): void {
-    // An overdue deadline needs two `deadline` events, because a Raft instance whose timer fires late first waits once more
-    // for its peers.
+    // If the deadline passed long ago, send two `deadline` events. Raft takes a very late timer as a sign that the process
+    // was paused, and postpones its deadline once. Only the second event starts the election.
     const steps = now - this.deadline > TIMINGS.heartbeatMs ? 2 : 1;
     for (let step = 0; step < steps; step++) {
       this.#aheadMs += Math.max(0, this.deadline - now);

@@ -94,12 +94,16 @@ export class Simulation {
   /** Commands that wait for a leader. */
   #waiting: string[] = [];
   #isAnsweringEntries = false;
-  /** Hidden pre-votes, which arrive in the millisecond in which they are sent. */
+  /**
+   * The queue of pre-vote messages in lessons that hide pre-votes. These messages bypass the simulated network, so they
+   * arrive without delay and are not drawn.
+   */
   readonly #instant: Message[] = [];
 
   /** `choices` are the user's actions to replay, sorted by time. */
   constructor({ seed, nodes, script, hidesPreVotes = false }: SimSetup, choices: readonly UserChoice[] = []) {
-    // Hash the seed, because xorshift starts with small numbers after a small seed.
+    // Hash the seed first. With a small seed such as 7, the first outputs of the xorshift generator would also be small,
+    // instead of evenly spread.
     this.#randomState = seedRandom(hashText(String(seed)) % 2 ** 32);
     this.#choices = choices;
     this.chronicle.hidesPreVotes = hidesPreVotes;

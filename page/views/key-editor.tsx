@@ -225,8 +225,8 @@ interface TextBoxProps {
 }
 
 /**
- * An uncontrolled text box. It is filled only once, because the page is redrawn many times a second, and a text may be a
- * megabyte long.
+ * A text box whose content is set only when it is mounted (an uncontrolled input). Setting the content at every render would
+ * be slow: the page is redrawn many times a second, and a value may be a megabyte long.
  */
 function TextBox({ id, editable, isReadOnly = false, isLine = false, children }: TextBoxProps): VNode {
   const box = useRef<HTMLInputElement & HTMLTextAreaElement>(null);

@@ -62,7 +62,8 @@ export function TokenForm({
 }): VNode {
   const [token, setToken] = useState("");
   const box = useRef<HTMLInputElement>(null);
-  // Focus the box only if the user has opened the form. Otherwise it could capture keystrokes meant for an editor.
+  // Focus the token box only if the user has opened the form. The form also appears by itself after a 401 response, and
+  // taking the focus then could capture text that the user is typing into the key editor.
   useLayoutEffect(() => {
     if (!watcher.needsToken) box.current!.focus();
   }, []);

@@ -12,8 +12,8 @@ import { members, stuck } from "./recovery.ts";
  */
 
 /**
- * The cluster must quiesce within this much virtual time. The limit covers twice the longest timers, plus the time until a
- * member with a slow clock gives up.
+ * The cluster must quiesce within this much virtual time. The limit allows twice the longest timer, plus the time after
+ * which a member with a slow clock stops looking for a leader and quiesces.
  */
 const restWithinMs = 60_000;
 /**
@@ -36,7 +36,10 @@ export async function awaitRest(recovery: Recovery, when: string): Promise<void>
   throw stuck(recovery, "objects-come-to-rest", what);
 }
 
-/** Like `runUntil`, but virtual time does not jump to an event far beyond the time limit. */
+/**
+ * Like `runUntil`, but stops exactly at the time limit, by scheduling an empty event there. In a quiesced cluster the next
+ * event may be a distant alarm, and virtual time would otherwise jump to that alarm.
+ */
 function waitFor(
   { cluster: { scheduler }, runUntil }: Recovery,
   isDone: () => boolean,
@@ -91,7 +94,8 @@ async function missEntry(recovery: Recovery, [away, ...others]: SimulatedDurable
   evictAll(recovery);
   away.start();
   const hasCaughtUp = () => storedCommit(recovery, away) === logs.committedIndex;
-  // The time limit grows because the leader's retry interval grows with the age of its last entry.
+  // Add the time since the write to the limit. The older the leader's last entry is, the longer the leader waits before it
+  // contacts a lagging member again.
   if (!(await waitFor(recovery, hasCaughtUp, FIRST_CATCH_UP_MS + scheduler.now - began + restWithinMs)))
     throw stuck(recovery, "liveness", `no alarm has brought ${away.id} up to entry ${logs.committedIndex}`);
   recovery.cluster.monitor.does(away.id, "has caught up");

@@ -49,7 +49,10 @@ export interface HistoryRecord<Op> {
   outcome: Outcome;
   /** The incarnation of the node that accepted the operation, counted from 1. 0 if no node accepted it. */
   run: number;
-  /** For a successful read, the interval of virtual time from when the node knew that its state was current until it responded. */
+  /**
+   * For a successful read, the interval of virtual time from when the node knew that its state was current until it
+   * responded. For a watch, this is the time spent waiting for a change, which shows whether the watch responded too late.
+   */
   held: { readonly fromMs: number; readonly toMs: number } | null;
   /** The highest commit index of all nodes when the operation began, and when it ended. */
   readonly committedBefore: number;

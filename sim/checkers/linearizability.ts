@@ -36,7 +36,10 @@ export interface Call<Input, Output> {
   readonly invokedAt: number;
   /** The response's position in the history, or Infinity if the outcome is unknown. */
   readonly returnedAt: number;
-  /** The numbers of the answered calls that must have taken effect before this call. */
+  /**
+   * Extra ordering constraints: the calls that must take effect before this call, given by their positions in the list of
+   * calls. Each of those calls must have a response.
+   */
   readonly after?: readonly number[];
 }
 
@@ -66,7 +69,10 @@ export interface Refutation<Input, Output> {
 
 /** Limits on how many orders of the calls a search tries. Low limits usually suffice for a linearizable history. */
 interface Effort {
-  /** How many unanswered calls the search applies beyond the minimum that explains a response. */
+  /**
+   * To explain a response, the search may have to assume that some calls with an unknown outcome took effect. It first finds
+   * the smallest number of such calls, and then also tries up to this many more.
+   */
   readonly spare: number;
   /** If true, and several unanswered calls lead to the same state, only the first of these calls is tried. */
   readonly takesFirst: boolean;
@@ -187,8 +193,9 @@ export function refute<Input, Output>(
   }
 
   /**
-   * Returns the search states in which the call that returns at `moment` has taken effect. Other pending calls may be
-   * applied before that call, using as few unanswered calls as possible.
+   * Processes the response at `moment`: its call must have taken effect by now. Returns the search states in which it has.
+   * Other pending calls may have to take effect first to explain the response. Of the calls that never get a response, as
+   * few as possible are used, so that they remain available for later responses.
    */
   function justInTime(
     standing: SearchPoint,
@@ -212,7 +219,8 @@ export function refute<Input, Output>(
           } else if (visited.add(each)) explored.push(each);
         };
         for (const each of wave) take(each);
-        // `take` adds to `explored` during the loop.
+        // This loop is a breadth-first search: `take` appends new search states to `explored`, and the loop visits those
+        // too.
         for (const each of explored) for (const led of answered(each, standing, moment)) take(led);
         wave = explored.flatMap((each) => unanswered(each, standing, moment, takesFirst));
       }
@@ -290,8 +298,9 @@ function inOrder(calls: readonly Call<unknown, unknown>[]): CallEvent[] {
 }
 
 /**
- * A set of search states, from which dominated ones are removed. Of two search states with the same model state, one
- * dominates if it has used fewer unanswered calls and has applied more reads.
+ * A set of search states that drops redundant states, to keep the search small. Suppose that two search states have the same
+ * model state, but the first has used up fewer unanswered calls and has explained more reads. Every order that works from
+ * the second then also works from the first, so the second is dropped.
  */
 class Frontier {
   readonly #calls: readonly Call<unknown, unknown>[];

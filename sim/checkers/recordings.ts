@@ -102,7 +102,8 @@ class RecordingDisk {
         failsUntil = now + random.between(1, maxFailureMs);
         return;
       }
-      // Store the recorder only when it writes, because a process may exit before its node has opened its storage.
+      // `files` takes the node's identity from `#recorder`, so keep only a recorder that has written something. If a process
+      // exits before its node has opened its storage, its recorder has no identity.
       this.#recorder = recorder;
       const text = lines.write(records);
       lastWrite = text.length;
@@ -120,7 +121,8 @@ class RecordingDisk {
       const segment = this.#segments.pop();
       if (segment !== undefined) this.#segments.push(segment.slice(0, segment.length - lost));
     };
-    // An ended process records nothing more, though parts of it may still run.
+    // Drop all records after the process has ended. A simulated crash cannot stop the node's pending promises, so its code
+    // may still call the recorder.
     return relayRecorder(recorder, (call) => isAlive && call());
   }
 

@@ -33,23 +33,29 @@ const catchUpMs = 30_000;
  */
 const agreementMs = 5000;
 const maxAgreements = 10;
-/** Time limit for timers to expire: twice the longest TTL plus a lock-delay on a slow clock, doubled for a leader change. */
+/**
+ * Time limit for abandoned sessions and their lock-delays to expire. It is twice the longest TTL plus a lock-delay, on a
+ * slow clock. That sum is doubled, because a new leader restarts all timers.
+ */
 const timersMs = 22_000;
 const answerMs = 6000;
 const stopMs = 4000;
 /** How many requests, reads and commands, each node must serve one after the other. */
 const requestsPerNode = 4;
 
-/** The lag of a learner that keeps pace varies by up to this many entries. */
+/**
+ * A learner's lag counts as growing or shrinking only if it changes by more than this many entries. Smaller changes also
+ * occur while the learner just keeps pace.
+ */
 const steadyEntries = 10;
 const maxCatchUps = 6;
 /** Time limit for correcting addresses. A leader stores a new address after a few RPCs to the old address have failed. */
 const addressesMs = 15_000;
 
 /**
- * Waits under load until all started membership changes are complete. The wait is repeated while a learner's lag shrinks. A
- * learner may stay unpromoted only if its lag grows (thesis 4.2.1), and only until `stopClients` is called. Resolves with
- * false if lost disks left no majority.
+ * Waits until all started membership changes are complete, while clients keep writing. The wait is extended while a learner
+ * is catching up. If the clients write faster than a learner can replicate, the leader is right not to promote it (thesis
+ * 4.2.1). The clients are then stopped, and the change must complete. Resolves with false if lost disks left no majority.
  */
 export async function awaitMembers(
   recovery: Recovery,
@@ -216,7 +222,8 @@ function compareStored(recovery: Recovery): void {
 
 /**
  * Whether lost disks left too few members to elect a leader. The membership is taken from the most up-to-date surviving log,
- * because only that log's node could win. A machine in the peer list is not a member until it has been added.
+ * because only that log's node could win. A surviving machine does not count if it is only in the peer list, and not yet in
+ * that log's configuration.
  */
 function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   if (!machines.some(({ hasLostDisk }) => hasLostDisk)) return false;
@@ -226,8 +233,9 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   if (voters.length === 0) return true;
   const logOf = ({ process }: SimulatedMachine) => process!.disk.written.log;
   const newest = voters.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
-  // Unclaimed voter slots count towards the quorum size until a node knows that the bootstrap entry is committed. That
-  // knowledge may have been lost with a disk. Once a command is committed, some follower must have it too.
+  // The quorum size depends on whether a surviving node knows that the bootstrap entry is committed: until then, the voter
+  // slots of nodes that never joined still count. A node knows it if it has stored the cluster id. If any command was
+  // committed, a surviving follower must know it too.
   const knowsFounding =
     monitor.log.commands.length > 0 ||
     remaining.some(({ process }) => process!.disk.written.clusterId !== null);
@@ -235,8 +243,8 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
 }
 
 /**
- * Returns the machines that belong to the cluster. Excludes removed members. Also excludes initial nodes whose unclaimed
- * voter slot was dropped before they started.
+ * Returns the machines that belong to the cluster or are joining it. Excludes removed members. Also excludes a machine from
+ * the initial peer list that started too late, after the cluster had dropped the voter slot reserved for it.
  */
 export function members({ cluster: { machines, monitor } }: Recovery): SimulatedMachine[] {
   const configuration = monitor.logs.committedConfiguration;
@@ -270,8 +278,9 @@ function hasLeader(recovery: Recovery): boolean {
 }
 
 /**
- * Whether `problem` is caused by a node that tried to join at a wiped voter's address and gave up. The wiped voter is still a
- * member, but its peers last saw the joining node's id at that address.
+ * Whether a node's reported `problem` is the expected result of an abandoned replacement. In that case a voter lost its
+ * disk, and a new node started at the voter's address but gave up joining. The voter is still a member, so its peers keep
+ * reporting that the wrong node responds at its address.
  */
 function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: string): boolean {
   const roleOf = (id: NodeId) => roleIn(monitor.logs.committedConfiguration, id);

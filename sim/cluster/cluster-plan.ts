@@ -40,7 +40,8 @@ export function drawCluster<Machine extends StateMachine>(
       ? [labTimings]
       : [defaultTimings, labTimings];
   const limits = drawLimits(random);
-  // The drift is far more than a quartz clock's, because a starved virtual machine can be much less accurate.
+  // In some runs, clocks are up to 30% fast or slow. Hardware clocks are far more accurate, but the clock of a virtual
+  // machine that is starved of processor time is not.
   const drift = random.chance(0.3) ? 0.3 : 0.02;
   const slowDisks = random.pick([0, 0, 0.4, 0.8]);
   const away = size > 1 && random.chance(0.15) ? random.pick(ids) : null;
@@ -103,7 +104,8 @@ function drawPeers(random: Random, ids: readonly NodeId[], self: NodeId): Listed
 }
 
 function drawNetwork(random: Random): NetworkProfile {
-  // A fifth of the clusters span data centres, where RPCs are pipelined.
+  // Give a fifth of the clusters the latency of links between data centres. Nodes pipeline their RPCs on such slow links, so
+  // these runs test pipelining.
   const spread = random.between(0, 1);
   const minDelayMs = spread < 0.8 ? 0.05 + 2.4 * spread : 2 + 50 * (spread - 0.8);
   return {

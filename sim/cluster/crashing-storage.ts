@@ -23,8 +23,8 @@ interface LoggedStatement {
 }
 
 /**
- * At most this many durable transactions are kept in the journal. Then they are moved into the image, to limit memory
- * and time.
+ * The most durable transactions that the journal keeps. Beyond this number they are applied to the base database (`#image`)
+ * and forgotten. That limits the journal's memory, and the time to replay it after a crash.
  */
 const MAX_JOURNAL = 2000;
 
@@ -38,7 +38,10 @@ const MAX_JOURNAL = 2000;
 export class CrashingStorage extends SqliteStorage {
   readonly #options: CrashingStorageOptions;
   readonly #live: DatabaseSync;
-  /** The database before the first transaction of the journal. */
+  /**
+   * The base database, without the transactions in `#journal`. A crash is simulated by replaying only the surviving
+   * transactions on this database.
+   */
   readonly #image: DatabaseSync;
   /** The transactions after `#image`, oldest first. The first `#durable` transactions are durable. */
   readonly #journal: LoggedStatement[][];

@@ -2,7 +2,7 @@ import type { Clock } from "../../shared/node/ports.ts";
 import { DurableObjectClock } from "../../worker/platform/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** 1 January 2026. */
+/** The wall-clock time at which every simulation begins: 1 January 2026. */
 const EPOCH_MS = 1_767_225_600_000;
 
 interface ClockFault {

@@ -38,8 +38,10 @@ export class MachineNames {
 }
 
 /**
- * Translates a command's origin into the name and restart counter of the machine that accepted the command. The
- * configuration `committed` must use machine names instead of node ids.
+ * Translates a command's origin (node id and restart counter) so that it names the machine that accepted the command.
+ * Several machines may have used one node id in turn. Each adds `BOOTS_PER_GENERATION` to its counter once for every
+ * predecessor, so the counter identifies the machine. The configuration `committed` must use machine names instead of node
+ * ids.
  */
 export function machineOrigin(origin: Origin, committed: Configuration | undefined): Origin {
   if (origin.boot < BOOTS_PER_GENERATION || committed === undefined) return origin;

@@ -107,7 +107,10 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   joins: { readonly via: string; readonly joinOptions: JoinOptions } | null = null;
   /** The machine's current address. */
   address: string;
-  /** The address that the node announces in place of `address` from its next start on. */
+  /**
+   * An injected misconfiguration: from its next start on, the node announces this address to its peers instead of its real
+   * `address`.
+   */
   wrongAddress: string | null = null;
   /** Called when a process has ended by itself. */
   onExit: () => void = () => {};

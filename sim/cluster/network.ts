@@ -54,7 +54,10 @@ interface SimulatedRpc {
   readonly sentAt: number;
   readonly end: RpcCallbacks;
   readonly inOrder: InOrder;
-  /** Whether the request was sent twice. If one copy is refused, the other may still arrive. */
+  /**
+   * Whether the request was sent twice. If so, a refused connection is reported as "broken": "refused" would promise that
+   * the request never arrives, but the other copy still may.
+   */
   readonly duplicated: boolean;
   arrived: boolean;
   /** How often the RPC was retried after its connection broke. */

@@ -50,7 +50,10 @@ type ObservedEntryRow = Record<"idx" | "term" | "time" | "checksum", number> & {
 const ENTRIES_FROM = `SELECT idx, term, time, checksum, CASE kind WHEN 2 THEN CAST(body AS TEXT) END AS configuration
   FROM entries WHERE idx >= ? ORDER BY idx`;
 
-/** Selects the node's state as a single row, because the query runs after every transaction. */
+/**
+ * Selects the node's term, vote and metadata. They are combined in a single query for speed, because the simulator reads
+ * them after every transaction.
+ */
 const STATE = `SELECT term, voted_for AS votedFor, ${[
   "storeId",
   "boot",
@@ -158,8 +161,9 @@ export class ObservedDisk implements DurableStorage {
   }
 
   /**
-   * Returns the stored log. Reads backwards from the end only until it finds an entry that is already known. Entries up to
-   * `start` have been compacted.
+   * Returns the stored log. Reading all rows after every transaction would be slow, so this method reads backwards only
+   * until it finds an unchanged entry, and reuses the previous result for the rest. Entries up to `start` have been
+   * compacted, and are filled in from the committed log.
    */
   #readLog(start: LogIndex): readonly StoredEntry[] {
     const known = this.written.log;

@@ -47,7 +47,8 @@ export class Scheduler {
     this.now = next.time;
     this.events++;
     next.run();
-    // Wait until all microtasks have run: either for a turn of the event loop, or for a tick that a microtask schedules.
+    // Let all promises settle before the next event. `setImmediate` does that, but costs an iteration of the event loop. So
+    // most events use a `nextTick` that is scheduled from a microtask: such a tick runs once the microtask queue is empty.
     if (this.events % this.#eventsPerTurn === 0) await new Promise((resolve) => setImmediate(resolve));
     else await new Promise((resolve) => Promise.resolve(resolve).then(process.nextTick));
     return true;

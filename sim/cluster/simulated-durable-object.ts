@@ -11,8 +11,8 @@ import type { SimulatedProcess } from "./simulated-process.ts";
 import type { World } from "./world.ts";
 
 /**
- * The fraction of restarts in which the node does not resume its Raft term. These restarts simulate a node that was stopped
- * or has failed.
+ * A leader on a Durable Object normally resumes its term after a restart, without an election. In this fraction of restarts
+ * it may not, like a real node that was stopped or has failed.
  */
 const shareOfFreshStarts = 0.2;
 
@@ -44,8 +44,8 @@ export class SimulatedDurableObject<
   /** If true, the Durable Object is started whenever it has no instance, as if a client were polling its status. */
   isKeptRunning = false;
   /**
-   * Whether a joining Durable Object starts like a process with `--join`. It does by default, because it knows only one
-   * member.
+   * Whether a joining Durable Object is forbidden to bootstrap a cluster of its own, like a process with `--join`. True by
+   * default, because like such a process it has only one member in its peer list.
    */
   hasJoinFlag = true;
   readonly #world: World;
@@ -72,8 +72,8 @@ export class SimulatedDurableObject<
   }
 
   /**
-   * Makes the Durable Object reachable. If it has yet to discover its cluster, it is also started, as by an operator's
-   * request.
+   * Makes the Durable Object reachable. Normally an instance starts only with the next request or alarm. A Durable Object
+   * that has yet to discover its cluster is started at once, as if an operator had sent it a request.
    */
   override start(): void {
     if (this.isDown) this.#resumesTerm = !this.options.random.chance(shareOfFreshStarts);

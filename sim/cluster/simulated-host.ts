@@ -53,7 +53,8 @@ export function createSimulatedHost(
     clock: process.clock,
     timer: process.clock instanceof DurableObjectClock ? process.clock.tickingWith(timer) : timer,
     transport: createSimulatedTransport(machine, clock, process, surroundings, pipelines),
-    // Each turn of the node's loop takes some virtual time, so that a busy loop can be detected.
+    // Let each turn of the node's loop take some virtual time. A node that spins then shows up as too many turns per
+    // millisecond, instead of freezing virtual time.
     defer(task) {
       pace.turn(scheduler.now);
       process.later(random.between(0.01, 0.1), task);

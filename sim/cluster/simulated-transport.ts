@@ -12,7 +12,7 @@ interface TransportSurroundings extends Pick<World, "scheduler" | "network" | "c
   readonly observer: Pick<MachineObserver, "leaves">;
 }
 
-/** The machine that accepts only one RPC at a time, like a node of an earlier release. */
+/** RPCs to this machine are never pipelined. It stands for a node of an earlier release, which accepts only one RPC at a time. */
 const WITHOUT_PIPELINE = "C";
 
 const PIPELINED: Readonly<Record<string, string>> = {
@@ -78,7 +78,8 @@ export function createSimulatedTransport(
     const stream = isShared ? getOrAdd(streams, key, () => new SimulatedStream()) : new SimulatedStream();
     const { rpcs } = stream;
     if (rpcs.length >= MAX_PIPELINED_RPCS) {
-      // Throw from a separate event, because the node would treat an error from `post` as a failed RPC.
+      // Throw from a separate event, so that the simulation fails. The node would catch an error thrown by `post`, and treat
+      // it as an ordinary failed RPC.
       scheduler.after(0, () => {
         throw new Error(`${machine.id} pipelines too many calls to ${address}`);
       });
@@ -93,7 +94,8 @@ export function createSimulatedTransport(
     const release = () => streams.get(key) === stream && streams.delete(key);
     const fail = (rpc: AwaitedReply, failure: TransportFailure) =>
       process.deliver(() => {
-        // Return before creating an error, which is expensive: nearly every timeout fires after the reply has arrived.
+        // Do nothing if the RPC has already ended. That is the usual case, because a reply does not cancel the RPC's
+        // timeout. Returning early avoids the cost of creating an Error.
         if (!rpcs.includes(rpc)) return;
         if (rpcs.length > 1) counts.add("broken pipelines");
         release();

@@ -68,7 +68,10 @@ export class AddressChanges {
     return `corrected the address of ${isTaken ? "another node" : "no node"}`;
   }
 
-  /** Moves a member to a new address, at most once per run: two members that move at the same time may not find each other. */
+  /**
+   * Restarts a member at a new address. This happens at most once per run, because two members that move at the same time
+   * would each know only the other's old address.
+   */
   move(machine: SimulatedMachine): void {
     const { network, monitor, counts } = this.#cluster;
     if (
@@ -89,9 +92,9 @@ export class AddressChanges {
   }
 
   /**
-   * Whether the given initial node would be unable to find `mover` at a new address. Until an initial node has a log entry
-   * of the cluster, it recognises a peer only by its address in the peer list, or by the entry of an abandoned bootstrap. If
-   * a peer that is not in such an entry moves, the operator must correct the peer list.
+   * Whether the given initial node would lose contact with `mover` if `mover` changed its address. An initial node that has
+   * no log entry of the cluster yet recognises a peer only by the address in its peer list, unless an entry from an
+   * abandoned bootstrap names that peer. Only an operator could repair the peer list, so the simulator avoids such a move.
    */
   #wouldLose({ id, joins, hasLostDisk }: SimulatedMachine, mover: SimulatedMachine): boolean {
     const { logs } = this.#cluster.monitor;

@@ -15,8 +15,8 @@ const refusedShare = 0.06;
  * Injects faults of whole data directories: either lost disks, or a wiped, restored or cloned directory that the peers must
  * refuse. A run has at most one kind, because two kinds together could lose committed data.
  *
- * Returns a function that says whether membership changes are allowed now. They are not allowed until the refused node has
- * learned of its refusal, because it learns that from its peers.
+ * Returns a function that says whether membership changes are allowed now. They must wait until the refused node has learned
+ * of its refusal, because a change could remove the peers that would tell it.
  */
 export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, faults: Faults): () => boolean {
   const lost = new Random(seed, "directory faults");
@@ -36,15 +36,15 @@ const latestLossMs = 12_000;
 const meanAfterFoundingMs = [0.5, 5, 40, 300];
 
 /**
- * Makes a machine lose its disk permanently, or sometimes two machines in a cluster of five. Half of the losses happen just
- * after the first log entry is written, so that they hit the bootstrap. The other losses happen at any time.
+ * Destroys a minority of the machines together with their disks. Half of the losses happen just after the first log entry is
+ * written, to disturb the bootstrap. The other losses happen at any time.
  *
- * The guarantee: while a majority of the machines in the peer list keep their disks, no acknowledged write is lost, and the
- * remaining machines do not bootstrap a second cluster. They serve if they are a majority of the members in their newest
- * log. A machine in the peer list has no vote if it was not added before the loss. Then there may be no majority, and the
- * cluster is unavailable.
+ * Safety must hold: no acknowledged write is lost, and the survivors do not bootstrap a second cluster. Availability is
+ * required only if the survivors are a majority of the voters in their newest log. For example, if A and B bootstrap the
+ * cluster and B is lost before C has become a voter, then A and C stay unavailable.
  *
- * A machine that never returns cannot violate anything, so the invariants still count what its disk held.
+ * The invariants still count the entries on a lost disk as durable copies. That is safe, because the machine never returns,
+ * and so cannot vote as if it lacked them.
  */
 function loseDisks(random: Random, cluster: SimulatedCluster): void {
   const { machines, scheduler, monitor, counts } = cluster;

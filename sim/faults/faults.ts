@@ -58,8 +58,8 @@ export class Faults {
     const possible = Object.keys(Faults.kinds).filter(
       (name) => cluster.machines.length > 1 || !/partition|storm/.test(name),
     );
-    // Each run enables a random subset of the fault kinds, because some bugs appear only if a certain kind of fault is
-    // absent.
+    // Each run enables only a random subset of the fault kinds, because one kind can hide the bugs that another would
+    // reveal. For example, frequent crashes reset in-memory state before an error in it shows.
     const enabled = possible.filter(() => random.chance(0.55));
     this.#enabled = enabled.length > 0 ? enabled : [random.pick(possible)];
     this.#gapMs = random.between(120, 900) / rate;
@@ -123,7 +123,8 @@ export class Faults {
     this.#cluster.faultsHaveEnded = true;
     monitor.onLeader = null;
     monitor.onVote = null;
-    // The faults end at once, because recovery.ts does not wait for a machine that is down.
+    // End all faults now, which also restarts crashed machines. The checks in recovery.ts look only at running machines, so
+    // they would skip a machine that is still down.
     for (const endFault of [...this.#faultEnds]) endFault();
     for (const machine of machines.filter(({ failureIsDue }) => failureIsDue)) machine.restart();
     network.profile = { ...this.#calm, lossRate: 0, duplicateRate: 0, longDelayRate: 0 };
@@ -132,8 +133,9 @@ export class Faults {
   }
 
   /**
-   * In most runs, crashes or isolates the first node that campaigns in a new cluster before its election timeout, so that
-   * other nodes campaign too. Most other faults begin too late to disturb the bootstrap.
+   * Provokes competing candidates during the bootstrap, which most other faults begin too late to hit. In a new cluster, one
+   * node campaigns early, without waiting for its election timeout. In most runs this method crashes or isolates that node,
+   * so that other nodes campaign too.
    */
   #disturbFounding(random: Random): void {
     const { machines, monitor, scheduler } = this.#cluster;

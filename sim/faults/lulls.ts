@@ -92,8 +92,8 @@ export class Lulls {
     // After fault injection has ended, do not evict a leader with running TTLs. Each restart resets the TTLs, so they would
     // never expire while `during` keeps the clients paused.
     if (faultsHaveEnded && machine.process?.stateMachine.leaderTimers?.running.size) return;
-    // Do not evict a Durable Object that has no cluster yet: it starts awake, and each start resets its discovery and its
-    // timeout.
+    // After fault injection has ended, do not evict an awake Durable Object that has no cluster yet. Each restart begins its
+    // peer discovery and its timeout again, so it would never quiesce, and the check for quiescence would fail.
     const isUnbound = monitor.logs.of(machine.id).durable.clusterId === null;
     if (faultsHaveEnded && isUnbound && machine.node?.isQuiet === false) return;
     if (!machine.evict()) return;
@@ -103,8 +103,8 @@ export class Lulls {
 
   #cutOff({ id, node }: SimulatedMachine): void {
     const { counts, monitor, network, scheduler } = this.#cluster;
-    // Start no partition after fault injection has ended. `during` may keep the clients paused for longer, and nothing would
-    // heal the partition in time.
+    // Start no partition after fault injection has ended. The recovery checks also pause the clients (see `during`), so this
+    // code can still run then, and those checks need a healthy network.
     if (node?.isQuiet !== true || this.#cluster.faultsHaveEnded) return;
     monitor.does(id, "is cut off");
     counts.add("quiet nodes cut off");

@@ -48,7 +48,10 @@ export class MemberChanges {
   readonly #kinds = new Map<NodeId, readonly string[]>();
   /** For each new machine, the machine that it was started to replace. */
   readonly #replaced = new Map<NodeId, SimulatedMachine>();
-  /** The machines that were possible targets of a removal or replacement request. Removing any other machine is a violation. */
+  /**
+   * The machines that the cluster may remove; removing any other machine is a violation. Requests name a node id, so one
+   * request can put several machines with that id into this set.
+   */
   readonly #mayGo = new Set<NodeId>();
 
   constructor(seed: number, cluster: SimulatedCluster, faults: Faults) {
@@ -88,8 +91,9 @@ export class MemberChanges {
     const { stays, replaces = nodeIdOf(id) } = joins?.joinOptions ?? {};
     if (this.#roleOf(id) !== (stays ? "learner" : "voter")) return false;
     if (replaces === nodeIdOf(id)) return true;
-    // Also check that the voter's slot no longer has `replaces`, because the member to remove may be a later machine with
-    // the same id.
+    // A replacement is complete when the old machine is removed, and the new voter's slot has lost its `replaces` mark. The
+    // first condition is not enough: another machine may have reused the old id, and that machine's removal may still be
+    // pending.
     const slots = this.#cluster.monitor.logs.committedConfiguration!.slots;
     const isPending = slots.some((slot) => slot.id === id && "replaces" in slot);
     return !isPending && this.#roleOf(this.#replaced.get(id)!.id) === "removed";
@@ -195,7 +199,8 @@ export class MemberChanges {
       : role === "removed"
         ? "a removed one"
         : `a ${role ?? "newcomer"}`;
-    // The operator never runs two joining machines with the same id.
+    // Usually destroy the old machine before its id is reused. Always do so if it has not joined yet, because the simulated
+    // operator never runs two joining machines with the same id.
     if (!old.hasLostDisk && (role === null || random.chance(0.75))) {
       monitor.does(old.id, "loses its disk");
       old.loseDisk();
@@ -315,8 +320,8 @@ export class MemberChanges {
   }
 
   /**
-   * Whether a lost voter keeps the cluster at the first feature level. The leader waits ten minutes before it raises the
-   * level (docs/operating/upgrading.md), which is longer than any run.
+   * Whether the cluster is stuck at the first feature level because a voter has lost its disk. The leader waits ten minutes
+   * for an absent member before it raises the level (docs/operating/upgrading.md), and no simulation runs that long.
    */
   waitsForLevel(): boolean {
     const level = this.#cluster.monitor.logs.committedConfiguration?.level;
@@ -340,8 +345,8 @@ export class MemberChanges {
   }
 
   /**
-   * Restarts a joining node with corrected flags, if the node still depends on a member that its flags name and that no
-   * longer exists.
+   * Acts as an operator who repairs a stuck join. If a joining node's `--join` or `--replace` flag names a member that is
+   * gone, restarts the node with corrected flags.
    */
   #correct(machine: SimulatedMachine): void {
     const { monitor } = this.#cluster;

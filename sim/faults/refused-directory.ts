@@ -26,16 +26,18 @@ const meanLifeMs = 2000;
 const meanReadGapMs = 300;
 
 /**
- * Starts a node with a member's id, but with a data directory that the other members must refuse:
+ * Starts an impostor: a node with a member's id, but with a data directory that the other members must refuse:
  *
  * - wiped disk: the machine restarts with an empty disk;
  * - restored copy: the machine restarts with a copy that was made before its last start;
  * - clone: such a copy runs at another address, while the original is running.
  *
- * The guarantee: if a live member knows the original's last incarnation, the impostor learns that it is refused. It never
- * votes, leads, acknowledges or serves, and the cluster keeps working. Without such a member, detection is impossible. So
- * the impostor first starts while all other nodes are reachable. For a restored copy after a power failure, the followers
- * are enough. Later faults must not let the impostor back in.
+ * The impostor must learn that it is refused. It must never vote, lead, acknowledge or serve, even after later faults, and
+ * the cluster must keep working.
+ *
+ * Only a member that knows the original's last incarnation can detect the impostor. So the impostor first starts while all
+ * other nodes are reachable. The exception is a restored copy after a power failure, which the followers must detect without
+ * the leader.
  *
  * Returns a function that says whether the impostor has learned of its refusal.
  */
@@ -77,7 +79,10 @@ export function refuseDirectory(
     when(() => isCalm(index), pollMs, hasPowerFailure ? () => scheduler.after(recordedWithinMs, later) : now);
   }
 
-  /** Replaces the disk while the leader is unavailable, so the followers must detect the copy from the records on their disks. */
+  /**
+   * Swaps in the copied disk as after a power failure: the leader is cut off, and the followers restart. The followers must
+   * then detect the copy from what they have stored about its member, because their memory is lost.
+   */
   function replaceWithoutLeader(disk: CrashingStorage): void {
     const leader = machines.find(({ isLeader }) => isLeader)!;
     const followers = machines.filter((one) => one.process !== null && one !== leader && one !== original);

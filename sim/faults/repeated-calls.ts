@@ -20,8 +20,8 @@ export function repeatsCalls(seed: number): boolean {
 
 /**
  * In some runs, sends RPCs through a proxy that silently retries a request when its connection breaks. In those runs,
- * leaders crash just after receiving a request, and restart soon. The sender must not mistake the response to the retry for
- * the response to the first attempt.
+ * leaders crash just after receiving a request, and restart soon. The restarted node may reject the retry although the first
+ * attempt took effect, so the sender must not conclude that nothing was executed.
  */
 export function repeatCalls(seed: number, cluster: SimulatedCluster): void {
   const { machines, network, scheduler, monitor, counts } = cluster;

@@ -8,8 +8,9 @@ const meanGapMs = 4000;
 const rejectsMs = { low: 300, high: 3000 };
 
 /**
- * Simulates a firewall that resets the connections of a follower that has just pipelined commands, and refuses new
- * connections for a while. No retry leaves that node, so the outcome of its commands depends only on the broken RPCs.
+ * Tests which outcome a follower reports for forwarded commands whose pipelined RPCs break. Simulates a firewall that resets
+ * the follower's connections just after it has sent such commands. The firewall then refuses new connections for a while, so
+ * that a successful retry cannot hide a wrong outcome.
  */
 export function resetConnections(seed: number, cluster: SimulatedCluster): void {
   const { network, scheduler, monitor, counts } = cluster;

@@ -63,15 +63,17 @@ export async function setDurableObjectsBack(
   earlier.close();
   if (wipes) {
     for (const follower of followers) follower.replaceDisk(null);
-    // Drop the `--join` flag, which real Durable Objects do not have. The wiped members bootstrap a new cluster, and a node
-    // stops if its `--join` address belongs to another cluster.
+    // Restart the surviving members that once joined, now without `--join`. The wiped members will bootstrap a new cluster,
+    // and a node exits if its `--join` address belongs to another cluster. A real Durable Object has no such flag, and would
+    // keep running.
     for (const holder of holders.filter(({ joins }) => joins !== null)) {
       holder.hasJoinFlag = false;
       if (holder.node !== null) holder.evict();
     }
   }
   for (const durableObject of [leader, ...followers]) durableObject.start();
-  // Usually write at least as many entries as were lost, because a log that stays shorter is easier to detect.
+  // Usually write at least as many new entries as the rollback lost. That is the harder case to detect, because the length
+  // of the leader's log no longer reveals the rollback.
   await writeAt(leader, random.chance(0.75) ? lost + random.int(0, 1) : lost - 1);
   if (random.chance(0.5)) leader.evict();
   for (const holder of holders) holder.start();

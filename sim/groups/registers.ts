@@ -11,8 +11,8 @@ export interface Registers {
   readonly name: string;
   create(): StateMachine;
   /**
-   * Returns a command that writes a register. Its result holds the previous value, which reveals a call that is executed
-   * twice.
+   * Returns a command that writes a register and returns its previous value. If the command were executed twice, the second
+   * execution would return the command's own value, which the checker would notice.
    */
   swap(key: string, value: string): Command;
   /** Extracts the previous value from the result of `swap`. */

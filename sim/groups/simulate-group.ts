@@ -143,7 +143,8 @@ export async function simulateGroup(
     for (const member of machines) member.evict();
     const hadData = away !== null && tablesWithData(away).length > 0;
     away?.start();
-    // Wait for the leader's catch-up alarm, whose interval grows with the age of its last entry.
+    // Wait until the leader's alarm has replicated the deletion to a member that was down. Allow extra time, because the
+    // alarm fires less often as the leader's last entry gets older.
     await run(FIRST_CATCH_UP_MS + 2 * restMs);
     for (const member of machines) {
       // Crash the member, so that only durable data is checked.

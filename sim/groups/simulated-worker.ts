@@ -88,8 +88,9 @@ export class SimulatedWorker {
       });
     isAnswered = true;
     const outcome = outcomeOf(answer);
-    // Only the request's last call id may take effect. If the response did not come from the log, none of its call ids may
-    // take effect.
+    // Tell the monitor which of this request's call ids (idempotency keys) must never take effect. The Worker switches to a
+    // new id only after the previous id was rejected for its expiry time, so that applies to all ids but the last. It
+    // applies to the last id too if the request certainly failed, or succeeded without a log entry.
     const mayTakeEffect = outcome.type === "unknown" || (outcome.type === "ok" && results > 0);
     for (const call of [...calls].slice(0, mayTakeEffect ? -1 : undefined))
       monitor.effects.refused(originOfCall(call));

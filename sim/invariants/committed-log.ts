@@ -33,7 +33,10 @@ export class CommittedLog {
     getOrAdd(this.#runs, id, () => []).push({ since: applied, held, appliedMs: new Map() });
   }
 
-  /** Registers `name` as a second name for the newest incarnation of `id`. */
+  /**
+   * Makes the newest incarnation of node `id` also available as `name`. A replaced Durable Object instance keeps applying
+   * entries under that name, while its successor uses `id`.
+   */
   alias(id: NodeId, name: string): void {
     this.#runs.set(name, this.#runs.get(id)!.slice(-1));
   }

@@ -42,8 +42,8 @@ export class ElectionInvariants {
   }
 
   /**
-   * Checks a node that enters the quiet (quiesced) state. The node must follow the leader of its term. It must have no
-   * uncommitted entry, because it would miss that entry's commit.
+   * Checks a node that enters the quiet (quiesced) state. The node must follow the leader of its term. All its entries must
+   * be committed, because a quiet node gets no heartbeats, and so would not learn of a later commit.
    */
   becomesQuiet(id: NodeId, term: Term, leader: NodeId): void {
     const is = { term: this.#terms.get(id) ?? 0, leader: this.#leaders.get(term) };

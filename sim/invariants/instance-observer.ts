@@ -16,7 +16,10 @@ interface Replaced {
   readonly name: string;
   readonly durable: DiskContent;
   readonly leads: Term | null;
-  /** The instance's electorate. A configuration takes effect when it is appended, even if it never becomes durable. */
+  /**
+   * The voters and quorum size against which the instance's commits are checked. They can still change although the instance
+   * can no longer write to disk, because Raft uses a configuration as soon as it is appended in memory.
+   */
   electorate: Electorate;
   commit: LogIndex;
 }
@@ -33,8 +36,9 @@ export class InstanceObserver implements MachineObserver {
   #replaced: Replaced | null = null;
   #isOpening = true;
   /**
-   * The index that the node committed during startup. A cluster's only voter commits its log while opening, but reports the
-   * commit only in its first loop turn.
+   * The index that the node committed during startup. A cluster's only voter commits its log while opening, but emits the
+   * commit event only in its first loop turn. The observer records the commit early, and keeps the index to recognise that
+   * later event.
    */
   #committedAtStart: LogIndex = 0;
 

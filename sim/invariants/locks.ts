@@ -51,8 +51,8 @@ export class LockInvariants {
   }
 
   /**
-   * Records an acknowledged session renewal. `atMs` is when the request reached its node, so the client sent it before that
-   * time.
+   * Records an acknowledged session renewal. `atMs` is when the request reached its node. The session must live for a whole
+   * TTL from then, which also covers a client that counts from when it sent the request.
    */
   renewed(id: string, atMs: number): void {
     const life = this.#sessions.get(id)!;

@@ -101,8 +101,10 @@ export class LogInvariants {
   }
 
   /**
-   * Forgets entries that only this node had written and that its disk has lost, because a leader that resumes its term may
-   * reuse their indexes. Call it before `started`. If such an entry was sent to a peer, the peer's write records it again.
+   * Forgets entries that only this node had written, and that a crash has lost. A leader that resumes its term may write
+   * different entries with the same index and term, which would otherwise look like a violation of log matching. If a lost
+   * entry did reach a peer, the peer's write records it again. Call this method before `started`, which overwrites the
+   * record of the old log.
    */
   forgetLost(id: NodeId, content: DiskContent): void {
     const { log } = this.#replica(id).written;
@@ -125,8 +127,9 @@ export class LogInvariants {
     replica.written = content;
     replica.dropped = Number.POSITIVE_INFINITY;
     if (content.boot === 0 && content.log.length > 0) {
-      // Each member of a Raft group writes the first entry by itself, and that entry counts as committed. The log matching
-      // check compares the members' copies.
+      // In a group of Durable Objects, each member writes the first entry by itself, without a leader. No commit event
+      // follows, so count the entry as committed here. The log matching check still detects members that wrote different
+      // entries.
       this.committedLog[0] ??= content.log[0]!;
       this.#committedIn[0] ??= content.term;
       replica.commit = 1;
@@ -149,9 +152,9 @@ export class LogInvariants {
   leads(id: NodeId, term: Term): void {
     const replica = this.#replica(id);
     replica.leads = term;
-    // The new leader needs only the entries that were committed in earlier terms, because it may learn of its election after
-    // a later leader has committed more. Checking the written log is enough: the leader's vote for itself is durable, and so
-    // is every entry written before that vote.
+    // Check leader completeness: the new leader must have every entry that was committed in an earlier term. Later terms are
+    // exempt, because delayed votes may elect this node after a newer leader has committed more. The written log needs no
+    // check for durability, because it was synced with the node's vote for itself.
     if ((this.#committedIn[replica.matched] ?? term) < term) {
       const problem = `${id} leads term ${term} without committed entry ${this.#describe(replica.matched + 1)}`;
       this.#report("leader-completeness", problem);
@@ -232,8 +235,8 @@ export class LogInvariants {
   /** `id` acknowledges the leader's log of `term` up to `matchIndex`. */
   acknowledges(id: NodeId, leaderId: NodeId, term: Term, matchIndex: LogIndex): void {
     const { durable } = this.#replica(id);
-    // Skip the check if the disk has a later term. Writes become durable in order, so the acknowledged entries were durable,
-    // and the later leader may have replaced them since.
+    // Skip the check if the node's disk already has a later term, whose leader may have replaced the acknowledged entries.
+    // Those entries did become durable: they were written before the later term, and writes become durable in order.
     if (durable.term > term) return;
     const held = durable.term === term ? durable.log.length : 0;
     if (matchIndex > held) {
@@ -267,8 +270,8 @@ export class LogInvariants {
     for (let index = from; index <= last; index++) {
       if (!isEqual(before.log[index - 1], this.committedLog[index - 1])) continue;
       if (isEqual(replica.written.log[index - 1], this.committedLog[index - 1])) continue;
-      // Allow the removal if the node's term is older than the commit. A leader of that older term may lack the entry, and
-      // may still reach a node outside the majority.
+      // A node may drop a committed entry if the node has not yet reached the term in which the entry was committed. Such a
+      // node was not part of the committing majority, and a stale leader that lacks the entry may still overwrite its log.
       if (replica.written.term < this.#committedIn[index - 1]!) continue;
       this.#report("committed-never-changes", `${id} drops committed entry ${this.#describe(index)}`);
       return;

@@ -21,8 +21,8 @@ import type { InvariantName, Report } from "./violation.ts";
 import { Violation } from "./violation.ts";
 
 /**
- * The codes with which a node may legitimately refuse a peer during membership changes. recovery.ts detects a node that is
- * refused wrongly.
+ * The codes with which a node may legitimately refuse a peer during membership changes. The monitor ignores these refusals.
+ * A wrong refusal is still caught, because the refused node then fails the liveness checks in recovery.ts.
  */
 const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
 const refusalsAtReusedAddress = ["wrong-id", "two-ids-at-one-address"];
@@ -210,8 +210,9 @@ export class Monitor {
   }
 
   /**
-   * Returns the highest index that the node knows to be committed. During a restart from a snapshot, the stored applied
-   * index counts too, because the node replays entries into an in-memory state machine before it reports the snapshot.
+   * Returns the highest index that the node knows to be committed. While the node restarts from a received snapshot, its
+   * stored applied index counts too. The node replays entries before the monitor hears of the snapshot, so those entries
+   * would otherwise look applied but not committed.
    */
   knownCommitted(id: NodeId): LogIndex {
     const { commit, written, durable } = this.logs.of(id);
@@ -269,7 +270,8 @@ export class Monitor {
       case "snapshot-taken":
         if (roleIn(this.logs.committedConfiguration, id) === "learner")
           this.#counts.add("snapshots taken in by learners");
-        // The node has started again from its storage.
+        // After installing a snapshot, a node reloads its state from storage. So the invariants treat the installation as a
+        // restart.
         this.started(id, this.logs.of(id).durable);
         this.effects.started(id, this.#reached.get(id) ?? 0);
         break;
@@ -295,8 +297,8 @@ export class Monitor {
    * committed.
    */
   #noteCandidate(id: NodeId, cause: CampaignCause): void {
-    // Ignore elections that are not part of a bootstrap. An election after a wake-up is not, because a Raft group's first
-    // entry is written without an election.
+    // Count only elections that bootstrap a cluster. An election after a wake-up never does: a group of Durable Objects
+    // writes its first entry without an election.
     if (this.logs.committedIndex > 0 || cause === "wake") return;
     const first = this.#firstCandidate ?? { id, cause };
     const kind = first.cause === "founding" ? "early" : "after a timeout";
@@ -368,7 +370,10 @@ export class Monitor {
     else this.report("nobody-is-refused", `${id}: ${code}: ${message}`);
   }
 
-  /** Whether a refusal may concern a machine whose id was taken over by a newer machine. Only the older machine may be refused. */
+  /**
+   * Whether a refusal can be explained by a reused node id. When a new machine takes over an id, peers rightly refuse the
+   * old machine. A refusal of the new machine is a violation.
+   */
   #mayBeOfSuperseded(id: NodeId, message: string): boolean {
     const words = message.split(/\W+/);
     const isAboutItself = message.endsWith(`--replace ${nodeIdOf(id)}`);

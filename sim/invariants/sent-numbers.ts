@@ -16,9 +16,10 @@ interface Sender {
 }
 
 /**
- * Checks the heartbeat round numbers and deduplication floors that a node sends. The numbers are checked directly, because
- * their errors are hard to observe. A wrong round causes a stale read only after a rare chain of faults. A wrong floor drops
- * a command, which looks like a timeout.
+ * Checks two numbers in a node's messages: the heartbeat round, which confirms reads, and the deduplication floor, below
+ * which commands count as finished. The clients' history would seldom reveal errors in them. A reused round causes a stale
+ * read only after a rare chain of faults, and a floor that is too high drops a command, which looks like an ordinary
+ * timeout.
  */
 export class SentNumberInvariants {
   readonly #report: Report;
@@ -54,8 +55,8 @@ export class SentNumberInvariants {
   }
 
   /**
-   * Called when a node returns a command's result. Checks that the node has sent no deduplication floor above the command's
-   * sequence number.
+   * Called when a node returns a command's result. The command was pending until now, so the node must not have declared it
+   * finished earlier, by sending a deduplication floor above its sequence number.
    */
   answered({ node, boot, sequence }: OriginName): void {
     const floor = this.#senders.get(node)?.floors.get(boot) ?? 0;

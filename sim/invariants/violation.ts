@@ -43,7 +43,10 @@ export const invariantNames = [
   "applied-follows-commit",
   /** Compaction removes entries only after they were applied and the applied state is durable. */
   "removed-was-applied",
-  /** The log holds the value of every key that exists after a restart. */
+  /**
+   * After a restart, the log still holds the value of every existing key. The store reads values from their log entries, so
+   * compaction must not lose them.
+   */
   "values-are-kept",
   /** The timestamps of entries never decrease along the log. */
   "monotonic-time",
@@ -60,7 +63,10 @@ export const invariantNames = [
   "floor-is-kept",
   /** A node enters the quiet (quiesced) state only under the leader of its term, and only if all its entries are committed. */
   "silence",
-  /** A leader on a Durable Object sends and refers to only those entries that are durable in its storage. */
+  /**
+   * A leader on a Durable Object sends or refers to an entry only once the entry is durable. Such a leader resumes its term
+   * after a restart, and could otherwise write a different entry with the same index and term.
+   */
   "sent-is-durable",
   /**
    * The commit index that a Durable Object stores is really committed. In a quiet (quiesced) cluster it is the newest commit
@@ -148,5 +154,8 @@ export class Violation extends Error {
   }
 }
 
-/** Reports a violation. Never throws, because checks run within the code under test. */
+/**
+ * Reports a violation. Never throws, because the checks are called from within the nodes' code, which could catch the error
+ * and hide it.
+ */
 export type Report = (invariant: InvariantName, detail: string, cause?: unknown) => void;

@@ -21,7 +21,10 @@ import { COMMANDS, dueTimeOf, readRegisters, stateOf } from "./programs.ts";
 export const ALARM_MISHAPS = ["throw", "leave the time", "are slow", "hang", "die"] as const;
 const SHARE_OF_MISHAPS = 0.35;
 
-/** Virtual time limit for all alarms to fire. A backoff caused by the faults may have to expire first. */
+/**
+ * Virtual time limit for all pending alarms to fire after fault injection has ended. It is long, because an alarm whose
+ * handler failed repeatedly is retried only after a long backoff.
+ */
 const DRAIN_MS = 600_000;
 /**
  * Time limit from an alarm's due time until its command is applied. It covers a follower's delay and an election, on slow
@@ -124,7 +127,8 @@ export class ObjectScenario implements WorkloadScenario {
   async settle(): Promise<void> {
     const { machines } = this.#cluster;
     this.#settings.timerRate = 0;
-    // Advance all clocks to the latest time ever shown, because a timer set by a wrong clock may be weeks away.
+    // Advance all clocks to the latest time that any clock has shown. A timer that was set while a clock had jumped ahead
+    // may otherwise be due only in weeks.
     const clocks = machines.map(({ options }) => options.clock);
     const latest = Math.max(...clocks.map((clock) => clock.latestWallTime));
     for (const clock of clocks) clock.stepWallTime(latest - clock.wallTime());
@@ -156,8 +160,9 @@ export class ObjectScenario implements WorkloadScenario {
   }
 
   /**
-   * Sends a command that sets a timer. Resolves with the leader in the same simulated event that acknowledges the command.
-   * Resolves with null if the cluster accepts no `defineObject` changes.
+   * Sends a command that sets a timer, and resolves with the leader. No simulated event runs after the acknowledgement, so
+   * the caller can crash the leader at exactly that point. Resolves with null if the cluster accepts no `defineObject`
+   * changes.
    */
   async #arm(afterMs: number): Promise<SimulatedMachine | null> {
     const { machines, monitor } = this.#cluster;

@@ -9,7 +9,10 @@ import { ALARM_MISHAPS, ObjectScenario } from "./object-scenario.ts";
 const GROUP = "in a group";
 const PROCESSES = "on processes";
 const OBJECTS = "in a cluster of objects";
-/** The hosts, which the seeds use in rotation. A cluster of Durable Objects takes the longest to simulate. */
+/**
+ * The kinds of host, which the seeds use in rotation. A cluster of Durable Objects appears only once, because it takes the
+ * longest to simulate.
+ */
 const HOSTS = [GROUP, PROCESSES, GROUP, OBJECTS, GROUP, PROCESSES, GROUP, GROUP];
 const SHARE_OF_MEMBER_CHANGES = 0.25;
 

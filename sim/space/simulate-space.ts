@@ -15,7 +15,10 @@ export const mustOccurWithQuota: readonly string[] = [
 
 const CYCLES = 2;
 const BATCH_BYTES = 40_000;
-/** The absent member restarts when live data fills this share of the quota. Two copies of that data would exceed the quota. */
+/**
+ * The stopped member restarts when live data fills this fraction of the quota. The fraction is above one half, to test that
+ * catching up from a snapshot does not need room for two copies of the data.
+ */
 const SHARE_AT_RETURN = 0.55;
 /** No write may be rejected for lack of space while live data fills less than this fraction of the quota. */
 const SHARE_AT_REFUSAL = 0.65;
@@ -25,8 +28,9 @@ const EMPTY_BYTES = QUOTA / 4;
 const FREED_WITHIN_MS = 5000;
 
 /**
- * Repeatedly fills a cluster to its disk quota and empties it, with one member down for part of the time. The real sizes of
- * the databases are measured. One small value of each batch is never deleted.
+ * Tests that disk space follows the live data. Repeatedly fills a cluster to its quota and empties it, with one member down
+ * for part of the time, and measures the real sizes of the databases. One small value of each batch is never deleted, to
+ * check that it does not keep the whole batch's log entry on disk.
  */
 export async function simulateSpace(
   seed: number,

@@ -22,7 +22,10 @@ export const QUOTA = 3_000_000;
 const IDS = ["A", "B", "C"];
 /** Virtual milliseconds in which a command must be answered, or all members must catch up. */
 const TIMEOUT_MS = 60_000;
-/** Only a few keys are deleted one by one, so that most prefix deletions become range tombstones. */
+/**
+ * A prefix deletion removes up to `deletedKeys` keys one by one, and the rest with a range tombstone. The limit is low here,
+ * so that most prefix deletions test tombstones.
+ */
 const STORE_LIMITS = { deletedKeys: 20 };
 
 /**
@@ -129,7 +132,8 @@ export class SpaceCluster {
   async catchUp(): Promise<void> {
     const isThere = ({ node }: SimulatedMachine) => {
       const status = node?.status(0);
-      // Wake a lagging node, because a Durable Object that has just started waits for a client's request.
+      // Wake a lagging node. A restarted Durable Object stays quiesced until it gets a request, so it would not start
+      // catching up by itself.
       if (status !== undefined && status.raft.appliedIndex < this.#monitor.logs.committedIndex) node?.wake();
       return status?.leader != null && status.raft.appliedIndex >= this.#monitor.logs.committedIndex;
     };

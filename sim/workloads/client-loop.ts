@@ -12,8 +12,9 @@ const maxPauseMs = 400;
 const graceMs = 300;
 
 /**
- * Whether this seed's clients switch to the leader, as `createClient` does. Such runs test deferred replication, which a
- * leader uses only for a follower without clients.
+ * Whether this seed's clients send their requests to the leader, as `createClient` does. Such runs test thrifty replication,
+ * in which a leader delays entries for followers that its quorum does not need. Other runs seldom test it, because a
+ * follower that serves clients is never delayed.
  */
 export function asksLeader(seed: number): boolean {
   return seed % 11 === 2;

@@ -21,7 +21,8 @@ const ACTIONS: Readonly<Record<string, (player: Player) => void>> = {
 /** Keyboard shortcuts for presenters, and the dialog that lists them. */
 export function Shortcuts({ player, change }: Controls): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
-  // The listeners are added only once: the player never changes, and `change` always redraws the page.
+  // Add the key listeners only at the first render. The props that they capture cannot go stale: `player` is always the same
+  // object, and every version of `change` redraws the page.
   useLayoutEffect(() => {
     // If a control was focused with Tab, the space bar operates that control. If it was focused by a click, the space bar
     // remains a shortcut.

@@ -19,7 +19,7 @@ export class Holder {
   lock: { readonly key: string; readonly index: LogIndex } | null = null;
   #session: SessionTerms | null = null;
   #renewAtMs = 0;
-  /** The node that answered last, which mostly gets the next request too. */
+  /** The node that sent the last response. It usually gets the next request too, so it is the node to pause before a renewal. */
   #node = "";
   readonly #load: LockLoad;
   readonly #stage: Stage;

@@ -10,8 +10,8 @@ import { step, transaction } from "./operation.ts";
 const DATA = ["data/1", "data/2", "data/3"];
 const LOCKS = ["lock/1", "lock/2"];
 /**
- * Keys that are seldom locked, so that their values stay unchanged after their sessions end, and log compaction reaches
- * those values.
+ * Keys that are seldom locked. Their values stay unchanged long after their sessions end, which tests that log compaction
+ * preserves such values.
  */
 const RARE_LOCKS = ["rare/1", "rare/2", "rare/3", "rare/4"];
 const READS = VERBS.filter((verb) => isRead(step(verb, "")));

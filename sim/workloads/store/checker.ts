@@ -42,7 +42,10 @@ function refuteObjects(calls: readonly StoreCall[], revisions: Revisions): strin
   return null;
 }
 
-/** Finds a later response that is possible only if `call` had not taken effect yet. */
+/**
+ * Finds a second call to show in the error message when the write `call` cannot be linearized. That second call ended later,
+ * but its response is possible only if `call` had not taken effect yet.
+ */
 function witnessAgainst(
   call: StoreCall,
   { call: { after = [] }, states }: Refutation<PreparedInput, StoreAnswer>,

@@ -17,9 +17,10 @@ interface PartialState {
 }
 
 /**
- * The sequential model of a few keys that are checked together. A state is a string: one character encodes each key's value,
- * and the last character counts the applied changes whose revisions are known. Those changes must happen in revision order,
- * so the search has few orders to try.
+ * The sequential model of a few keys that are checked together for linearizability. A state is a string with one character
+ * for each key's value, and a final character that is a counter. The responses reveal the revisions of most writes, and the
+ * counter says how many of those writes have been applied. Only the next write in revision order is accepted, so the search
+ * has few orders to try.
  */
 export class Directory implements Model<PreparedInput, StoreAnswer> {
   readonly initial: string;
@@ -98,7 +99,10 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
     return outcomes.map((partial) => (partial.refused ? start : partial));
   }
 
-  /** Returns the possible outcomes of one put or delete in a write. There are several outcomes only if a revision is unknown. */
+  /**
+   * Returns the possible outcomes of one put or delete in a write. A compare-and-set can have two outcomes: if no response
+   * revealed the key's current revision, it may have succeeded or failed.
+   */
   #step(partial: PartialState, step: PreparedStep, result: WriteStepResult | undefined): PartialState[] {
     if (step.type === "delete-under") {
       const present = step.places.filter((place) => partial.values.charCodeAt(place) !== ABSENT);

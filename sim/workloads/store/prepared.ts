@@ -19,8 +19,8 @@ export interface PreparedWrite {
   readonly atomic: boolean;
   readonly steps: readonly PreparedStep[];
   /**
-   * The write's position among the changes with known revisions, from 0. Null if its revision is unknown or it changed
-   * nothing.
+   * The write's position, from 0, when all writes whose revisions the responses reveal are sorted by revision. The search
+   * must apply them in that order. Null if this write's revision is unknown, or if it changed nothing.
    */
   readonly rank: number | null;
 }
@@ -43,9 +43,15 @@ interface PreparedRead {
 interface PreparedValue {
   readonly text: string;
   readonly revision: number | null;
-  /** The invocation position of the last call that observes the value. 0 if several writes wrote the value. */
+  /**
+   * The position in the history at which the last call that observes this value begins. The search discards any order that
+   * overwrites the value earlier. 0 if several writes wrote the value, because it can then come back.
+   */
   neededUntil: number;
-  /** The number of changes with known revisions at the time when the value is last observed. */
+  /**
+   * How many writes with known revisions precede the last read of this value. The value must survive all those writes, so
+   * the search discards any order that overwrites it earlier.
+   */
   neededAt: number;
 }
 
@@ -103,7 +109,8 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
       const value = shown.get(key);
       return { place, value: value === undefined ? ABSENT : numberOf(key, value) };
     });
-    // A stale read may take effect before its invocation, but not before the newest change that it returns.
+    // A stale read may return an old state, so let the search place it before its real invocation. Move its start back to
+    // the invocation of the newest write that its response includes.
     const newest = known[(upTo ?? 0) - 1]?.[1].invokedAt ?? -1;
     const since = isLocal(call) ? Math.min(invokedAt, newest) : invokedAt;
     return { input: { type: "read", seen, upTo }, output, invokedAt: since, returnedAt };
