@@ -1,7 +1,7 @@
 /**
  * A watchdog that kills wrangler and workerd if `npm run dev` is killed with kill -9. They would otherwise keep the port and
- * the state. The argument is their process group. dev.ts holds the other end of standard input, and writes a line when the
- * group has exited.
+ * the state directory. The argument is their process group. Standard input is a pipe from dev.ts, which writes a line at a
+ * normal exit. So if the pipe closes without data, dev.ts was killed.
  */
 const group = Number(process.argv[2]);
 // Ignore the terminal's signals, because dev.ts handles them.

@@ -30,7 +30,10 @@ const ip = String(given.ip ?? "127.0.0.1");
 const state = resolve(root, String(given["persist-to"] ?? ".wrangler/state"));
 await takePlaceOrExit();
 
-/** Windows has no process groups. There, Node's children and their descendants exit with Node. */
+/**
+ * Whether the system has process groups, which are used to kill wrangler with its children. Windows has none, but there all
+ * descendants exit with this process anyway.
+ */
 const hasGroups = process.platform !== "win32";
 
 const child = spawn(
@@ -42,11 +45,13 @@ const child = spawn(
     ...(given.ip === undefined ? ["--ip", ip] : []),
     ...(given["inspector-port"] === undefined ? ["--inspector-port", "0"] : []),
     "--show-interactive-dev-session=false",
-    // If the user gives one of the two timings, neither is set here: the node derives the other.
+    // Set the heartbeat and the election timeout only if the user gives neither. If the user gives one, the node derives a
+    // matching value for the other.
     ...(words.some((word) => /RAFT_(HEARTBEAT|ELECTION_TIMEOUT):/.test(word))
       ? []
       : ["--var", "RAFT_HEARTBEAT:100", "--var", "RAFT_ELECTION_TIMEOUT:500-1000"]),
-    // RAFT_CHAOS also makes the nodes print the lab's log lines for each command.
+    // Enable the chaos routes by default. RAFT_CHAOS also makes the nodes log each command, in the format of the lab
+    // assignment.
     ...(words.some((word) => word.includes("RAFT_CHAOS:"))
       ? []
       : ["--var", `RAFT_CHAOS:${process.env.RAFT_CHAOS?.trim() || 1}`]),
@@ -189,7 +194,8 @@ Afresh:  CTRL+C, then ${removalLine(state)}
 
 /**
  * Returns the nodes' ids, or an empty list if the route does not list them (behind a token, for example). Returns null for a
- * bad configuration, which is already logged. The request also creates the first Durable Object, which contacts the others.
+ * bad configuration, which is already logged. The request also starts the cluster: it creates the first Durable Object,
+ * which contacts the others.
  */
 async function nodesAt(url: string): Promise<string[] | null> {
   try {

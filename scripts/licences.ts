@@ -10,7 +10,10 @@ interface Manifest {
 
 interface BundledPackage {
   readonly title: string;
-  /** The package's repository and licence name, or undefined unless its manifest has both. */
+  /**
+   * The package's repository and licence name, or undefined unless its manifest has both. A package without a licence file
+   * gets the text of another package with the same `origin`.
+   */
   readonly origin: string | undefined;
   readonly licence: string | undefined;
   /** The package's NOTICE files, which the Apache licence requires to be redistributed. */

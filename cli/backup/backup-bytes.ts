@@ -74,8 +74,8 @@ async function* unpacked(parts: AsyncGenerator<Uint8Array, void>): AsyncGenerato
 }
 
 /**
- * Yields the same bytes, but buffers the first part to at least HEAD_BYTES, unless the input is shorter. A pipe may deliver
- * a single byte first.
+ * Yields the same bytes, but buffers the first part to at least HEAD_BYTES, unless the input is shorter. The file type is
+ * detected from the first part, and a pipe may deliver only one byte at first.
  */
 async function* withLongHead(parts: Parts): AsyncGenerator<Uint8Array, void> {
   let head: Uint8Array | null = new Uint8Array();

@@ -78,7 +78,10 @@ export interface BackupContent {
 /** Verifies a whole backup, and reads it only once. Throws what `readBackupFile` throws. */
 export async function inspectBackup(file: string, open: Open = fromDisk): Promise<BackupContent> {
   const copied = new CopiedKeys();
-  /** The keys are kept compressed, because there may be millions, and they can be counted only at the end. */
+  /**
+   * The keys seen so far, compressed because there may be millions. They can be counted only at the end, because later rows
+   * of the backup may delete them.
+   */
   const pages: Uint8Array[] = [];
   let end: SnapshotEnd | undefined;
   for await (const frame of readBackupFile(file, open)) {
@@ -87,7 +90,7 @@ export async function inspectBackup(file: string, open: Open = fromDisk): Promis
     readKeys(file, () => {
       copied.noteChanges(frame.rows);
       const found = keysIn(frame.rows);
-      // Copy zlib's result, because it is a view of a larger buffer.
+      // Copy zlib's result, because it is a view that would keep a larger buffer in memory.
       if (found !== null) pages.push(new Uint8Array(deflateRawSync(JSON.stringify(found), { level: 1 })));
     });
   }
@@ -99,7 +102,10 @@ export async function inspectBackup(file: string, open: Open = fromDisk): Promis
   };
 }
 
-/** Like `inspectBackup`, but also passes each part to `write`. `write` must throw only RaftLiteErrors. */
+/**
+ * Like `inspectBackup`, but also passes each part to `write`. `write` must throw only RaftLiteErrors, because another error
+ * could be mistaken for a failure to read the backup.
+ */
 export function copyBackup(
   name: string,
   parts: ReturnType<Open>,

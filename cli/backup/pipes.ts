@@ -61,14 +61,18 @@ function outputPipe(name: string, stream: Writable, finish = () => Promise.resol
   return { name, write, finish };
 }
 
-/** Whether `file` names a standard stream. Such a path is never opened, because that fails if the stream is a socket. */
+/**
+ * Whether `file` names a standard stream, such as /dev/stdin. Callers then use the existing file descriptor, because opening
+ * the path fails if the stream is a socket.
+ */
 function isStandard(file: string, device: string, fd: number): boolean {
   return ["-", `/dev/${device}`, `/dev/fd/${fd}`, `/proc/self/fd/${fd}`].includes(file);
 }
 
 /**
- * Opens a named pipe, or returns null for any other file. The open is synchronous, so that a signal can end the process
- * meanwhile. A wait on Node's thread pool would prevent the exit.
+ * Opens a named pipe, or returns null for any other file. The open blocks until the pipe's other end is opened. It is
+ * synchronous, because an asynchronous open would block in Node's thread pool, and keep the process from exiting on a
+ * signal.
  */
 function openNamedPipe(file: string, flags: "r" | "w"): number | null {
   try {

@@ -19,9 +19,9 @@ import type { BackupSummary, BackupWriteOptions } from "./write-backup.ts";
 import { writeBackup } from "./write-backup.ts";
 
 /**
- * Verifies and backs up a stopped node's directory, including the last entries, which may be uncommitted. Among several
- * surviving nodes, the one with the latest term, then the highest index, has the most data. The node can still restart from
- * its directory afterwards. Throws errors with one-line messages.
+ * Verifies and backs up a stopped node's directory, including the last entries, which may be uncommitted. The node can still
+ * restart from its directory afterwards. The returned term and index let the user choose among several surviving nodes: the
+ * latest term, then the highest index, has the most data. Throws errors with one-line messages.
  */
 export async function backUpDirectory(
   file: string | OutputPipe,
@@ -48,7 +48,8 @@ export async function backUpDirectory(
     const copy = applier.copyState()!;
     let keys: number | null = null;
     if (isStore) {
-      // Apply the entries in memory only, to count the keys. The backup contains the entries themselves.
+      // Apply the remaining log entries in memory, only to count the keys. This does not change the backup, which holds the
+      // state copied above and the unapplied entries.
       applyAll(log, applier);
       keys = 0;
       for (const _ of store.scanKeys("")) keys++;
@@ -68,7 +69,10 @@ function holdsNode(directory: string): boolean {
   return existsSync(join(directory, DATABASE_FILE));
 }
 
-/** Returns the `no-data` error. It suggests subdirectories, because `start` keeps its nodes' directories under one parent. */
+/**
+ * Returns the `no-data` error, which suggests any subdirectories that hold a node's data. The user may have named the parent
+ * directory in which `raft-lite start` keeps all its nodes.
+ */
 function noNodeError(directory: string): RaftLiteError {
   const names = existsSync(directory) && statSync(directory).isDirectory() ? readdirSync(directory) : [];
   const below = names.map((name) => join(directory, name)).filter(holdsNode);

@@ -35,7 +35,8 @@ async function thenRemove<Result>(work: () => Promise<Result>, remove: () => voi
       // leftovers.
     }
   };
-  // Prepend the listener, so that nested work is cleaned up first.
+  // Prepend the listener, so that the innermost cleanup runs first at exit: a directory can be removed only after its
+  // temporary files.
   process.prependOnceListener("exit", tryToRemove);
   try {
     return await work();

@@ -66,8 +66,9 @@ export async function issueCertificate(ca: Issued, hosts: readonly string[], day
 }
 
 /**
- * Returns a validity period that starts yesterday, for machines whose clocks are behind. Apple limits a certificate's
- * lifetime, and counts the extra day and the last second towards that limit.
+ * Returns a validity period that starts yesterday, for machines whose clocks are behind. Apple's systems reject a period
+ * above APPLE_MAX_DAYS, counting its last second. So if `days` is within that limit, the period is capped to stay within it
+ * despite the extra day.
  */
 function validFor(days: number): { notBefore: Date; notAfter: Date } {
   const from = Date.now() - DAY_MS;

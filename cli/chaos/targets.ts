@@ -12,7 +12,10 @@ export type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonR
 /** A node as `raft-lite chaos` reaches it. */
 export interface ChaosTarget {
   readonly id: string;
-  /** Base URLs of the node's chaos routes: first the direct one, then the one through the queried node. */
+  /**
+   * Base URLs of the node's chaos routes, in the order to try: the node's own address, then a path on the node that the user
+   * gave with `--url`.
+   */
   readonly urls: readonly string[];
 }
 
@@ -29,12 +32,13 @@ interface ChaosCluster {
  * members, the node id `named` is assumed to be a member.
  */
 export async function findCluster(ask: Ask, url: string, named: string | undefined): Promise<ChaosCluster> {
-  // Use a short timeout: if all members of a Raft group are stopped, the Cloudflare Worker retries until the timeout before
-  // it reports that.
+  // Limit the server's timeout to 3 s. If all members of a Raft group are stopped, the Cloudflare Worker retries for the
+  // whole timeout before it responds with `stopped`.
   const reply = await ask(`${url}/status?log=0&timeout=3s`, { method: "GET" });
   const { code, nodes, raft } = fieldsOf(reply.body);
   if (code === "stopped" || code === "no-group") {
-    // Fail now, because searching for a leader would create the group.
+    // The Raft group does not exist, so it has no leader. Fail now, because the command that `findLeader` sends would create
+    // the group.
     if (code === "no-group" && named === "leader") throw failure(url, reply);
     const ids = Array.isArray(nodes) ? nodes.map(String) : [named ?? url.slice(url.lastIndexOf("/") + 1)];
     const own = ids.find((id) => url.endsWith(`/${id}`));
@@ -90,8 +94,8 @@ export async function findTarget(ask: Ask, cluster: ChaosCluster, name: string):
 }
 
 /**
- * Finds the leader by sending a read, which wakes a quiet (quiesced) cluster and is confirmed by a majority. The read is
- * sent to all nodes, because any node may be cut off.
+ * Finds the current leader by sending a read, whose response names the leader. A read wakes a quiet (quiesced) cluster and
+ * needs a majority, so a deposed leader cannot serve it. The read is sent to all nodes, because any node may be cut off.
  */
 function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string | null> {
   const reads = nodes.map(async ({ urls }) => {
@@ -104,8 +108,8 @@ function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string |
 }
 
 /**
- * Returns a node's injected faults, or an empty object if the query fails. With `isNeeded`, the error `address-not-given` is
- * rethrown.
+ * Returns a node's injected faults, or an empty object if the query fails. With `isNeeded`, it throws `address-not-given` if
+ * the node requires the token but is not in `--url`, so that the user learns to add the address.
  */
 export async function stateOf(
   ask: Ask,

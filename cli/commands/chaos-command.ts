@@ -126,7 +126,8 @@ async function endFault(
   if (target === null && faulty.length === 0) return [`No node is ${word}`];
   const lines: string[] = [];
   for (const node of target === null ? faulty : [target]) {
-    // `start` also brings back a process that has ended by itself.
+    // Decide whether the action changes anything, to choose the message. `chaos start` also restarts a process that exited
+    // without an injected fault.
     const isNeeded = faulty.includes(node) || (action === "start" && !(await answers(ask, node)));
     await firstReached(node.urls, (url) => cause(ask, url, action));
     lines.push(`${node.id} ${isNeeded ? DONE[action] : `is not ${word}`}`);
@@ -150,8 +151,8 @@ function noChaos(url: string): RaftLiteError {
 }
 
 /**
- * Sends a command to the node that was just cut off. A cut-off leader steps down within a second, too soon for a user to
- * type the command.
+ * Sends the command of `--command` to the node that was just cut off. The flag lets a user try a write on a cut-off leader,
+ * which steps down within a second, before a separate command could be typed.
  */
 async function sendAlone(ask: Ask, url: string, cmd: string): Promise<void> {
   const reply = await ask(`${url}/command?timeout=1s`, { body: { cmd } });

@@ -36,7 +36,8 @@ export function healthCommand(): Command {
 
 function targetOf(command: Command, words: readonly string[]): Target {
   const isTyped = words.length > 0 || command.getOptionValueSource("url") === "cli";
-  // Ignore RAFT_ADDRESS in a node's container (RAFT_ID is set), because it may list the whole cluster for other commands.
+  // In a node's container (RAFT_ID is set), check that node by default. Ignore RAFT_ADDRESS there, because it may list the
+  // whole cluster, and `health` takes only one address.
   const urls = isTyped || variableText("RAFT_ID") === undefined ? givenUrls(command, words) : [];
   if (urls.length > 1) throw usageError("health checks one node: give one address with --url, or use status");
   if (urls[0] !== undefined) return { url: urls[0], token: givenToken(command) };

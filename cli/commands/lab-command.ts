@@ -94,13 +94,17 @@ async function judgeProgram(options: LabOptions, json: boolean | undefined): Pro
     if (!json && scenario.result !== "not run") print(scenarioLines(scenario));
   });
   const report = `The report: ${join(out, "report.html")} and ${join(out, "report.md")}`;
-  // Add `mayComeFromLoad` only for the parent process of `lab --each`, which removes the field before it stores the result.
+  // Tell the parent process of `lab --each` whether an overloaded machine could explain the result, so that it can rerun
+  // this lab alone. The parent removes the field before it stores the result.
   const printed = isOfClass ? { ...result, mayComeFromLoad } : result;
   print(json ? [JSON.stringify(printed)] : [...closingLines(result), report]);
   process.exitCode = { passed: 0, failed: 1, "not judged": 3 }[result.verdict];
 }
 
-/** Parses `--command-route`. The leading slash is optional, because Git Bash turns such an argument into a Windows path. */
+/**
+ * Parses `--command-route`. The leading slash is optional, because Git Bash turns an argument that begins with a slash into
+ * a Windows path.
+ */
 function readRoute(route: string): string {
   if (/^\/?[\w.~-][\w.~/-]*$/.test(route) || route === "/") return route.replace(/^\/?/, "/");
   throw usageError(

@@ -42,7 +42,8 @@ function removeCommand(): Command {
     .argument("<id>", "the member")
     .option("--json", "print JSON")
     .action(async (id: string, _flags: unknown, command: Command) => {
-      // Read the parent's flags too, because `members` has the same flags and consumes them at any position.
+      // Read the parent command's flags too. `members` also defines `--json`, so commander stores the flag there even if it
+      // follows `remove`.
       const flags = command.optsWithGlobals<{ json?: boolean }>();
       const token = givenToken(command);
       const url = await chooseNode(clusterUrls(command));
@@ -50,8 +51,8 @@ function removeCommand(): Command {
       const remove = () =>
         requestMembers(url, path, { method: "DELETE", token, timeoutMs: 2 * REMOVE_TIMEOUT_MS });
       const members = await remove().catch((error: unknown) => {
-        // Retry once: a Worker may have routed the request to the Durable Object that is being removed. A removal is
-        // idempotent.
+        // Retry once: a Cloudflare Worker may have routed the request to the very Durable Object that was removed, which
+        // then did not respond. The retry is safe, because a removal is idempotent.
         if (error instanceof RaftLiteError && error.code === "node-unreachable") return remove();
         throw error;
       });

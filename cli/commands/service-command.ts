@@ -69,8 +69,8 @@ function program(): Pick<Service, "node" | "script" | "libraries"> {
 }
 
 /**
- * Returns the given flags with absolute paths, the files that the node reads (`<file>` in the help), and the directories
- * that it writes (`<dir>`).
+ * Returns the given flags for the systemd unit, with paths made absolute. Also returns the files that the node reads and the
+ * directories that it writes. Their flags are recognised by the placeholders `<file>` and `<dir>`.
  */
 function passedOn(command: Command, options: readonly Option[]) {
   const flags: string[] = [];

@@ -152,7 +152,8 @@ function withRetries<Client extends { send: (command: never) => unknown }>(
 
 function retryTimeoutMs(error: unknown): number {
   if (isThrottled(error)) return THROTTLED_MS;
-  // Retry these errors here too, because the SDK may have used up its attempts on throttling.
+  // Retry server errors and connection resets. The SDK retries them too, but earlier throttling of the same request may have
+  // used up its attempts.
   return isFailing(error) || systemCode(error) === "ECONNRESET" ? FAILING_MS : 0;
 }
 

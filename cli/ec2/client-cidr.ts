@@ -2,7 +2,10 @@ import { BlockList, isIPv4, isIPv6 } from "node:net";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 
-/** AWS's own service: answers with the address that a request came from. It has an IPv4 address only. */
+/**
+ * An AWS service that responds with the caller's public IP address. It is reachable only over IPv4, so it reports an IPv4
+ * address.
+ */
 const ADDRESS_SERVICE = "https://checkip.amazonaws.com";
 const ASK_WITHIN_MS = 5000;
 

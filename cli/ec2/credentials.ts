@@ -15,8 +15,9 @@ interface Timeouts {
 export const NO_SOURCE = "Could not load credentials from any providers";
 
 /**
- * Finds credentials in the order of the AWS CLI. The SDK's default chain differs in two ways. It prefers AWS_PROFILE to keys
- * in the environment. And after a source has failed, it drops the reason and tries the next, which may be another account's.
+ * Finds credentials in the order of the AWS CLI. The SDK's default chain alone could pick the wrong account, in two ways. It
+ * prefers AWS_PROFILE to keys in the environment. And after a source has failed, it hides the error and tries the next
+ * source.
  */
 export function findCredentials(timeouts: Timeouts): CredentialProvider {
   return (caller) =>
@@ -65,8 +66,8 @@ async function fromFirstSource(
 }
 
 /**
- * Fetches credentials from the container's endpoint, with a timeout. The SDK's own timeout only prints a warning and never
- * aborts, so it is set longer.
+ * Fetches credentials from the container's endpoint, and enforces a timeout with its own timer. The SDK's timeout never
+ * aborts and only prints a warning, so it is set ten times longer to avoid that warning.
  */
 function fromContainer({ connectionTimeout, socketTimeout }: Timeouts): ReturnType<CredentialProvider> {
   const withinMs = Math.min(connectionTimeout, socketTimeout);

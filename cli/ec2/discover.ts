@@ -45,7 +45,7 @@ export async function discover(account: Account): Promise<FoundResources> {
   const [record, secret, bucket, role, profile, group, interfaces, volumes, addresses, instances] =
     await Promise.all([
       findRecord(account),
-      // Without decryption: only the nodes need the secret itself.
+      // Check only that the secret exists. It is not decrypted, because only the nodes need its value.
       findParameter(account, { Name: account.names.secret }),
       findBucket(account),
       findRole(account),
@@ -56,7 +56,8 @@ export async function discover(account: Account): Promise<FoundResources> {
       findAddresses(account),
       findInstances(account),
     ]);
-  // If the record exists, an untagged group was most likely just created. Wait for its tags to become visible.
+  // An untagged security group with the cluster's name would count as a name conflict. But if the cluster's record exists,
+  // the group was most likely just created, so wait for AWS to show its tags.
   const shown = record === null || !group.isUntagged ? group : await awaitTags(account);
   return {
     record,
@@ -128,7 +129,10 @@ export async function findIssued(
   };
 }
 
-/** Renewal is due a year before the expiry, because the certificate is renewed only when a user runs `up`. */
+/**
+ * How long before its expiry the nodes' certificate is due for renewal. The margin is a year, because only `ec2 up` renews
+ * the certificate, and users may run that rarely.
+ */
 const RENEW_BEFORE_MS = 365 * 24 * 3_600_000;
 
 async function findTls(account: Account): Promise<FoundTls> {

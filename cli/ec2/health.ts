@@ -94,16 +94,17 @@ function isCaughtUp({ status, lag }: NodeHealth): boolean {
 }
 
 /**
- * Whether the node reports that its data directory was wiped or is an older copy. Such a report is recognised by its ending,
- * `--replace ID`.
+ * Whether the node reports that its data directory was wiped or is an older copy. This is detected from the node's `problem`
+ * text, which then ends with the advice `--replace ID`.
  */
 export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeName): boolean {
   return nodes.some((node) => node.id === id && advisesReplacing(node.status?.problem ?? "", id));
 }
 
 /**
- * Returns advice for repairing a node with a bad volume, or null if nothing suggests a bad volume. A node with a damaged
- * volume exits at each start, and so does a wiped node with `--join`. Only its log shows the cause.
+ * Returns advice for repairing a node whose data volume is wiped or damaged, or null if nothing suggests that. The node
+ * cannot always report the problem: it exits at each start if the volume is damaged, or if it is wiped and the node has
+ * `--join`. So for a silent node on a running instance, the advice is to check `ec2 logs` first.
  */
 export function badVolumeText(
   context: DeployContext,

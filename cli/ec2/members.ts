@@ -95,8 +95,8 @@ export async function withNewNode(
 }
 
 /**
- * Returns the member list. Throws `not-founded` unless all founders are members, because only then does a cluster admit new
- * nodes.
+ * Returns the member list. Throws `not-founded` unless all of the cluster's initial nodes are members, because only then
+ * does a cluster admit new nodes.
  */
 export async function requireMembers(
   context: DeployContext,

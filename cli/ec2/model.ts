@@ -47,7 +47,10 @@ export type Rejoin = { readonly count: number } & (
  */
 export interface ClusterRecord {
   readonly format: 1;
-  /** Random; part of every idempotency token. */
+  /**
+   * A random id that is part of every idempotency token, so that a new cluster with the same name does not reuse an earlier
+   * cluster's tokens.
+   */
   readonly uid: string;
   readonly vpcId: string;
   readonly nodes: readonly PlacedNode[];
@@ -127,8 +130,8 @@ export interface FoundTls {
   /** The CA's certificate, as PEM. */
   readonly ca: string | null;
   /**
-   * The hosts in the nodes' certificate. Empty unless `ca` has signed it and the nodes have fetched it; null without a
-   * certificate.
+   * The hosts that the nodes' certificate names, or null if there is no certificate. The list is empty if `ca` has not
+   * signed the certificate or the nodes have not fetched it, so that `ec2 up` issues a new one.
    */
   readonly hosts: readonly string[] | null;
   /** The expiry date of the nodes' certificate, if it is due for renewal. */

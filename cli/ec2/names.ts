@@ -10,8 +10,8 @@ export const CLUSTER_TAG = "raft-cluster";
 /** The tag with a node's id, on each resource of that node. */
 export const NODE_TAG = "raft-id";
 /**
- * The tag on a node's network interface that counts the node's instances so far. The count is part of the idempotency token
- * of `RunInstances`. For a reused token AWS would return the old instance, even if it is terminated.
+ * The tag on a node's network interface that counts the node's instances so far. The count gives each launch a new
+ * idempotency token for `RunInstances`. For a reused token AWS would return the old instance, even if it is terminated.
  */
 export const GENERATION_TAG = "raft-generation";
 /**
@@ -39,8 +39,8 @@ export function rankOf(id: NodeName): number {
 }
 
 /**
- * Returns the id after the highest of `ids`. That id has never been used, because a replacement node always gets a higher id
- * than all earlier nodes. A cluster rejects the ids of removed nodes.
+ * Returns an id that the cluster has never used, because a cluster rejects the ids of removed nodes. The id after the
+ * highest of `ids` is unused, since each removed node was replaced by one with a higher id.
  */
 export function nextNodeId(ids: readonly NodeName[]): NodeName {
   const next = Math.max(...ids.map(rankOf)) + 1;

@@ -52,7 +52,8 @@ export function planUp(wanted: Wanted, found: FoundResources): DeployPlan {
     ...(record.hasTls && needsCertificate ? [{ kind: "write-certificate" as const }] : []),
     ...joiningLast.flatMap((node) => planInstance(node, found)),
   ];
-  // Throw for lost data only when no step is left, because the other nodes' steps may be needed to restore a majority.
+  // Throw for a node with lost data only if there is nothing else to do. Otherwise repair the other nodes first, because
+  // replacing the lost node requires a majority.
   if (steps.length === 0 && rejoining === undefined)
     for (const node of lost) refuseLostData(node, found, line);
   const notes = [
@@ -128,8 +129,8 @@ function planGroup({ record, clientCidrs }: Wanted, found: FoundResources): Depl
 }
 
 /**
- * Whether `node` has been replaced by a new node. An id above all ids in the cluster's record does not count: a concurrent
- * run is adding that node, and its update of the record is not visible yet.
+ * Whether `node` has been replaced: the cluster's record lacks its id, but has a higher one. An id above all recorded ids
+ * belongs to a node that a concurrent run is still adding.
  */
 export function isFormerNode(node: NodeName | null, { nodes }: ClusterRecord): node is NodeName {
   if (node === null || nodes.some(({ id }) => id === node)) return false;

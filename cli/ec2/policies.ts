@@ -96,7 +96,8 @@ export function operatorStatements(place: PolicyScope): PolicyStatement[] {
       ...allow("TagOwn", ["ec2:CreateTags"], [ec2("*")]),
       Condition: {
         StringEquals: isOwn,
-        // The cluster's tag is not among these keys, so no resource can be moved into or out of a cluster.
+        // Only these tags may be changed. The cluster's tag is not among them, so the operator cannot move a resource into
+        // or out of a cluster by tagging it.
         "ForAllValues:StringEquals": { "aws:TagKeys": [BUNDLE_TAG, GENERATION_TAG, REPLACED_TAG] },
       },
     },
@@ -160,7 +161,10 @@ const CREATING = [
   "ec2:RunInstances",
 ];
 
-/** Actions on resources with the cluster's tag. CreateNetworkInterface is one, because it names a security group. */
+/**
+ * The IAM actions that are allowed on resources with the cluster's tag. CreateNetworkInterface is included, because AWS also
+ * checks it against the security group that the new interface uses.
+ */
 const CHANGING = [
   "ec2:AssociateAddress",
   "ec2:AttachVolume",

@@ -18,7 +18,10 @@ export interface BundleSource {
   readonly sha256: string;
 }
 
-/** The node's settings in an instance's user data. Not a secret: every user who may describe the instance can read it. */
+/**
+ * The node's settings in an instance's user data. They must not contain secrets, because every AWS user who may describe the
+ * instance can read them.
+ */
 export interface NodeLaunch {
   readonly cluster: string;
   readonly region: string;
@@ -85,8 +88,9 @@ function installArguments({ bucket, sha256 }: BundleSource, region: string): str
 function environmentFile(launch: NodeLaunch): string {
   const { joins, isFounded = joins !== undefined, certificateParameter } = launch;
   const scheme = certificateParameter ? "https" : "http";
-  // A node that was added later advertises its private address and peer port. It is not in the initial nodes' peer lists, so
-  // they use the advertised URL.
+  // Choose the URL that the node advertises. An initial node advertises its client port, because its peers have its peer
+  // port in their peer lists. A node that was added later is not in those lists, so it advertises its private address and
+  // peer port.
   const url = joins
     ? `${scheme}://${launch.privateAddress}:${PEER_PORT}`
     : `${scheme}://${launch.publicAddress ?? launch.privateAddress}:${CLIENT_PORT}`;

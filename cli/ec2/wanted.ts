@@ -114,7 +114,8 @@ export async function recordOfNew(
     instanceType,
     dataGb: kept.size > 0 ? keptGb : (requested.dataGb ?? DEFAULT_DATA_GB),
     isPrivate: requested.private ?? false,
-    // If instances exist whose record was deleted, keep the TLS setting that they were started with.
+    // A new cluster uses TLS. If instances remain from a cluster whose record was deleted, keep their setting: they use TLS
+    // if a CA or certificate is stored.
     hasTls:
       found.instances.every(({ state }) => state === "shutting-down") ||
       (found.tls?.ca ?? found.tls?.hosts) != null,

@@ -41,7 +41,10 @@ export class LabCluster {
   loss: LabViolation | null = null;
   /** The last term in which all connected nodes have followed a leader. */
   settledTerm = 0;
-  /** The number of dummy entries (0 or 1) that the tested program counts in the `log_length` of a new node. */
+  /**
+   * The `log_length` (0 or 1) that the tested program reports for an empty log. It is 1 if the program begins its log with a
+   * dummy entry.
+   */
   dummyEntries = 0;
   /** Set when a scenario has failed on this cluster, so that the next scenario gets a fresh cluster. */
   isDamaged = false;
@@ -151,9 +154,9 @@ export class LabCluster {
   }
 
   /**
-   * Reconnects all nodes, and waits until they converge. `behind` is a node that lacks a write. Its outgoing RPCs stay
-   * blocked until it follows a leader, so that it cannot request votes first; another scenario tests that case. A node
-   * without /status is not blocked, because only its RPCs reveal its role.
+   * Ends the partition, and waits until all nodes converge. `behind` is a node that has missed a write. To test only that it
+   * catches up, its outgoing RPCs stay blocked until it follows a leader, so that it cannot request votes first. A node
+   * without /status is not blocked, because the lab needs its RPCs to infer its role.
    */
   async heal(behind?: string): Promise<Sample> {
     const { observer, harness, findings } = this;
@@ -208,14 +211,17 @@ export class LabCluster {
   }
 
   /**
-   * Returns the agreed leader, but only if all samples are newer than the last change of the network. An older inferred role
-   * may be stale.
+   * Returns the leader that all nodes follow, but only if all status samples are newer than the last partition or
+   * reconnection. A role that was inferred from earlier RPCs may be stale.
    */
   #leaderOf(samples: readonly Sample[]): Sample | undefined {
     return samples.every(({ askedMs }) => askedMs >= this.#networkChangedMs) ? leaderOf(samples) : undefined;
   }
 
-  /** Checks the nodes' output for two leaders in one term. They may depose each other before the lab's polls see them. */
+  /**
+   * Throws if two nodes have printed that they became leader in `term`. Polling /status can miss this, because the two
+   * leaders may depose each other between polls.
+   */
   #checkPrintedLeaders(term: number | null): void {
     const claim = new RegExp(`(became|>|→) leader\\b.*\\bterm\\W*${term}\\b`, "i");
     const sinceMs = Math.min(...IDS.map((id) => this.observer.traffic.startedAt(id)));
@@ -382,8 +388,8 @@ export class LabCluster {
   }
 
   /**
-   * Whether the lab must send the leader a new write. A leader cannot commit older entries before an entry of its own term
-   * (§5.4.2), and is not required to append a no-op.
+   * Whether the lab must send a new write to get its earlier writes committed. A new leader cannot commit older entries
+   * before an entry of its own term (§5.4.2), and a correct program need not append a no-op for that.
    */
   #needsOwnEntry(leader: Sample): boolean {
     const last = this.writes.at(-1);

@@ -44,7 +44,7 @@ export function readAnswer({ status, body, text: raw = "" }: JsonReply): Command
     reason,
     result: fields.result,
   });
-  // Ignore the text of an error page, because it may quote the program's source.
+  // Do not search a non-JSON error page for "committed", because the page may quote the program's source code.
   const claim = claimIn(body ?? (status < 300 ? raw : ""));
   if (claim !== null) return read("acknowledged", `it says "${claim}"`);
   if (status >= 300) return read("failed", `its status is ${status}`);
@@ -65,7 +65,10 @@ export function readAnswer({ status, body, text: raw = "" }: JsonReply): Command
   return read("acknowledged", `its status is ${status}, and it reports no failure`);
 }
 
-/** Returns the word with which a body claims a commit, or null. Arrays are skipped, because they may hold earlier log entries. */
+/**
+ * Returns the word with which a response body claims a commit, or null. Arrays are skipped, because they may list earlier
+ * log entries, whose "committed" says nothing about this command.
+ */
 function claimIn(body: unknown): string | null {
   if (typeof body === "string") {
     for (const clause of spaced(body).split(/[.,;!()]|\bbut\b/i)) {

@@ -52,8 +52,8 @@ export class CommandSender {
   /** Why no command can be sent, or null if no obstacle is known. */
   obstacle: string | null = null;
   /**
-   * The requests with a guessed command format that may have crashed a node. These are the last request that reached a node,
-   * and the unanswered requests directly before it.
+   * Recent requests whose command format the lab only guessed, for the report to quote if one may have crashed a node. These
+   * are the last request that reached a node, and the unanswered requests directly before it.
    */
   guesses: readonly string[] = [];
   #unanswered: readonly string[] = [];
@@ -91,7 +91,8 @@ export class CommandSender {
           if (!first && (await this.#isAbsent(url, route, reply, sent, timeoutMs))) continue routes;
           if (sent.outcome !== "failed")
             [this.route, this.#fields, this.#spellings] = [route, [fields], [spelling]];
-          // The node has exited, so report the earlier request, which it did receive.
+          // A refused connection means that the node has exited since the first syntax was tried. Report that first request,
+          // which the node did receive.
           if (first && isRefused(reply)) return { ...first.sent, isUnexplained: false };
           if (!sent.isUnexplained) return sent;
           first ??= { reply, sent };
@@ -117,8 +118,9 @@ export class CommandSender {
   }
 
   /**
-   * Whether the response means that the route does not exist. Programs on Python's http.server often close the connection
-   * for an unknown route, or respond with 200.
+   * Whether the response means that the route does not exist. Checking for 404 is not enough: programs on Python's
+   * http.server often close the connection instead, or respond with 200. So an unclear response is compared with the
+   * response to a made-up route.
    */
   async #isAbsent(
     url: string,
@@ -135,7 +137,8 @@ export class CommandSender {
     const reaction = (given: ReplyOrReason, to: string) =>
       JSON.stringify(typeof given === "string" ? given : [given.status, given.body]).replaceAll(to, "");
     this.#toUnknownRoute ??= reaction(await this.#post(url, UNKNOWN_ROUTE, {}, timeoutMs), UNKNOWN_ROUTE);
-    // Silence proves nothing, because a hung or dead node also treats all routes alike.
+    // The route is absent if the node treats it like the made-up route. A missing response does not count, because a hung or
+    // dead node is silent on every route.
     return !isSilent(reply) && reaction(reply, route) === this.#toUnknownRoute;
   }
 }

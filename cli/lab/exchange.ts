@@ -13,8 +13,8 @@ export interface Exchange {
 const MAX_BODY_LENGTH = 400;
 
 /**
- * Formats a message's first line and body on one line. A long body is cut in the middle, because the important fields come
- * before and after the log.
+ * Formats an HTTP message's first line and body on one line. A long body is cut in the middle, which usually holds log
+ * entries, so that fields such as the term and commit index remain.
  */
 export function messageText(head: string, body: string, maxLength = MAX_BODY_LENGTH): string {
   const text = body.replace(/\s*\n\s*/g, " ").trim();

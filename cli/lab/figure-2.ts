@@ -5,11 +5,17 @@ export interface PaperRule {
   readonly text: string;
   /** The scenario that detects a violation of this rule. Without a scenario, the lab detects it only by chance. */
   readonly scenario?: ScenarioName;
-  /** The evidence that the scenario needs. Without it, the scenario can pass although the rule is broken. */
+  /**
+   * What the lab must have observed for the rule to count as checked, such as a term in /status. Without that observation,
+   * the scenario can pass although the rule is broken.
+   */
   readonly needs?: LabEvidence;
 }
 
-/** The rules of the Raft paper's Figure 2, in its order. A rule is split where a program can break one part alone. */
+/**
+ * The rules of the Raft paper's Figure 2, in its order. A rule with independent parts, such as persisting term, vote and
+ * log, has one item for each part.
+ */
 export const FIGURE_2 = {
   "saves-term": { text: "currentTerm survives a restart.", scenario: "restart", needs: "term" },
   "saves-vote": { text: "votedFor survives a restart." },

@@ -2,7 +2,11 @@ import { CommandSender } from "./command-sender.ts";
 import type { Failure } from "./report/result.ts";
 import type { LabSymptom, RuleName } from "./rules.ts";
 
-/** Something that the lab has observed: a usable field of /status, or an event that scenarios cannot force in every program. */
+/**
+ * An observation that the lab needs before it reports a Raft rule as checked. The first three mean that /status shows that
+ * field. The others are events that a scenario provokes but cannot guarantee: "gap refused", for example, means that a
+ * lagging follower has rejected an AppendEntries.
+ */
 export type LabEvidence =
   | "term"
   | "log"
@@ -35,7 +39,10 @@ export class LabFindings {
   hasGivenUpWrites = false;
   /** A leader was elected, and followed. */
   hasElected = false;
-  /** A follower's commitIndex has stayed behind. That fails one scenario, and later scenarios no longer wait for commitIndex. */
+  /**
+   * Set once a scenario has failed because a follower's commitIndex stayed behind. Later scenarios then do not wait for
+   * commitIndex, so that the same bug does not fail them too.
+   */
   hasCommitLag = false;
   /** Why the lab has observed no Raft activity in the program. If set, no further scenario runs. */
   unseen: {
@@ -43,7 +50,10 @@ export class LabFindings {
     readonly node: string | undefined;
     readonly symptom: LabSymptom | undefined;
   } | null = null;
-  /** The symptom of each failure, which the report does not show. */
+  /**
+   * How each failure showed: as an exit, a timeout or a wrong response. Not part of the report; used to decide whether
+   * machine load may be to blame.
+   */
   readonly symptoms = new Map<Failure, LabSymptom | undefined>();
   mayTrySpellings = true;
   /** Other forms of the peer list are yet to be tried. */

@@ -31,8 +31,9 @@ export function mayComeFromLoad(
 }
 
 /**
- * Whether an overloaded machine can explain a symptom. `text` is the failure's description, in which only the quoted program
- * output and exit status matter.
+ * Whether an overloaded machine can explain a failure. An exit qualifies if `text`, which quotes the program's output and
+ * exit status, shows a lack of resources. A wrong response or coding error never does. Other failures qualify if they depend
+ * on timing (`isTimed`).
  */
 export function fitsLoad(symptom: LabSymptom | undefined, text: string, isTimed = false): boolean {
   if (symptom === "wrong-answer" || CODING_ERROR.test(text)) return false;

@@ -140,8 +140,8 @@ export class Observer implements HarnessEvents {
   }
 
   /**
-   * Exempts a node from responding, until this method is called again. A single-threaded server may be blocked while it
-   * waits for a majority.
+   * Lets one node leave /status unanswered without failing the scenario, until this method is called again. A cut-off leader
+   * with a single-threaded server cannot respond while a write waits for a majority.
    */
   excuse(id: string | null): void {
     const watch = this.#watches.get(this.#excused ?? "");
@@ -273,8 +273,8 @@ export class Observer implements HarnessEvents {
 
 /** Checks that a candidate becomes a follower once it has responded to the leader of its own term. */
 function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, before: Sample | null): void {
-  // Require a second sign of the candidacy, because a /status handler without a lock can show a new candidate with its old
-  // term once.
+  // Confirm that the node is a candidate in this term, by its previous status or by its RequestVote. One status is not
+  // enough: a /status handler without a lock can show the new role with the old term.
   const hasStood =
     (before?.role === "Candidate" && before.term === term) ||
     traffic.ofType("vote").some(({ from, request }) => from === id && request.term === term);

@@ -80,7 +80,7 @@ interface ViolationDetails {
   readonly node?: string | undefined;
   /** The lab's request that has shown the violation. Default: the node's last status. */
   readonly exchange?: Exchange | undefined;
-  /** If absent, the finders in failures/ search for the cause. */
+  /** The cause of the violation, if it is already known. Otherwise the functions in failures/ search the recorded RPCs for it. */
   readonly cause?: Cause;
 }
 

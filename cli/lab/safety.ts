@@ -31,7 +31,10 @@ export class SafetyChecker {
     return this.#replicated.has(command);
   }
 
-  /** Enables the commit checks. Call this after the first commit, which reveals the program's index base. */
+  /**
+   * Enables the checks of committed entries. Call this after the first commit, because only then is it known whether the
+   * program counts commitIndex from 0 or from 1.
+   */
   checkCommits(): void {
     this.#checksCommits = true;
   }
@@ -61,7 +64,10 @@ export class SafetyChecker {
     this.#checkComplete(sample);
   }
 
-  /** Leader Completeness for programs that show no commitIndex. */
+  /**
+   * Checks Leader Completeness without relying on commitIndex, which some programs do not report: a leader must have every
+   * write that was seen on a majority in an earlier term.
+   */
   #checkComplete(sample: Sample): void {
     if (sample.role !== "Leader" || sample.log === null || sample.logStart > 0) return;
     for (const [command, by] of this.#replicated) {
@@ -90,7 +96,8 @@ export class SafetyChecker {
     for (const [at, [index, { term }]] of entries.entries()) {
       if (term === null) continue;
       const other = getOrAdd(this.#entries, `${index} ${term}`, () => sample);
-      // Comparing each entry and its predecessor is enough: by induction, all earlier entries then match.
+      // Log Matching requires the two logs to be equal up to this entry. Comparing the entry and its predecessor is enough,
+      // because the predecessor is checked in the same way.
       if (!entries.slice(Math.max(0, at - 1), at + 1).some((one) => lacks(other, ...one))) continue;
       const logs = [other, sample].map((one) => `${when(one)} has ${logText(one.log ?? [])}`).join(", ");
       throw new LabViolation(

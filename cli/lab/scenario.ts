@@ -17,7 +17,10 @@ export interface Scenario {
   readonly withoutWrites?: string;
   /** The rules whose violation fails this scenario, even if an earlier scenario has already reported it. */
   readonly about: readonly RuleName[];
-  /** The rule that only this scenario checks. */
+  /**
+   * The rule to which this scenario is dedicated. If an earlier scenario reveals a violation of it, the failure is reported
+   * under this scenario.
+   */
   readonly owns?: RuleName;
   /** What the harness must be able to do. */
   readonly needs?: "openOnly" | "steering";
@@ -39,8 +42,8 @@ export function othersThan(id: string): readonly [string, string] {
 }
 
 /**
- * Returns the leader's followers. The one that campaigned most recently comes first, because the other may have a much
- * longer election timeout.
+ * Returns the leader's two followers, with the one that campaigned most recently first. Scenarios use the first when they
+ * need a candidate, because the other may have a much longer election timeout.
  */
 export function followersOf(
   { observer: { journal } }: LabCluster,
@@ -54,8 +57,8 @@ export function followersOf(
 }
 
 /**
- * Returns a wait that is long enough for any node's election timeout. It has a margin, because the measured election shows
- * only the shorter of two nodes' timeouts.
+ * Returns a wait that is long enough for any node's election timeout to expire. It is a multiple of the measured election
+ * time, which reflects only the node that timed out first.
  */
 export function timeoutMs(cluster: LabCluster): number {
   return Math.max(1200, 3 * cluster.findings.electionMs);

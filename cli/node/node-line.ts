@@ -23,7 +23,10 @@ export function changedFlags(command: Command, changes: Changes): string[] {
   });
 }
 
-/** Returns a command line that runs `node` with these flags. It unsets environment variables that would set other PLACE_FLAGS. */
+/**
+ * Returns a shell command that runs `node` with exactly these address and membership flags (PLACE_FLAGS). The command unsets
+ * environment variables, such as RAFT_PEERS, that would add others.
+ */
 export function exactLine(node: Command, flags: readonly string[]): string {
   const unset = node.options.flatMap(({ long, envVar }) => {
     const isOverruled = flags.includes(long!) || (long === "--peers" && flags.includes("--join"));

@@ -18,7 +18,10 @@ const NEVER_EMPTY = [...PROTECTIONS, "--id", "--peers", "--join", "--host", "--d
 
 type GivenFlags = Partial<NodeFlags>;
 
-/** For each environment variable: whether flags on the command line conflict with it, and so override it. */
+/**
+ * For each option: whether to ignore its environment variable, because a flag on the command line conflicts with it. For
+ * example, `--join` overrides RAFT_PEERS.
+ */
 const CONFLICTS: { readonly [Name in keyof GivenFlags]: (typed: GivenFlags, all: GivenFlags) => unknown } = {
   peers: (typed) => typed.join ?? typed.replace ?? typed.learner,
   autoJoin: (typed) => typed.join ?? typed.replace ?? typed.learner,
@@ -110,8 +113,9 @@ export function namingVariables<Result>(command: Command, read: () => Result): R
 }
 
 /**
- * Removes the environment variables of `node`, so that nodes started by the command `starter` do not inherit them. Throws a
- * usage error for a security variable, which would otherwise be ignored silently.
+ * Deletes the environment variables that configure `raft-lite node`, so that the nodes of `starter` (such as `lab`) do not
+ * inherit them. Throws a usage error for a security variable such as RAFT_TOKEN_FILE, because the user would wrongly believe
+ * the nodes to be protected.
  */
 export function dropVariables(node: Command, starter: string): void {
   warnOfMisspeltVariables(node);

@@ -44,7 +44,7 @@ function restoredLines(command: Command, node: ProcessSettings, joiners: readonl
 }
 
 function changesFor(joiner: Joiner, command: Command, node: ProcessSettings): Changes {
-  // If a path contains this node's id, replace that id with the joining node's id.
+  // Derive the joining node's paths from this node's paths by swapping the id: certs/A.pem becomes certs/B.pem.
   const ownName = new RegExp(`(?<![A-Za-z0-9])${node.id}(?![A-Za-z0-9])`, "g");
   const renamed = (path: string | undefined) => path?.replace(ownName, joiner.id) ?? null;
   const { trace, tlsCert, tlsKey } = command.opts<Record<string, string | undefined>>();

@@ -31,7 +31,8 @@ export function preparations(service: Service): string[] {
 function* obstacles(service: Service, account: UnixAccount): Generator<string, void> {
   const { user, node, script, files, directories } = service;
   const bound = Object.values(boundPaths(service)).flat();
-  // Skip the hidden parents of a bind mount: the service sees them as empty directories that every user may enter.
+  // Do not check the permissions of parent directories that systemd hides, such as /home/NAME. Above a bind mount, the
+  // service sees empty substitutes that every user may enter.
   const isSeen = (path: string) => !isHidden(path) || bound.some((top) => isWithin(path, top));
   for (const path of [node, script, ...files, ...directories]) {
     for (const parent of [path, realPath(path)].flatMap(parentsOf).filter(isSeen)) {

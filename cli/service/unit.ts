@@ -47,8 +47,8 @@ export function unitText(service: Service): string {
   // Use `ProtectHome=tmpfs`, because `ProtectHome=true` allows no bind mounts below the hidden directories.
   if ([...readOnly, ...writable].some((path) => HOMES.test(path)))
     changed.ProtectHome = ["ProtectHome=tmpfs"];
-  // Omit `RemoveIPC` unless the service has its own user, because it would remove the shared memory of the user's other
-  // programs.
+  // Omit `RemoveIPC` unless the service has its own user. When the service stops, that setting removes all shared memory of
+  // the user, including that of other programs.
   if (user !== SERVICE_USER) changed.RemoveIPC = [];
   const ofEc2 = readFileSync(EC2_UNIT, "utf8");
   const common = ofEc2.slice(ofEc2.search(/^Restart=/m)).split("\n");
@@ -77,8 +77,9 @@ function checkPaths({ node, files, directories }: Service): void {
 }
 
 /**
- * Returns the directories that must be bind-mounted because the hardening would hide them. Single files are never mounted,
- * because the service would not see a file's replacement.
+ * Returns the directories that must be bind-mounted, because systemd's ProtectHome or PrivateTmp would hide them. For a
+ * file, its directory is mounted: a mounted file would keep its old content when it is replaced, as at a certificate
+ * renewal.
  */
 export function boundPaths(service: Service): Record<"readOnly" | "writable", string[]> {
   const { node, libraries, files, directories } = service;

@@ -74,7 +74,8 @@ async function otherFirstPort({ host, nodes }: StartOptions): Promise<number | s
 
 function isInUse(directory: string): boolean {
   if (holderOf(directory) === null) return false;
-  // Test the lock itself, because after a crash another process may have reused the stored process id.
+  // Try to take the directory's lock, and release it at once. The stored process id is not proof of a running node, because
+  // after a crash another process may have that id.
   try {
     lockDirectory(directory)();
     return false;

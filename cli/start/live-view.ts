@@ -7,8 +7,8 @@ export interface Terminal {
 
 const CLEAR_BELOW = "\r\u001b[J";
 /**
- * Turns off the terminal's line wrapping. Wide characters or a resize can make a table row too long, and the row is then
- * truncated.
+ * Turns off the terminal's line wrapping, so that each table row takes one screen row, as the cursor movement assumes. Wide
+ * characters or a resize could otherwise make a row wrap.
  */
 const WRAP_OFF = "\u001b[?7l";
 const WRAP_ON = "\u001b[?7h";
@@ -37,8 +37,8 @@ export class LiveView {
   }
 
   /**
-   * Sets the table for the next draw. Finish by drawing an empty table, so that later output does not overwrite a visible
-   * table.
+   * Sets the table for the next draw. When done with the view, set and draw an empty table: the cursor rests on the table's
+   * first row, so later output would be written over it.
    */
   setTable(table: readonly string[]): void {
     this.#table = table;

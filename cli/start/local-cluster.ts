@@ -8,7 +8,10 @@ import { NodeChild } from "./node-child.ts";
 import type { LocalNode, StartOptions } from "./start-options.ts";
 import type { StartScreen } from "./start-screen.ts";
 
-/** The time allowed for sending a response, before a chaos request kills the process or closes the port that received it. */
+/**
+ * The delay before a chaos request is executed, if it may kill the process or close the port that received it. The delay
+ * lets the response be sent first.
+ */
 const ANSWER_MS = 50;
 
 /** Loads the HTTP server lazily, because it is slow to load and is needed only when all nodes are stopped. */
@@ -99,7 +102,8 @@ export class LocalCluster {
       member.cut = operation === "cut";
       member.child?.send({ type: "links", isCutOff: member.cut });
     } else if (operation !== "state") {
-      // Load the HTTP server before the node stops, so that this process can take over the node's port quickly.
+      // If this stops the last node, this process takes over the nodes' ports to receive `chaos start`. Load that HTTP
+      // server now, so that the ports are closed only briefly.
       if (operation === "stop") await loadStoppedPorts();
       const answersFirst = asker === null || asker === member;
       const done = this.#inTurn(async () => {
@@ -136,7 +140,8 @@ export class LocalCluster {
 function exitLines({ id, args }: LocalNode, how: string): string[] {
   if (how === `exit code ${WIPED_EXIT_CODE}`)
     return [`[Node ${id}] Ended: it has lost its data. Type the line above in another terminal.`];
-  // A node that was removed from the cluster also exits with 0. It has printed that it cannot come back.
+  // Exit code 0 means either a clean stop or a removal from the cluster, so the message covers both. A removed node has
+  // already printed that it cannot come back.
   if (how === "exit code 0")
     return [`[Node ${id}] Ended. Unless it was removed, start it again with:`, `  ${commandLine(args)}`];
   return [`[Node ${id}] Ended unexpectedly (${how}). Start it again with:`, `  ${commandLine(args)}`];

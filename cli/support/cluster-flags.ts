@@ -58,8 +58,8 @@ export function readDuration(flag: string, text: string, min: string, max: strin
 }
 
 /**
- * Returns a flag's value and source. Parent commands are searched too, because a parent with the same flag consumes it at
- * any position.
+ * Returns a flag's value and source. Parent commands are searched too: if a parent defines the same flag, commander stores
+ * the value there, even if the flag follows the subcommand.
  */
 function givenFlag<Value>(command: Command, name: string): { value: Value | undefined; source?: string } {
   const source = command.getOptionValueSourceWithGlobals(name);

@@ -17,8 +17,8 @@ export interface ClusterView {
 /** Derives the cluster's state from the nodes' responses. */
 export function assessCluster(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.flatMap(({ status }) => status ?? []);
-  // Report a quorum for a Raft group that has never been written. A member reports that state only after a second member has
-  // confirmed it, and two of three are a quorum.
+  // A Raft group that has never been written has no leader yet, but counts as having a quorum. A member reports an empty
+  // group only after a second member has confirmed it, so two of the three members are up.
   if (answers.length === 0 && reports.some((report) => report.status === null && report.isEmptyGroup))
     return { leader: null, quorum: true, summary: "the group is empty: its first write creates it" };
   const clusters = Map.groupBy(
@@ -80,8 +80,8 @@ function assessMajority(reports: readonly NodeReport[]): ClusterView {
   if (followers.size >= needed) {
     return { leader, quorum: true, summary: `${followers.size} of ${size} nodes follow ${leader?.node}` };
   }
-  // A majority of quiet (quiesced) nodes counts as a quorum, because such a node knows no leader after an eviction from
-  // memory, until the next request.
+  // A majority of quiet (quiesced) nodes counts as a quorum even without a known leader. An idle Durable Object forgets its
+  // leader when it is evicted from memory, and finds it again at the next request.
   const isQuiet = answers.filter(({ status }) => status.quiet && status.term === newest);
   const quiet = new Set(isQuiet.map(({ status }) => status.node)).size;
   if (quiet >= needed) {

@@ -20,8 +20,8 @@ export async function withOtherMembers(
   const others = source.status.peers.filter(
     ({ id, address }) => !given.some(({ url, status }) => url === address || status?.node === id),
   );
-  // A given URL that does not respond may be another address of a member, such as its public one. So look further only if
-  // more members are missing than such URLs explain.
+  // Avoid listing a member twice. A given URL that does not respond may be another address of a missing member, such as its
+  // public one. So query the missing members only if they outnumber such URLs.
   const silent = given.filter(
     ({ url, status }) => status === null && !source.status.peers.some(({ address }) => address === url),
   );
@@ -56,8 +56,8 @@ async function reportOfPeer(
 }
 
 /**
- * Queries a member through `source`, because the member's address must not get the token. Only the public /health is
- * requested directly.
+ * Queries a member through the node `source`, because the token may be sent only to addresses that the user gave. Only
+ * /health, which needs no token, is requested from the member directly.
  */
 async function reportByRelay(
   source: StatusAnswer,

@@ -20,7 +20,8 @@ export function warnOfMisspeltVariables(command: Command): void {
   if (known.includes("RAFT_ID")) known.push(...NODE_VARIABLES);
   for (const name of Object.keys(process.env)) {
     const isRead = known.includes(process.platform === "win32" ? name.toUpperCase() : name);
-    // Skip names that do not begin with R, because names such as DRAFT_ID and KRAFT_PORT belong to other programs.
+    // Skip names that do not begin with R. DRAFT_ID and KRAFT_PORT, for example, look like typos of RAFT_ID and RAFT_PORT,
+    // but belong to other programs.
     if (isRead || !/^[\W_]*r/i.test(name) || variableText(name) === undefined) continue;
     const meant = nearest(name, known) ?? nearest(name.replace(/_FILE$/i, ""), known);
     if (meant !== undefined) warn(`the variable ${name} is not read: did you mean ${meant}?`);

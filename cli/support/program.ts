@@ -89,7 +89,8 @@ function checkFlags({ command, operands, flags }: TypedLine): void {
   const help = flags.find(({ name }) => HELP_FLAGS.includes(name));
   if (help !== undefined && operands.length > 0 && takes(command, "value", "command"))
     throw usageError(`nothing was done, because ${help.name} may be a flag or an argument: ${HYPHEN_ADVICE}`);
-  // Warn about a flag of `lock` that follows the program to run. It is not an error, because earlier releases accept it.
+  // In `lock NAME PROGRAM --ttl 5s`, the flag goes to `lock`, although the user may have meant it for the program. Only
+  // warn, because earlier releases accept such a command line.
   const late = command.name() === "lock" ? flags.find(({ after }) => after > 1) : undefined;
   if (late !== undefined && command.options.some(({ long }) => long === late.name))
     print(
@@ -98,7 +99,10 @@ function checkFlags({ command, operands, flags }: TypedLine): void {
     );
 }
 
-/** Adds advice to an error of commander. A suggestion based on meaning replaces commander's own, which is based on spelling. */
+/**
+ * Adds advice to an error of commander. If the user typed a command known from other stores, such as `ls`, the equivalent
+ * (`kv list`) replaces commander's spelling suggestion.
+ */
 function withAdvice(text: string, line: TypedLine, program: string): string {
   const meant = meantBy(line);
   if (meant !== undefined)

@@ -3,8 +3,9 @@ import type { JsonRequest } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
 
 /**
- * Relays requests to other members through a node whose URL the user gave. Only such URLs may get the token: an address in a
- * response is valid in the cluster's network, and may belong to another program in this machine's network.
+ * Relays requests to other members through a node whose URL the user gave, so that the token is sent only to that URL. A
+ * member's advertised address is valid in the cluster's network. From this machine it may lead to an unrelated server, which
+ * must not see the token.
  */
 
 /** The timeout of a relayed request. It must exceed the 1.5 s for which the relaying node waits for the member. */

@@ -64,7 +64,8 @@ export function quotedForWindows(word: string): string {
 }
 
 function inDoubleQuotes(text: string): string {
-  // cmd.exe treats \" as a closing quote, and would interpret a later operator. Use "" if the text has an operator.
+  // Choose how to escape a quote. cmd.exe treats \" as the end of the quoted text, and would execute a later & or |. So use
+  // "" if the text has such an operator.
   const quote = /[&|<>^]/.test(text) ? '""' : '\\"';
   return `"${text.replace(/(\\*)"/g, `$1$1${quote}`).replace(/\\+$/, "$&$&")}"`;
 }

@@ -1,6 +1,9 @@
 import { isatty } from "node:tty";
 
-/** npm and npx repeat a signal that the terminal has sent to all processes. So two within this time count as one. */
+/**
+ * Two signals within this time count as one. Under npm or npx, one CTRL+C arrives twice: from the terminal, and forwarded by
+ * npm.
+ */
 const SAME_KEY_PRESS_MS = 200;
 
 /**
@@ -10,8 +13,8 @@ const SAME_KEY_PRESS_MS = 200;
 const IS_ON_TERMINAL = process.platform === "win32" || isatty(1) || isatty(2);
 
 /**
- * Calls `stop` at the first termination signal, and `stopAtOnce` at each further one. SIGHUP is ignored without a terminal,
- * because Node resets the signal handling that `nohup` has set up.
+ * Calls `stop` at the first termination signal, and `stopAtOnce` at each further one. Without a terminal SIGHUP is ignored
+ * here, so that `nohup` works: Node undoes the ignoring that `nohup` has set up.
  */
 export function onStopSignals(stop: () => void, stopAtOnce: () => void = () => process.exit(1)): void {
   let stoppedAt: number | null = null;

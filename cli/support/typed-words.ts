@@ -1,7 +1,7 @@
 /**
  * Joins the arguments after `--peers`, up to the next flag, into one value. The lab assignment's command has a space after
- * the comma (`--peers h:p, h:p`), so the shell passes two arguments. `node` has no positional arguments, so a mistyped word
- * is reported as an invalid peer.
+ * the comma (`--peers h:p, h:p`), so the shell passes two arguments. Joining is safe, because `node` has no positional
+ * arguments.
  */
 export function joinPeerWords(argv: readonly string[]): string[] {
   const joined: string[] = [];

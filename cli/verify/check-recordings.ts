@@ -3,7 +3,10 @@ import type { Verdict } from "../../shared/recording/verdict.ts";
 import { verifyRecordings } from "../../shared/recording/verify.ts";
 import { findRecordings } from "./find-recordings.ts";
 
-/** Ten attempts are plenty, because a running node removes a recording file at most every few minutes. */
+/**
+ * How often the check is attempted, if running nodes remove recording files while it reads them. Ten is plenty, because a
+ * node removes a file at most every few minutes.
+ */
 const MAX_ATTEMPTS = 10;
 
 /**

@@ -34,7 +34,8 @@ export async function writeCertificate(work: ApplyContext): Promise<string> {
   const parameter = { Name: account.names.certificate, Value: key + cert + ca.cert };
   const overwrite = (Value: string) =>
     account.ssm.putParameter({ ...parameter, Value, Type: "SecureString", Overwrite: true });
-  // If this run is interrupted, the NOT_FETCHED marker remains, and makes the next run repeat this step.
+  // Store the certificate with the NOT_FETCHED marker until the running nodes have been told to fetch it. If this run is
+  // interrupted before that, the next run sees the marker and issues the certificate again.
   const first = (outdated.length > 0 ? NOT_FETCHED : "") + parameter.Value;
   if (!(await createEncrypted(account, parameter.Name, first))) await overwrite(first);
   found.tls = { ca: ca.cert, hosts };

@@ -5,7 +5,10 @@ import type { ApplyContext } from "./work.ts";
 
 /** How long AWS may take to list a newly created resource. */
 export const SEEN_WITHIN_MS = 60_000;
-/** How many idempotency tokens are tried. An earlier token may belong to a resource that has since been deleted. */
+/**
+ * How many idempotency tokens are tried. Several may be needed, because AWS creates nothing for a token that was already
+ * used, even if that resource has since been deleted.
+ */
 const TOKENS = 4;
 
 export interface Creation<T> {

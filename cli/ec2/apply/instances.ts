@@ -18,7 +18,10 @@ import type { ApplyContext } from "./work.ts";
 import { changed, tagged } from "./work.ts";
 
 const STATE_WITHIN_MS = 300_000;
-/** The maximum number of launch attempts. An attempt fails if its instance terminates at once, or was terminated long ago. */
+/**
+ * The maximum number of launch attempts. An attempt fails if AWS returns a terminated instance: either the new one
+ * terminated at once, or an earlier run used the same idempotency token.
+ */
 const LAUNCHES = 3;
 
 /** One attempt to launch an EC2 instance for a node, on the node's network interface. */
@@ -65,7 +68,8 @@ async function launchOnce(work: ApplyContext, launch: Launch): Promise<FoundInst
   } catch (error) {
     const code = awsCode(error);
     if (code !== "IdempotentParameterMismatch" && code !== "InvalidNetworkInterface.InUse") throw error;
-    // A crashed run has already launched the instance, perhaps with other parameters. Wait until AWS lists it.
+    // These two errors suggest that an earlier, crashed run has already launched the node's instance, perhaps with other
+    // parameters. Wait until AWS lists that instance, and use it.
     const find = async (): Promise<FoundInstance | undefined> =>
       (await findInstances(account)).find((one) => one.node === node && one.state !== "shutting-down");
     const seen = await poll(account.pace, find, { withinMs: SEEN_WITHIN_MS });
@@ -188,7 +192,10 @@ export async function waitForInstance(
   );
 }
 
-/** Marks the node's interface with the instance that is being replaced, or takes the mark off. */
+/**
+ * Tags the node's network interface with the id of the instance that is being replaced, or clears the tag. With the tag, a
+ * rerun after an interruption does not mistake the new instance for the old one.
+ */
 export async function markReplacement(
   work: ApplyContext,
   step: StepOf<"begin-replacement" | "end-replacement">,

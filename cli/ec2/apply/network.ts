@@ -125,7 +125,7 @@ async function makeInterface(work: ApplyContext, node: NodeName): Promise<FoundI
       const found = await account.ask(/^InvalidNetworkInterfaceID\.NotFound$/, () =>
         account.ec2.describeNetworkInterfaces({ NetworkInterfaceIds: [id] }),
       );
-      // Set `node` here, because the new interface's tags may not be visible yet.
+      // Set `node` explicitly. `readInterface` takes it from the tags, which AWS may not show yet for a new interface.
       return found?.NetworkInterfaces?.map((one) => ({ ...readInterface(one), node }))[0];
     },
   });
@@ -133,7 +133,8 @@ async function makeInterface(work: ApplyContext, node: NodeName): Promise<FoundI
 
 /** Stores the interface's private address in the record, so that a later interface of the node gets the same address. */
 export async function recordAddress(work: ApplyContext, { node }: StepOf<"record-address">): Promise<void> {
-  // Read again, because another run may be recording the addresses of other nodes.
+  // Read the cluster's record again, so that the write below keeps the addresses that a concurrent run has stored for other
+  // nodes.
   const record = (await findRecord(work.account)) ?? work.found.record;
   if (record === null) throw new RaftLiteError("record-missing", "the cluster has no record: run `up` again");
   const privateAddress = interfaceOf(work.found, node)?.privateAddress ?? null;

@@ -10,7 +10,10 @@ import { placedNode } from "./network.ts";
 import type { ApplyContext } from "./work.ts";
 import { changed, tagged } from "./work.ts";
 
-/** AWS needs a device name. On the instance the volume is an NVMe device, found by the volume's id. */
+/**
+ * The device name that AttachVolume requires. The instance does not use this name: it sees an NVMe device, and finds it by
+ * the volume's id.
+ */
 const DATA_DEVICE = "/dev/sdf";
 const ATTACHED_WITHIN_MS = 120_000;
 
@@ -40,7 +43,7 @@ export async function createVolume(work: ApplyContext, { node }: StepOf<"create-
         account.ec2.describeVolumes({ VolumeIds: [id] }),
       );
       const living = found?.Volumes?.find((one) => !isDeleted(one));
-      // Set `node` here, because the new volume's tags may not be visible yet.
+      // Set `node` explicitly. `readVolume` takes it from the tags, which AWS may not show yet for a new volume.
       return living && { ...readVolume(living), node };
     },
   });
@@ -48,7 +51,10 @@ export async function createVolume(work: ApplyContext, { node }: StepOf<"create-
   return made.id;
 }
 
-/** Tags the volume of a replaced node, so that no later cluster reuses it. */
+/**
+ * Tags the volume of a replaced node as retired. Otherwise a later cluster of the same name would adopt the volume with its
+ * outdated data.
+ */
 export async function retireVolume(
   work: ApplyContext,
   { node, volumeId }: StepOf<"retire-volume">,
@@ -80,7 +86,8 @@ export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-
       // Check the instance again, so that the error names it if it has terminated meanwhile.
       if (++attempts > 1) await untilReady();
       await account.ask(
-        // Another run was faster, or the volume or the instance is not ready after all. The next poll shows which.
+        // Ignore these errors. Either a concurrent run has attached the volume, and the next poll sees that, or the volume
+        // or instance is not ready, and the next poll retries.
         /^(VolumeInUse|IncorrectState|IncorrectInstanceState)$/,
         () => account.ec2.attachVolume(attachment),
         { notYet: /^Invalid(Volume|InstanceID)\.NotFound$/ },

@@ -10,7 +10,7 @@ import { CLUSTER_TAG, NODE_TAG } from "../names.ts";
 /** What the steps of a plan share. */
 export interface ApplyContext {
   readonly account: Account;
-  /** Steps add the record, addresses and ids that later steps need. */
+  /** The cluster's known AWS resources. Each step of the plan records here what it has created, for use by later steps. */
   found: { -readonly [Part in keyof FoundResources]: FoundResources[Part] };
   /** Loads the release archive. Called only if the archive must be uploaded. */
   readonly loadBundle: () => Promise<Bundle>;

@@ -30,7 +30,10 @@ async function load(): Promise<Bundle> {
 /** The prebuilt bundle, which scripts/build.ts writes below dist/. */
 const PREBUILT = packageFile("ec2-node/aws/bundle/raft-lite.tar.gz");
 
-/** Builds the bundle from the sources. The import path is computed, because the package does not contain the build script. */
+/**
+ * Builds the bundle from the sources. The import path is computed, so that the build tools do not follow the import: the
+ * published package does not contain the build script.
+ */
 async function build(): Promise<Uint8Array> {
   const script = pathToFileURL(packageFile("scripts/build-bundle.ts"));
   const { buildBundle } = (await import(script.href)) as { buildBundle: () => Promise<Uint8Array> };

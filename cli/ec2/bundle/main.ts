@@ -31,7 +31,8 @@ function thisInstance(environment: NodeJS.ProcessEnv): ManagedMachine | undefine
   if (!cluster || !id || !region) return undefined;
   return {
     keepsId: existsSync(KEEP_ID_FILE),
-    // The operator runs this command on their own machine, where `raft-lite` is installed.
+    // The command that the node suggests after it has lost its data. It says plain `raft-lite` instead of a path on this
+    // instance, because the operator runs it on their own machine.
     keepIdLine: ec2Line(`replace ${id} --keep-id`, cluster, region, "raft-lite"),
     onMember() {
       if (!existsSync(KEEP_ID_FILE)) return;

@@ -64,7 +64,8 @@ export async function rejoin(
     !(await context.mayGoOn(`Give up the data of ${node}, and fetch it anew from the others?`, options.yes))
   )
     return 1;
-  // The volume is attached only after the record names the instance. Until then the node cannot have data.
+  // Attach the new volume only after the cluster's record has moved from stage `asked` to `launched`. A rerun that finds the
+  // stage `asked` can then rely on the node having no data.
   const attaching = steps.filter(({ kind }) => kind === "attach-volume");
   const before = steps.filter((step) => !attaching.includes(step));
   const started = await context.apply({ ...found, volumes: freed.volumes }, before, goOn(context, node));
@@ -183,8 +184,8 @@ function requireMajority(context: DeployContext, health: ClusterHealth, node: No
 }
 
 /**
- * Creates a rejoin request. The request retires every volume tagged with the node's id, because a copy from an EBS snapshot
- * may have that tag too.
+ * Returns the first stage of a `replace --keep-id`, which names the instance to terminate and the volumes to retire. It
+ * names every volume tagged with the node's id, because a copy from an EBS snapshot may have that tag too.
  */
 function newRequest(found: DeployedCluster, node: NodeName): Asked {
   return {
@@ -201,8 +202,8 @@ function withoutOld(found: FoundResources, { oldInstance, oldVolumes }: Asked): 
 }
 
 /**
- * Plans the rejoin. The request is recorded before anything is terminated, so that no later run mistakes a new resource for
- * an old one.
+ * Plans the steps of `replace --keep-id`. The ids of the old instance and volumes are stored in the cluster's record first,
+ * so that a rerun after an interruption does not mistake their replacements for them.
  */
 function plan(
   context: DeployContext,

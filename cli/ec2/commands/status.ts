@@ -21,7 +21,8 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
     for (const line of textTable([HEADING, ...rows.map(cellsOf)])) context.say(line);
     for (const { id, reason, status } of nodes) {
       if (reason !== "") context.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
-      // Skip the check for lost data if the node has several volumes, because that ambiguity must not fail `status`.
+      // Do not call `hasLostData` if several volumes have the node's id. It may throw `volumes-ambiguous` then, and `status`
+      // must still finish.
       const hasSeveral = cluster.volumes.filter(({ node }) => node === id).length > 1;
       const advice =
         !hasSeveral && hasLostData(id, cluster)

@@ -26,7 +26,10 @@ export interface UpdateOptions extends CommonOptions {
 
 /** The installation's timeout. It allows for installing Node from the Linux distribution's packages too. */
 const INSTALL_WITHIN_SECONDS = 300;
-/** How long to wait for the other nodes. With `--wait 0`, the previously updated node may still be starting. */
+/**
+ * How long to wait for all other nodes to catch up before a node is updated. With `--wait 0`, the previously updated node
+ * may still be starting.
+ */
 const OTHERS_WITHIN_MS = 30_000;
 
 /** `raft-lite ec2 update`: installs this version on one node at a time, the leader last. Stops at the first failure. */

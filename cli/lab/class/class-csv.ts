@@ -21,8 +21,8 @@ export function classCsv(rows: readonly ClassRow[]): string {
 }
 
 /**
- * Returns the table for Excel: tab-separated UTF-16. Excel reads `classCsv` in the system's code page, and in many countries
- * splits it at semicolons.
+ * Returns the table as tab-separated UTF-16, for Excel. Excel would garble the ordinary CSV of `classCsv`: it decodes that
+ * in the system's code page, and in many countries expects semicolons.
  */
 export function excelCsv(rows: readonly ClassRow[]): Buffer {
   return Buffer.from(`\ufeff${table(rows, "\t")}`, "utf16le");

@@ -1,7 +1,10 @@
 const PROBE_EVERY_MS = 1000;
 const PROBE_CPU_MS = 15;
 const PROBES = 5;
-/** A process that gets a smaller share of a CPU core than this may miss its election timeouts. */
+/**
+ * The machine counts as overloaded if a process gets less than this share of a CPU core, because nodes may then miss their
+ * election timeouts.
+ */
 const MIN_SHARE = 1 / 5;
 /** A probe that is this late shows that the machine was suspended, or swapping. */
 const MAX_DELAY_MS = 2000;

@@ -50,7 +50,8 @@ function forCmd(path: string, before: string): string {
   const word = withoutPlaceholders(quotedForWindows(path), '"');
   const isInQuotes = before.split('"').length % 2 === 0;
   if (!isInQuotes || word === path) return word;
-  // Programs read two adjacent quotes as a literal quote, so reuse the template's quotes instead of doubling them.
+  // The placeholder is inside quotes, so close them before the quoted path and reopen them after it. Drop a resulting `""`
+  // at either end, because Windows programs read it as a literal quote.
   return `"${word}"`.replace(/^""|""$/g, "");
 }
 

@@ -7,7 +7,10 @@ import { entriesOf, indexOf, isCommand, lacks, logEnd } from "../status.ts";
 import { entryText, logText, seconds } from "../words.ts";
 import { causeOfError, isError } from "./handler-causes.ts";
 
-/** Finds the cause by tracing the first write that a follower lacks, or has at the wrong index. */
+/**
+ * Explains a replication failure: finds the first write that a follower lacks or has at the wrong index, and examines the
+ * leader's AppendEntries to that follower.
+ */
 export function faultyAppend(cluster: LabCluster): Cause | undefined {
   const { observer, writes, connectedIds, lastCommand } = cluster;
   const nodes = IDS.flatMap((id) => (connectedIds.includes(id) && observer.last.get(id)) || []);

@@ -22,7 +22,10 @@ import {
 
 type CauseFinder = (cluster: LabCluster) => Cause | undefined;
 
-/** Like `faultyAppend`, but keeps the safety rule's own hint, because a gap in a log only partly explains the violation. */
+/**
+ * Like `faultyAppend`, for violations of safety rules. A missing entry only partly explains such a violation. So unless the
+ * cause names a rule itself, its hint is dropped, and the report shows the violated rule's general hint.
+ */
 const unsafeAppend: CauseFinder = (cluster) => {
   const cause = faultyAppend(cluster);
   return cause === undefined || cause.rule !== undefined ? cause : { ...cause, hint: undefined };

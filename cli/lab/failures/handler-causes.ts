@@ -19,8 +19,8 @@ export function failingHandler(cluster: LabCluster): Cause | undefined {
 }
 
 /**
- * Whether the RPC failed, as opposed to being rejected. Some programs send an ordinary rejection with a status of 400 or
- * more, but include their term.
+ * Whether the RPC's handler failed, as opposed to rejecting the RPC by Raft's rules. A response with a term never counts as
+ * a failure, because some programs send ordinary rejections with an HTTP error status.
  */
 export function isError({ reply, status }: EndedRpc): boolean {
   return reply === null || (reply.term === null && (status! >= 500 || NO_ROUTE.includes(status!)));

@@ -10,13 +10,19 @@ export interface PrintedError extends Line {
 const EXCEPTION = /\w(Error|Exception)\b|^(Error|Exception|panic):/;
 const COMPLAINT = /\b(error|exception|panicked)\b(?!["']|\W*(none|null|nil|false|0)\b)/i;
 const THREAD_END = /^Exception in thread|Task exception was never retrieved/;
-/** Python prints these lines around an error. */
+/**
+ * Matches the lines that Python prints around an error, such as "Traceback". They are skipped, because they do not name the
+ * error.
+ */
 const FRAME =
   /^(Exception in thread [^"]*:$|Exception (occurred|happened) during|Traceback|future: )|above exception|never retrieved/;
-/** The lab's crashes and partitions cause these errors in correct programs too. */
+/**
+ * Matches network errors in a node's output. They do not indicate a bug, because the lab's crashes and partitions cause them
+ * in correct programs too.
+ */
 const FAILED_RPC =
   /connect|refused|ECONN|EPIPE|broken ?pipe|timed out|timeout ?error|urlopen|fetch failed|hang up|abort|unreachable/i;
-/** Neither a partition nor a slow machine causes these errors. */
+/** Matches errors that always indicate a bug in the tested program, because neither a partition nor a slow machine causes them. */
 export const CODING_ERROR = /\b(Name|UnboundLocal|Reference|Syntax|Indentation|Import|ModuleNotFound)Error\b/;
 
 /** Returns the printed error that most likely explains a failure. Ties go to errors of `node`, and then to the newest. */
@@ -51,7 +57,8 @@ function errorsIn(lines: readonly Line[]): PrintedError[] {
     if (!endsTraceback && !EXCEPTION.test(text) && !COMPLAINT.test(text)) continue;
     if (hasEndedThread || CODING_ERROR.test(text) || !FAILED_RPC.test(text))
       errors.push({ ...line, hasEndedThread });
-    // Of chained exceptions, the last one has ended the thread.
+    // Keep the flag only if Python prints a chained exception next, because the last exception of a chain is the one that
+    // ended the thread.
     hasEndedThread &&= /above exception/.test(lines[at + 1]?.text ?? "");
   }
   return errors;

@@ -4,7 +4,10 @@ import { indexOf, isCommand } from "../status.ts";
 import { seconds } from "../words.ts";
 import { printedError } from "./printed-errors.ts";
 
-/** Finds causes other than the RPCs between the nodes. The report adds them to the cause that the RPCs show. */
+/**
+ * Finds causes of a failure that the RPCs between nodes do not show: a wrongly guessed command format, or an error in a
+ * node's output. The report lists them beside the cause found in the RPCs.
+ */
 
 const AFTER_A_COMMAND: readonly RuleName[] = ["answers", "serves", "keeps-committed", "catches-up"];
 
@@ -18,8 +21,8 @@ export function guessedRequest(cluster: LabCluster, { rule }: LabViolation): Cau
   const isInLog =
     [...observer.last.values()].some((node) => !node.isLogInferred && indexOf(node, command) !== null) ||
     observer.traffic.rpcs.some(({ request }) => request.entries.some((entry) => isCommand(entry, command)));
-  // A command in the log was understood, unless a node has exited: a program may append any text, and crash when applying
-  // it.
+  // Do not blame the command's format if the command has reached a Raft log, unless a node has exited. A program may append
+  // any text, and crash only when it applies the entry.
   if (isInLog && !observer.hasExit) return undefined;
   return {
     text: `The lab only guessed the form of a command, and sent ${guesses.join(", then ")}.`,

@@ -5,7 +5,10 @@ import type { Sample } from "../status.ts";
 import { indexOf, logEnd } from "../status.ts";
 import { inTerm, seconds } from "../words.ts";
 
-/** The lab may see a candidate's own RequestVote up to this long after the candidate has rejected a rival's. */
+/**
+ * A tolerance for detecting split votes. A node that rejects a RequestVote counts as a rival candidate if the lab sees its
+ * own RequestVote for that term at most this much later.
+ */
 const ASKS_WITHIN_MS = 100;
 
 export function doubleVote({ observer: { traffic } }: LabCluster): Cause | undefined {

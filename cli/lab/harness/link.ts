@@ -11,8 +11,8 @@ export interface LinkEvents {
   /** The called node has sent bytes. */
   answered?(): void;
   /**
-   * Reports an RPC, and returns a callback for its response. If absent, the link parses nothing, and does not wait for RPCs
-   * in flight.
+   * Reports an RPC, and returns a callback for its response. Without `recordRpc`, the proxy does not parse the traffic, so
+   * it closes connections without waiting for RPCs in flight.
    */
   readonly recordRpc?: ((request: HttpMessage) => (reply: HttpMessage | null) => void) | undefined;
 }
@@ -23,8 +23,9 @@ export type LinkState = "open" | "refusing" | "silent";
 const RPC_ENDS_WITHIN_MS = 2000;
 
 /**
- * A TCP proxy from one node to another, for any protocol. It avoids aborting an HTTP request in flight: Python's urllib
- * raises `URLError` for a refused connection but not for a broken one, and many programs catch nothing else.
+ * A TCP proxy from one node to another, for any protocol. When the lab cuts the link, an HTTP request in flight may finish
+ * first. Aborting it could crash the many Python programs that catch only `URLError`, which urllib raises for a refused
+ * connection but not for a broken one.
  */
 export class Link {
   readonly port: number;

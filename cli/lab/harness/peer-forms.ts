@@ -17,7 +17,7 @@ export interface FormTrial {
 }
 
 const POLL_EVERY_MS = 20;
-/** A node contacts its second peer at most this long after its first. */
+/** The extra time that a node gets to contact its second peer, after it has contacted the first. */
 const SECOND_RPC_MS = 1000;
 /** For this fraction of the time limit, only peer list formats that include a host are tried. */
 const HEAD_START = 1 / 6;
@@ -30,9 +30,10 @@ const REFUSAL = JSON.stringify({
 });
 
 /**
- * Starts one node for each format of the peer list, and waits until a node contacts its peers. Resolves with the trials,
- * best first. Node ids start at D, so that the nodes share no file with each other or with A, B and C. Formats without a
- * host are tried later, and only if needed, because a program might mistake their port or id for a host.
+ * Finds out which peer list format the tested program understands. Starts one node for each format, and counts the peers
+ * that each node contacts. Resolves with the trials, best first. Node ids start at D, so that files named after an id do not
+ * clash with those of A, B and C. Formats without a host are tried only if the others fail, because a program might mistake
+ * a port or id for a host.
  */
 export async function tryPeerForms(
   template: string,
@@ -57,8 +58,8 @@ export async function tryPeerForms(
     let endMs = startMs + ms;
     for (let hadRpc = false; isOpen() && performance.now() < endMs; await sleep(POLL_EVERY_MS)) {
       signal.throwIfAborted();
-      // Keep waiting after the first RPC. A node that misparses its peer list may still reach one peer, while the node with
-      // the right format may have an election timeout twice as long.
+      // After the first RPC, wait as long again. That RPC may come from a node that has parsed only part of its peer list,
+      // while the node with the right format may have an election timeout twice as long.
       if (!hadRpc && hasRpc()) endMs = 2 * performance.now() - startMs + SECOND_RPC_MS;
       hadRpc = hasRpc();
     }

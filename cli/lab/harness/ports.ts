@@ -14,8 +14,8 @@ export interface ReservedPorts {
 
 const FIRST = 10_240;
 /**
- * Use loopback outside Linux. Windows and macOS allow binding 0.0.0.0 although the port is taken on loopback, and their
- * firewalls then prompt the user.
+ * The address on which ports are tested and reserved. On Windows and macOS, 0.0.0.0 would not do: binding it succeeds even
+ * if the port is taken on loopback, and makes the firewall prompt the user.
  */
 const HOST = process.platform === "linux" ? "0.0.0.0" : LOCAL_HOST;
 

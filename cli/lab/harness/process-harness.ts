@@ -17,8 +17,8 @@ const STOPPED_WITHIN_MS = 5;
 export interface ProcessProgram {
   readonly commandOf: (place: NodePlace) => string;
   /**
-   * Whether the nodes run Raft Lite, which treats a refused connection as a crash. If so, partitions drop traffic silently,
-   * so that elections wait for the election timeout.
+   * Whether the nodes run Raft Lite. If so, a partition drops traffic silently instead of refusing connections. Raft Lite
+   * would take a refused connection for a crash, and start an election before its election timeout.
    */
   readonly isOwn: boolean;
 }
@@ -51,8 +51,8 @@ export async function openProcessHarness(
   }
 
   /**
-   * Opens or closes each proxy between the nodes. Closing a port resets connections that are not yet accepted, so the
-   * sending nodes are paused meanwhile.
+   * Opens or closes each proxy between the nodes. Closing a port resets connections that are not yet accepted, and a tested
+   * program may not handle a reset. So the sending nodes are paused meanwhile, to keep them from connecting.
    */
   async function setLinks(): Promise<void> {
     const closing = links.filter(
@@ -61,7 +61,8 @@ export async function openProcessHarness(
     const callers = IDS.filter((id) => listening.has(id) && closing.some(({ from }) => from === id));
     const stopped = HAS_SIGNALS && !isOwn ? callers.filter((id) => !paused.has(id)) : [];
     for (const id of stopped) running.get(id)?.signal("SIGSTOP");
-    // Sleep twice, so that the event loop polls its sockets in between.
+    // Let the proxies accept pending connections before their ports close. Two sleeps guarantee that the event loop polls
+    // its sockets in between.
     if (stopped.length > 0) await sleep(STOPPED_WITHIN_MS).then(() => sleep(1));
     const settings = links.map(({ from, to, link }) => link.set(stateOf(from, to)));
     for (const id of stopped) running.get(id)?.signal("SIGCONT");

@@ -8,8 +8,8 @@ import { killWindowsTree } from "../../support/windows-processes.ts";
 export const HAS_SIGNALS: boolean = process.platform !== "win32";
 
 /**
- * A shell script that runs the command line `$0`. A background process waits on a pipe from the lab, and kills the process
- * group if the lab dies.
+ * A shell script that runs the command line `$0`, and kills it if the lab dies. A background process reads descriptor 3, a
+ * pipe from the lab, and kills the process group when that pipe closes.
  */
 const GUARDED = '(read _ <&3; kill -9 0) >/dev/null 2>&1 & exec sh -c "$0" 3<&-';
 

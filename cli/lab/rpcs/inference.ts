@@ -49,17 +49,23 @@ export class Inference {
   hasOldLogs = false;
   readonly #nodes = new Map<string, InferredNode>();
   readonly #commands = new Map<string, KnownCommand>();
-  /** Requests whose receiver had already shown a later term. A success response to such a request does not prove replication. */
+  /**
+   * RPCs that were sent to a node already known to be in a later term. The node should reject them, so even a success
+   * response does not count as replication.
+   */
   readonly #outdated = new WeakSet<RpcRequest>();
   #hasAppends = false;
   #hasCarried = false;
   #hasUnreadable = false;
   /**
-   * `leaderCommit` minus `prevLogIndex` while the log is empty. A program may count one of these fields from 0 and the other
-   * from 1.
+   * `leaderCommit` minus `prevLogIndex` while the log is empty. Subtracting this offset makes the two fields comparable,
+   * because a program may count one from 0 and the other from 1.
    */
   #commitOffset: number | null = null;
-  /** The values that the program sends in these fields while its log is empty. */
+  /**
+   * The indexes that the tested program sends while its log is empty, such as 0 or -1. Subtracting them converts the
+   * program's indexes to log lengths.
+   */
   readonly #empty: { prevLogIndex?: number; lastLogIndex?: number } = {};
 
   started(id: string): void {
@@ -134,7 +140,7 @@ export class Inference {
     const isRefused =
       reply?.isYes === false || (reply?.isYes !== true && ownTerm > (request.term ?? ownTerm));
     if (!isRefused && carried.length > 0) {
-      // The RPC's entries overwrite the follower's entries that the leader lacks.
+      // The follower has accepted entries, so assume that it has dropped every entry that the sender's log lacks.
       for (const { holders } of this.#commands.values()) if (!holders.has(from)) holders.delete(to);
       for (const { known } of carried) {
         known.holders.add(to);
@@ -265,8 +271,9 @@ function keptConflict(id: string, confirmedTerm: number, keptTerm: number, shown
 }
 
 /**
- * Whether a leader has rejected the RPC. A leader that rejects a rival in its own term remains leader. A follower's
- * rejection may only mean a log mismatch.
+ * Whether the RPC's receiver is a leader and has not accepted the RPC. Such a node is still inferred to be leader after a
+ * rival's AppendEntries of the same term. Any other receiver counts as a follower, because its rejection may only mean a log
+ * mismatch.
  */
 function isRefusedBy({ role }: InferredNode, { reply }: EndedRpc): boolean {
   return role === "Leader" && reply?.isYes !== true;

@@ -74,7 +74,8 @@ function typeOf(route: string, field: (name: string) => unknown): RpcRequest["ty
   const has = (...names: string[]) => names.some((name) => field(name) !== undefined);
   const named = ["type", "rpc", "method", "action"].map(field).filter((one) => typeof one === "string");
   const name = [route, ...named].join(" ");
-  // Some programs send a response as a separate request.
+  // Some programs send a response as a separate HTTP request, such as POST /vote_reply. Do not mistake that for a
+  // RequestVote or AppendEntries.
   if (/reply|response|result|ack\b/i.test(name) || has("success", "votegranted", "granted")) return "other";
   if (/pre.?vote/i.test(name) || field("prevote") === true) return "pre-vote";
   if (/vote/i.test(name) || has("candidateid", "candidate")) return "vote";

@@ -11,7 +11,7 @@ import { restart } from "./restarts.ts";
 
 /** The scenarios without network faults. Each continues with the cluster of the previous scenario. */
 
-/** The wait before a crash, because a node may report an entry that is not on disk yet. */
+/** How long the lab waits before it crashes nodes, so that entries already shown in /status can reach the disk. */
 const SAVED_WITHIN_MS = 500;
 
 export const election: Scenario = {
@@ -142,7 +142,8 @@ export const powerFailure: Scenario = {
   obstacle: (_, { isInMemory }) =>
     isInMemory && "the lab was run with --in-memory, which allows a node to forget",
   async *run(cluster, program) {
-    // Write once more, to test that an append is persisted. Older entries may have been saved only along with a new term.
+    // Write once more, to test that the program saves its log on every append. Older entries do not prove that, because a
+    // term change may have saved them.
     await cluster.write("last", 4);
     const { log, isLogInferred } = await cluster.converge();
     await cluster.observer.watchFor(SAVED_WITHIN_MS);

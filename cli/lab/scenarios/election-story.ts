@@ -3,7 +3,7 @@ import { IDS } from "../harness/harness.ts";
 import type { Sample } from "../status.ts";
 import { inTerm } from "../words.ts";
 
-/** A node's lines may arrive a moment after its status. */
+/** How long to wait for a new leader's output about its election, which may arrive after /status already shows the new role. */
 const LINES_WITHIN_MS = 200;
 
 /**

@@ -29,8 +29,9 @@ export async function foundCluster(cluster: LabCluster): Promise<Sample> {
 }
 
 /**
- * Waits until the nodes are seen to contact each other. Throws `NoRpcs` on timeout, except when /status shows that all nodes
- * have stayed followers.
+ * Waits until the nodes are seen to contact each other. On timeout it throws `NoRpcs`, meaning that the program cannot be
+ * judged. It returns instead if /status shows that no node ever campaigned and no other peer list format is left to try, so
+ * that the caller reports a failed election.
  */
 async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise<void> {
   const { observer, findings, harness } = cluster;
@@ -45,7 +46,8 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
   const hasTried = (samples: readonly Sample[]) =>
     samples.some(({ term }, at) => (term ?? 0) > (first[at]!.term ?? 0)) ||
     journal.lines.some(({ id, atMs, text }) => id !== null && atMs > sinceMs && /candidate/i.test(text));
-  // Wait less if other peer list formats can still be tried, because that search includes the template's format.
+  // Give up sooner if the lab will try other peer list formats next. A slow program loses nothing, because the current
+  // format is then tried again too.
   const isEarly = findings.mayTryPeerForms;
   await observer.until(
     (samples) => isReached(samples) || hasTried(samples),

@@ -9,8 +9,8 @@ import { indexOf } from "../status.ts";
 import { inTerm, logText, seconds } from "../words.ts";
 
 /**
- * Restarts nodes, and records any lost state in `cluster.loss`. The nodes stay cut off until then, so that a leader cannot
- * hide the loss by repairing their logs.
+ * Restarts nodes, and records in `cluster.loss` whether one has lost its term or log. The nodes stay cut off during that
+ * check, so that a leader cannot hide the loss by repairing their logs.
  */
 export async function restart(
   cluster: LabCluster,
@@ -30,8 +30,8 @@ export async function restart(
     try {
       await untilVoteRequest(cluster, ids);
     } finally {
-      // Record the loss even if the wait throws. It throws if the candidate wins an old term at once, and the loss then
-      // explains the two leaders.
+      // Record lost state even if the wait throws. A node that has forgotten its term may win an old term again. The wait
+      // then throws for two leaders in one term, and the report needs the lost state as the cause.
       recordLoss(cluster, before, fromVoteRequests(cluster, started));
     }
   }
