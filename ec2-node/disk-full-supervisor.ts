@@ -16,7 +16,10 @@ import { TlsListener } from "./tls/tls-listener.ts";
 const POLL_EVERY_MS = 1_000;
 
 export interface DiskFullHooks {
-  /** Called for each incarnation of the node. Must return a new state machine each time. */
+  /**
+   * Returns the node's state machine and callbacks. It is called again at each restart, and must then return a new state
+   * machine, because the old one may be ahead of the disk.
+   */
   readonly parts: () => Omit<NodeParts, "onFatal">;
   /** The disk is full, and the node waits for free space. */
   readonly onFull: (error: RaftLiteError) => void;
@@ -62,8 +65,9 @@ export class DiskFullSupervisor {
         const running = await runNode(this.#settings, {
           ...parts,
           onMember: () => {
-            // Drop `replaces`: the directory may be wiped to free space, and the next start must not then replace this
-            // member.
+            // The node is now a member, so drop `replaces` (the `--replace` flag) from the settings for later restarts.
+            // Otherwise, if the operator wiped the directory to free space, the restarted node would request the replacement
+            // a second time.
             const { replaces: _, ...joins } = this.#settings.joins ?? {};
             this.#settings = { ...this.#settings, joins };
             parts.onMember?.();

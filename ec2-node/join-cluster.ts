@@ -20,7 +20,8 @@ export async function followJoining(
   report: (trace: NodeTrace) => void,
   pause: Pause,
 ): Promise<void> {
-  // A member may be restarted with `--join`. It then reports nothing about joining.
+  // A node that is already a member may be restarted with `--join` still set. `isJoining` is then false, so that the node
+  // does not report having joined again.
   const isJoining = !isAdmitted(node);
   if (await untilAdmitted(node, pause)) await followRole(node, { stays, isJoining }, report, pause);
 }
@@ -55,7 +56,9 @@ async function followRole(
     // clients write.
     const hasCaughtUp = lag === 0 || node.health().healthy;
     if (lag === 0) caughtUpAt = Math.min(caughtUpAt, now);
-    // A node that joined with --learner stays a learner, even if it is restarted without that flag.
+    // Decide whether learner is the node's final role. Without --learner (`stays`), assume so if the node caught up
+    // `JOIN_TIMEOUT_MS` ago and was still not promoted. That happens if it joined with --learner, and was restarted without
+    // the flag.
     const staysLearner = stays ? !isJoining || hasCaughtUp : now > caughtUpAt + JOIN_TIMEOUT_MS;
     if (role === "voter" || staysLearner) {
       if (isJoining) report({ type: "joined", role });
@@ -74,8 +77,8 @@ async function untilAdmitted(node: JoiningNode, pause: Pause): Promise<boolean> 
   let heardAt = performance.now();
   while (!isAdmitted(node)) {
     const { leader, raft } = node.status(0);
-    // Contact with a leader resets the timeout: a leader sends RPCs only to nodes that it has admitted, and its snapshot may
-    // take long.
+    // Restart the join timeout while a leader is in contact. A leader contacts only nodes that it has accepted, so the join
+    // is succeeding, even if the snapshot transfer takes longer than the timeout.
     const isCut = raft.peers.some(({ id, problem }) => id === leader && problem !== undefined);
     if (leader !== null && !isCut) heardAt = performance.now();
     if (leader === null && raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);
@@ -91,7 +94,10 @@ async function untilAdmitted(node: JoiningNode, pause: Pause): Promise<boolean> 
   return true;
 }
 
-/** Whether this node has committed the cluster's first entry. */
+/**
+ * Whether the node has been admitted to a cluster. The sign is that it has a cluster id, which it gets by committing the
+ * cluster's first log entry.
+ */
 function isAdmitted(node: JoiningNode): boolean {
   return node.status(0).raft.clusterId !== null;
 }

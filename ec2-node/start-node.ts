@@ -16,7 +16,10 @@ import type { StartNodeOptions } from "./start-node-options.ts";
 import { readStartNodeOptions } from "./start-node-options.ts";
 import { NodeTls } from "./tls/node-tls.ts";
 
-/** How often the logger is polled for its summary line. It summarises entries when there are too many to log individually. */
+/**
+ * How often the logger is polled. Under load it replaces the lines for individual Raft entries with a summary, and the poll
+ * lets it print a summary that is due.
+ */
 const POLL_MS = 250;
 
 /** A node in this process, with its HTTP server. */

@@ -67,12 +67,13 @@ function openLocked(directory: string): number {
  * socket needs no program, but works only within one network namespace.
  */
 function bindInode(directory: string, fd: number): Server | null {
-  // The open descriptor keeps the inode's number from being reused, even if the directory is deleted.
+  // Device and inode number identify the directory for as long as the lock is held: `fd` stays open, so no new directory can
+  // get that number, even if this one is deleted.
   const { dev, ino } = fstatSync(fd, { bigint: true });
   const server = bind(`${dev}:${ino}`);
   if (server !== null) return server;
-  // The bind has failed, but its error code arrives only in a later tick. So try a random name: if that fails too, the
-  // process is not allowed to use abstract sockets.
+  // The bind has failed, either because the lock is held or because abstract sockets are forbidden. The error code would
+  // tell which, but arrives only in a later tick. So try a random name: if that fails too, the sockets are forbidden.
   const probe = bind(randomUUID());
   if (probe === null) return null;
   probe.close();
@@ -90,7 +91,7 @@ function isFlockRefused(fd: number): boolean {
     // errors.
     return status === 1 && stderr.length === 0;
   } catch {
-    // The runtime's permissions forbid child processes.
+    // `spawnSync` throws if the runtime's permissions forbid child processes. Continue without the flock(2) lock.
     return false;
   }
 }
@@ -99,7 +100,7 @@ function isFlockRefused(fd: number): boolean {
 function bind(name: string): Server | null {
   const server = createServer((socket) => socket.destroy()).on("error", () => undefined);
   try {
-    // Without `exclusive`, the workers of node:cluster would share one socket.
+    // Without `exclusive`, the workers of node:cluster would share one socket, so each of them would appear to get the lock.
     server.listen({ path: `\0raft-lite:${name}`, exclusive: true }).unref();
   } catch {
     return null;

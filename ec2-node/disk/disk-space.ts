@@ -38,7 +38,8 @@ function fileSystemOf(directory: string): { readonly size: number; readonly avai
     // Some network file systems report no size.
     return blocks === 0 ? UNKNOWN_SIZE : { size: blocks * unit, available: bavail * unit };
   } catch {
-    // The directory was moved or is no longer accessible. The node goes on with the files that it has open.
+    // The directory was moved or is no longer accessible. Report unlimited space instead of failing, because the node can
+    // still write to the files that it has open.
     return UNKNOWN_SIZE;
   }
 }

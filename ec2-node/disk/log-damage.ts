@@ -11,8 +11,9 @@ import { closeSync, openSync, readSync } from "node:fs";
 /** The maximum number of transactions that may be written but not yet synced (write-ahead-log.ts). */
 export const MAX_UNSYNCED = 4;
 /**
- * The number of transactions after a bad frame that indicates corruption. It is twice `MAX_UNSYNCED`, because frames left by
- * an earlier power failure may follow too.
+ * If this many transactions follow a frame with a bad checksum, the cause is corruption and not a power failure. One power
+ * failure can leave at most `MAX_UNSYNCED` transactions there. The number is doubled, because frames from an earlier power
+ * failure may follow too.
  */
 const PROVES_DAMAGE = 2 * MAX_UNSYNCED;
 
@@ -48,7 +49,8 @@ export function findLogDamage(path: string): string | null {
  */
 function findDamage(read: (into: Buffer, at: number) => boolean): string | null {
   const header = Buffer.alloc(HEADER_BYTES);
-  // A header of zeros: the whole log has been copied into the database.
+  // There is nothing to check if the header is missing or zeroed. A checkpoint zeroes it after copying the whole write-ahead
+  // log into the database.
   if (!read(header, 0) || header.every((byte) => byte === 0)) return null;
   const isBigEndian = header.readUInt32BE(0) === BIG_ENDIAN_MAGIC;
   let sum = add([0, 0], header.subarray(0, 24), isBigEndian);
@@ -64,7 +66,8 @@ function findDamage(read: (into: Buffer, at: number) => boolean): string | null 
     else if (damagedAt > 0 && frame.readUInt32BE(4) > 0) transactionsBehind++;
     if (transactionsBehind === PROVES_DAMAGE)
       return `its write-ahead log does not match its checksum at byte ${damagedAt}, and goes on behind that`;
-    // Each frame's checksum is computed starting from the stored checksum of the previous frame.
+    // Checksums are chained from frame to frame. Continue from the stored checksum, not the computed one, so that the intact
+    // frames after a damaged frame still verify.
     sum = [frame.readUInt32BE(16), frame.readUInt32BE(20)];
   }
   return null;

@@ -5,8 +5,9 @@ const FD_INFO = "/proc/self/fdinfo";
 const CHECK_INTERVAL_MS = 100;
 
 /**
- * Watches SQLite's POSIX lock, which is the only lock that earlier releases respect. The process loses it when any code closes a
- * descriptor of the database. Only Linux shows that (proc_pid_fdinfo(5)). Elsewhere this class does nothing.
+ * Detects the loss of SQLite's POSIX lock on the database file. The lock matters because it is the only one that keeps
+ * earlier releases out of the directory. The process loses it when any code closes a descriptor of that file. Only Linux
+ * lets a process see its locks (proc_pid_fdinfo(5)), so elsewhere this class does nothing.
  */
 export class PosixLockWatch {
   readonly #directory: string;
@@ -39,7 +40,10 @@ export class PosixLockWatch {
     if (this.#isLost() && holderStamp(this.#directory) !== this.#stamp) throw directoryInUse(this.#directory);
   }
 
-  /** Like `checkAlone`, but only if the periodic check is overdue: a blocked event loop may write before it runs timers. */
+  /**
+   * Like `checkAlone`, but only if the polling timer is overdue. After the event loop was blocked, a write may run before
+   * that timer, and would otherwise miss that another process has opened the directory meanwhile.
+   */
   checkAloneIfOverdue(): void {
     if (this.#info !== null && performance.now() - this.#checkedAt > CHECK_INTERVAL_MS) this.checkAlone();
   }

@@ -68,7 +68,8 @@ function parsePeer(piece: string, name: string): PeerAddress {
 function split(piece: string): { id: string | null; address: string } {
   for (const pattern of [ID_EQUALS, ID_COLON_URL, ID_COLON_BRACKET, ID_COLON_HOST]) {
     const match = pattern.exec(piece);
-    // An empty part beside a colon belongs to the `::` of an IPv6 address. baseUrl() has the right message for that.
+    // Do not mistake an IPv6 address without brackets, such as `::1`, for `ID:host:port`. Left whole, it reaches `baseUrl`,
+    // whose error message asks for the brackets.
     if (match === null || (pattern === ID_COLON_HOST && /^:|::/.test(piece))) continue;
     return { id: match[1] ?? "", address: match[2] ?? "" };
   }

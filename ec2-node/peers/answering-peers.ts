@@ -1,13 +1,13 @@
 /** Only RPCs of at least this size get extra time. A smaller one crosses any usable link within its timeout. */
 const MIN_BYTES = 32 << 10;
 /**
- * The slowest link that is supported, 128 kbit/s. The wait needs a limit, because a proxy may drop large RPCs and pass small
- * ones.
+ * The slowest supported link, 128 kbit/s. A large RPC's timeout is extended at most to its transfer time at this rate.
+ * Without that cap, an RPC would wait forever behind a proxy that drops large RPCs but passes small ones.
  */
 const MIN_BYTES_PER_MS = 16;
 /**
- * A peer counts as silent after this time. It exceeds the interval between a follower's RPCs to its leader, even if one is
- * lost.
+ * A large RPC gets no more extra time once its peer has not responded to any RPC for this long. The value exceeds the
+ * interval between a follower's RPCs to its leader, even if one is lost.
  */
 const SILENCE_MS = 3_000;
 

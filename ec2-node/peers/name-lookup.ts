@@ -4,9 +4,9 @@ import type { LookupFunction } from "node:net";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
 
 /**
- * DNS lookups run in the thread pool that also syncs the disk, two at a time, and cannot be cancelled. A lookup for a
- * machine that is gone may hold its thread for ten seconds. So each name has at most one lookup under way, RPCs use the last
- * result meanwhile, and names that fail share one thread.
+ * Keeps slow DNS lookups from delaying the node. Lookups run in the thread pool that also syncs the disk, two at a time, and
+ * cannot be cancelled. A lookup for a machine that is gone may hold its thread for ten seconds. So each name has at most one
+ * lookup under way, RPCs use the last result meanwhile, and names that fail share one thread.
  */
 
 /** Resolves a name to its addresses, at least one. */

@@ -13,9 +13,9 @@ export interface Listening {
 }
 
 /**
- * Returns the addresses at which other nodes may reach this node's Raft routes, the most likely first. `:PORT` means that
- * port at the source address of this node's RPCs. If `--advertise` is set, only that URL is returned, unless it may lead to
- * the client port.
+ * Returns candidate addresses at which other nodes may reach this node, the most likely first. For a candidate of the form
+ * `:PORT`, the peer fills in the IP address that this node's RPCs come from. The `--advertise` URL is normally the only
+ * candidate. Others are added if that URL may lead to the separate client port, which serves no Raft routes.
  */
 export function ownPeerAddresses({
   host,
@@ -31,7 +31,8 @@ export function ownPeerAddresses({
   if (advertise !== null && (clientPort === null || advertisedPort === port)) return [advertise];
   const scheme = certificate === undefined ? "http" : "https";
   const at = (name: string) => `${scheme}://${isIP(name) === 6 ? `[${name}]` : name}:${port}`;
-  // Outgoing RPCs may have another source address than the one that the node listens on, so both are candidates.
+  // Offer both the listening address and `:PORT`, which stands for the source address of this node's RPCs. The two may
+  // differ, for example on a machine with several interfaces.
   const bound = isEverywhere(host)
     ? [`:${port}`]
     : isLocalhost(host)

@@ -64,7 +64,10 @@ export class PeerStream {
   readonly #rpcs: StreamRpc[] = [];
   /** When the oldest RPC began to wait, or last made progress, by `performance.now()`. */
   #movedAt = 0;
-  /** The timer is not reset for each RPC. If it fires too early, it is set again for the remaining time. */
+  /**
+   * The timer for the oldest RPC's timeout. To save work, it is not reset for each RPC. If it fires before the current
+   * deadline, it is set again for the remaining time.
+   */
   #timer: NodeJS.Timeout | null = null;
   #timerAt = 0;
   #failure: TransportError | null = null;
@@ -157,7 +160,8 @@ export class PeerStream {
   #fail(failure: "timeout" | "broken", why: string): void {
     if (this.#failure !== null) return;
     this.#failure = new TransportError(failure, `${this.#address}: ${why}`);
-    // Close the connection, because no RPC would be waiting for a late reply.
+    // Close the connection, because all its pending RPCs are rejected below, and a late reply could no longer be matched to
+    // its RPC.
     this.#socket.destroy();
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#hooks.onEnd(this);

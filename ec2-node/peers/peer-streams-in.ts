@@ -86,7 +86,8 @@ export class PeerStreamsIn {
   /** Takes over the connection of an accepted upgrade request. `head` holds the bytes received after that request. */
   take(socket: Socket, head: Buffer): void {
     if (this.#closed) {
-      // Close the socket here: the HTTP server waits for all connections to end, but no longer controls this one.
+      // The node is shutting down, so close the socket. The HTTP server cannot close an upgraded connection, but would wait
+      // for it to end.
       socket.destroy();
       return;
     }

@@ -1,6 +1,9 @@
 import type { PortProbe } from "./probe.ts";
 
-/** A peer that still accepts connections after this many tries is not shutting down. */
+/**
+ * How many times the leader's port is probed again after it has accepted a connection and dropped it at once. A dying
+ * process does that only briefly, so a port that keeps doing so is not taken as a crash.
+ */
 const MAX_REDIALS = 3;
 
 export interface KnownLeader {
@@ -60,8 +63,8 @@ export class PeerWatch {
 }
 
 /**
- * Whether the address leads directly to a process. A path prefix indicates a Durable Object or a proxy, and so does TLS
- * if the nodes use none.
+ * Whether the address leads directly to a node's process, so that a refused connection proves a crash. A Durable Object or a
+ * proxy is assumed if the address has a path prefix, or if it is https although this node has no TLS.
  */
 function isDirect(address: string, hasTls: boolean): boolean {
   const url = URL.parse(address);

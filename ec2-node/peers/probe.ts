@@ -11,8 +11,8 @@ export type PortProbe = (address: string) => Promise<ProbeOutcome>;
 /** The probe's connect timeout. A machine on the same network accepts or refuses a connection within a millisecond or two. */
 const PROBE_DEADLINE_MS = 250;
 /**
- * How long the connection must stay open to count as accepted. On a busy machine, a dying process may close its listening
- * socket well after its connections.
+ * How long a probe's connection must stay open to count as `accepted`. Connecting alone does not prove that the process is
+ * alive: on a busy machine, the port of a dying process may accept connections for a while, and then drop them.
  */
 const STAYS_MS = 1_000;
 

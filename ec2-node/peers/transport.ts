@@ -17,8 +17,8 @@ export const REPLY_LIMIT_BYTES = RAFT_BODY_LIMIT_BYTES + 1_048_576;
 /** The TCP keep-alive delay, chosen so that a silently dropped connection is noticed before the next heartbeat's timeout. */
 export const TCP_KEEP_ALIVE_MS = 5_000;
 /**
- * The connect timeout, long enough for two lost packets. It applies even to a large RPC with a longer timeout, because later
- * messages are queued behind that RPC.
+ * The connect timeout, long enough for two lost packets. A large RPC may not spend its longer timeout on connecting, because
+ * it would block the messages that are queued behind it for all that time.
  */
 export const CONNECT_WITHIN_MS = 3_000;
 
@@ -59,8 +59,8 @@ export class HttpTransport implements Transport {
     this.#tlsAgent = new TlsAgent({
       keepAlive: true,
       keepAliveMsecs: TCP_KEEP_ALIVE_MS,
-      // TLS sessions are not resumed. A resumed session keeps the result of its first check, even "certificate not yet
-      // valid".
+      // Disable TLS session resumption. A resumed session reuses the result of its first certificate check, so a temporary
+      // error such as "certificate not yet valid" would persist.
       maxCachedSessions: 0,
       ...verifiedBy(secureContext),
     });
@@ -182,7 +182,8 @@ function collect(
     const bytes = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);
     whole({ status: reply.statusCode ?? 0, body: bytes.toString("utf8") });
   });
-  // A truncated reply emits "error", never "end". If this code destroyed the request, the request already has its error.
+  // Fail the request if its reply is truncated, which emits "error" and never "end". If the request was already destroyed,
+  // as after a timeout, it keeps its earlier error.
   reply.on("error", (cause) => request.destroy(cause));
 }
 

@@ -43,7 +43,10 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
   const { clock, release, segmentBytes = SEGMENT_BYTES, limitBytes = LIMIT_BYTES } = options;
   const recorder = new Recorder({ clock, release, onRecord: wake });
   let directory: RecordingDirectory | null = null;
-  /** Null while the position of the next record must still be read from the files. */
+  /**
+   * Encodes records as numbered lines. Null at the start and after a failed write, until the next number has been read from
+   * the existing files.
+   */
   let lines: LineWriter | null = null;
   let file: FileHandle | null = null;
   let fileBytes = 0;
@@ -141,7 +144,8 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
       const bytes = Buffer.from(lines.write(records));
       const isFirst = "format" in records[0];
       fileBytes = isFirst ? bytes.length : fileBytes + bytes.length;
-      // Rotates before the write, so that the records made during the write go into the next file.
+      // If this write fills the file, request a new file before awaiting the write. Records that arrive during the write
+      // then go into the new file.
       if (fileBytes >= segmentBytes) recorder.rotate();
       if (isFirst) await begin(directory!.fileOf(lines.segment));
       await append(bytes);
@@ -186,8 +190,8 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
     lines = null;
     total = null;
     await closeFile().catch(() => {});
-    // Delete the new file. Otherwise each attempt would leave an empty file, and older files with records would be pruned
-    // for it.
+    // Delete the file that the failed write has created. Otherwise each retry would leave an empty file. Those count towards
+    // the limit on the number of files, and would push out older files that hold records.
     if (newFile !== null) await unlink(newFile).catch(() => {});
     newFile = null;
     const { code, message } = error as NodeJS.ErrnoException;

@@ -5,8 +5,8 @@ import { placeOf } from "../../shared/recording/record-line.ts";
 import { parseSegmentFileName, segmentFileName, shortStore } from "../../shared/recording/segment-name.ts";
 
 /**
- * This many bytes at a file's end are searched for its last line. It is more than a whole file, because a power failure
- * may leave a long unfinished tail.
+ * How many bytes at the end of a recording file are searched for its last complete line. The value exceeds a file's normal
+ * size, because a power failure may leave a long tail without any complete line.
  */
 const TAIL_BYTES = 1 << 23;
 /**

@@ -87,8 +87,8 @@ function take(names: readonly (string | undefined)[], taken: Set<string>): strin
 }
 
 /**
- * A directory beside the restored one. The usual directory of node `id` is avoided, because it may hold old data or
- * another restored copy.
+ * Suggests a new data directory for the joining node `id`, beside the restored node's directory. The usual directory of node
+ * `id` is avoided, because it may hold old data or another restored copy.
  */
 export function emptyDirectoryFor(id: string, node: Pick<StartedNode, "id" | "dataDirectory">): string {
   const own = basename(node.dataDirectory);

@@ -29,7 +29,8 @@ export function readRestoredCluster(sql: SqlStorage, id: string): RestoredCluste
   if (meta.id !== id || meta.logStart === null) return null;
   const select = (query: string) =>
     readable("entries", "configurations", () => sql.exec<EntryRow>(query, CONFIGURATION_KIND).toArray());
-  // Configurations are never removed from the log, and only a restored cluster has none at index 1.
+  // A configuration entry at index 1 means that the cluster was bootstrapped normally and not restored. Compaction never
+  // removes configuration entries, so this test also works on an old log.
   if (select(FOUNDING).length > 0) return null;
   const nodes = select(CONFIGURATIONS).flatMap((row) => nodesOf(entryOf(row).configuration!));
   if (nodes[0]?.storeId !== meta.storeId) return null;

@@ -68,8 +68,8 @@ function nonMembers(peers: readonly ListedPeer[], joined: readonly NamedAddress[
     const likeliest = unnamed.find((peer) => portOf(peer.address) === portOf(address)) ?? unnamed[0];
     if (likeliest !== undefined) left.splice(left.indexOf(likeliest), 1);
   }
-  // If enough nodes have joined, one unmatched address is tolerated, because it may lead to this node itself through a
-  // proxy.
+  // Tolerate a single unmatched address if the cluster already has at least three nodes. That address may be this node's
+  // own, reached through a proxy.
   const mayBeOwn = left.length === 1 && left[0]!.id === null && joined.length + 1 >= DEFAULT_NODES;
   return mayBeOwn ? [] : left;
 }

@@ -4,9 +4,9 @@ const MIN_SPAN_MS = 3000;
 const MAX_PAUSE_MS = 15_000;
 
 /**
- * Counts TLS handshakes that the remote side aborted without an alert. A node aborts a handshake if it rejects the
- * certificate, but also if a busy machine responds too late. The count tells the two cases apart, because only a rejection
- * keeps recurring.
+ * Detects peers that reject this node's certificate, by counting the TLS handshakes that they abort without an alert. One
+ * abort proves nothing, because a peer also aborts if this machine is busy and responds too late. Only a rejection keeps
+ * recurring.
  */
 export class HangUps {
   /** The current series of aborted handshakes for each remote address, ordered by the time of the last one. */

@@ -31,8 +31,8 @@ export class TlsListener {
   readonly #proven = new Set<Socket>();
   readonly #hangUps = new HangUps();
   /**
-   * Set by a TLS error, and read by the "close" handler that follows. That handler reports the error, because the TLS socket
-   * no longer knows the remote address.
+   * Passes a handshake error from the TLS socket to the "close" handler of the underlying TCP socket, which runs next. That
+   * handler logs the error, because it knows the remote address, which the TLS socket has already lost.
    */
   #hasSslError = false;
   readonly #problems = new WeakMap<Socket, string>();
@@ -61,7 +61,8 @@ export class TlsListener {
       serve(ready);
     };
     this.#arrivals.set(ends, { socket, admit });
-    // Until a connection is passed to `serve`, it closes as soon as the client ends its side.
+    // Close the socket as soon as the client ends its side. The handshake can then no longer complete, and a half-open
+    // socket would stay until the handshake timeout.
     socket.allowHalfOpen = false;
     socket.on("error", drop);
     socket.once("close", () => {

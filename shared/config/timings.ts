@@ -32,9 +32,9 @@ export function parseTimings(
 }
 
 /**
- * Returns a node's timings. A null setting defaults to `base`, or is derived from the other setting if `base` does not fit
- * with it. An election timeout below three heartbeats is rejected, because the nodes would raise it to three anyway. Throws
- * usage errors.
+ * Returns a node's timings. A null setting is taken from `base`, and adjusted to the other setting if necessary: a longer
+ * heartbeat, for example, stretches the election timeout. Throws a usage error for an election timeout below three
+ * heartbeats, because the nodes would not honour it and would wait three heartbeats anyway.
  */
 export function chooseTimings(
   base: Timings,

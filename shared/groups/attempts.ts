@@ -56,13 +56,13 @@ export class Attempts<Answer> {
   /** The answer for the client. */
   taken: MemberReply<Answer> | null = null;
   /**
-   * A reply saying that the call took effect but the member no longer has its result. A pending attempt may still return the
-   * result.
+   * A reply saying that the write took effect, but that the member no longer has its result. It is kept only as a fallback,
+   * because a pending attempt at another member may still return the result.
    */
   withoutResult: MemberReply<Answer> | null = null;
   /**
-   * A reply saying that the call id's expiry time (`until`) is out of range for the replicated log's clock, so a retry is
-   * useless. A pending attempt may still return a result.
+   * A reply saying that the call id has expired, or expires too far ahead, by the group's clock. No further attempts are
+   * started with that id. The reply is only a fallback, because a pending attempt may still return a result.
    */
   misdated: MemberReply<Answer> | null = null;
   readonly #request: GroupRequest<Answer>;
@@ -107,8 +107,9 @@ export class Attempts<Answer> {
   }
 
   /**
-   * Whether the write may be retried with a new call id. That is safe if the current id was refused for its expiry time
-   * (`until`), and can never take effect.
+   * Whether the write may be retried with a new call id, after the current id was rejected for its expiry time.
+   * Deduplication does not work across ids, so it must be certain that no attempt with the current id has taken effect or
+   * still can.
    */
   get mayBeReplaced(): boolean {
     return (
@@ -181,7 +182,8 @@ export class Attempts<Answer> {
 
   #recordPlatformError(member: string, error: unknown): void {
     if (forbidsRetry(classifyError(error))) this.#barred.add(member);
-    // A refusal by the platform is kept in preference to a lost connection, because it names the cause.
+    // Keep the most useful error for the client. An overload or limit error names the cause, so a later error such as a lost
+    // connection does not replace it.
     if (this.#barred.size === 0 || this.#barred.has(member)) this.#platformError = error;
     const pauseMs = this.#pauses.get(member)?.nextMs ?? 0;
     const nextMs = Math.min(2 * Math.max(pauseMs, ROUND_PAUSE_MS), MAX_ERROR_PAUSE_MS);
@@ -220,7 +222,8 @@ export class Attempts<Answer> {
       this.#onFailure(member);
       return;
     }
-    // Once two members have refused the request, the refusal can be final, because its cause is not specific to one member.
+    // One member's rejection may be specific to that member, so wait for a second one before returning it. A rejection that
+    // says "not executed" is returned only if no other attempt may have executed the write.
     this.#refusers.add(member);
     if (this.#refusers.size > 1 && (isUnknown || this.#hasNotWritten)) this.#take(reply);
   }
@@ -228,7 +231,8 @@ export class Attempts<Answer> {
   #take(reply: MemberReply<Answer>): void {
     this.taken = reply;
     this.#done.resolve();
-    // Another member has served the request, so each member that refused it counts as failed.
+    // If this reply is a success, the request was valid, and the members that rejected it were at fault. Mark them as
+    // failed, so that later requests try them last.
     if (reply.problem === undefined) for (const member of this.#refusers) this.#onFailure(member);
   }
 
@@ -236,10 +240,14 @@ export class Attempts<Answer> {
     return !this.#request.isWrite || (!this.#mayHaveWritten && this.#open.size === 0);
   }
 
-  /** Returns the final response, or throws. An error has the outcome `none` only if every attempt had that outcome. */
+  /**
+   * Returns the final response, or throws. The client is told that nothing was executed (outcome `none`) only if that is
+   * certain for every attempt.
+   */
   conclude(): Answer {
     const { misdated } = this;
-    // If the platform refuses two members, ignore the third member's error: its "no leader" would hide the cause.
+    // If Cloudflare rejects requests to two members (overload or a limit), the third has no quorum and can only report "no
+    // leader". Ignore its error, so that the client gets Cloudflare's error, which names the cause.
     const [refused, unknown] = this.#barred.size > 1 ? [null, null] : [this.#refused, this.#unknown];
     const reply = this.taken ?? this.withoutResult ?? (this.#hasNotWritten ? (misdated ?? refused) : null);
     if (reply !== null) return reply.answer;

@@ -7,8 +7,9 @@ import type { CommandRequest, MemberAnswer } from "./member-rpc.ts";
 import { errorAnswer } from "./member-rpc.ts";
 
 /**
- * A member without tables is *blank*. Once it has tables, it never becomes blank again. Any write creates the tables. A read
- * need not create them: if one other member is blank too, no majority has ever committed anything.
+ * A group's member that may still be *blank*, which means that it has no tables. Any write creates the tables, and they are
+ * never removed. A read can avoid creating them: if two of the three members are blank, no majority has ever stored an
+ * entry, so the group is empty.
  */
 export interface FoundingMember {
   readonly isBlank: boolean;
@@ -51,8 +52,9 @@ function noAnswerError(): RaftLiteError {
 }
 
 /**
- * Executes a call and resolves with the result of its log entry. Rejects if there is no result. Even the deletion of an
- * empty group needs an entry, because only the call id in the log keeps a late retry from erasing later writes.
+ * Executes a write through the log, and resolves with its result. Rejects if there is no result.
+ * There is no shortcut for deleting a group that is already empty. The deletion's call id must be in the log, or a delayed
+ * duplicate of the request would erase later writes.
  */
 export async function executeCall(
   member: FoundingMember,

@@ -9,8 +9,8 @@ export const SILENCE_MS = 2000;
 export const MAX_ATTEMPT_MS = 5000;
 
 /**
- * How long the routing Worker keeps waiting after its own timeout. The member's timeout error may still arrive, and states
- * the outcome more exactly.
+ * How long the routing Worker waits for pending attempts after its own timeout. A member's error may still arrive and show
+ * that the write was not executed. Without it, the Worker must report an unknown outcome.
  */
 export const LAST_ANSWER_MS = 500;
 
@@ -33,7 +33,8 @@ export const ASKED_LAST_MS = 10_000;
 export const MAX_TROUBLED_GROUPS = 1000;
 
 /**
- * How many call ids (idempotency keys) one write may use. Two are not enough: the second id's expiry time may be based on an
- * old entry's timestamp, and clocks can jump again.
+ * How many call ids (idempotency keys) one write may use. If a group rejects an id's expiry time because of clock skew, the
+ * write is retried with a new id, based on the time that the group reported. One such retry is not enough: that time may
+ * come from an old log entry, and clocks can jump again.
  */
 export const MAX_CALLS_PER_WRITE = 5;

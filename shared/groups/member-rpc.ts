@@ -46,8 +46,8 @@ export function replyOf(answer: MemberAnswer): MemberReply<MemberAnswer> {
   if (error === undefined) return { answer, time };
   const { outcome, applied, time: refusedAt } = error.details;
   const problem = { code: error.code, status: error.status, outcome, applied };
-  // Use `details.time` only from a 503 whose command was not applied, because a handler's own error may also have a `time`
-  // in its details.
+  // A rejection of the call id's expiry carries the group's clock in `details.time`. Such a rejection is a 503 whose command
+  // was not applied. Check both, because an error from the user's handler may have an unrelated `time` in its details.
   const isMisdated = error.status === 503 && applied !== true && typeof refusedAt === "number";
   return { answer, problem, time: isMisdated ? refusedAt : time };
 }

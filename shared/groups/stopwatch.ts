@@ -4,8 +4,9 @@ import type { GroupHost } from "./host.ts";
 const TIMER_SLACK_MS = 500;
 
 /**
- * The monotonic clock of one request. A Cloudflare Worker has only a wall clock, which may jump in both directions. So this
- * class adds up the request's waits, and ignores a measured duration that is impossible for the wait's timer.
+ * Measures the elapsed time of one request. A Cloudflare Worker has only a wall clock, which may jump in both directions. So
+ * this class adds up the durations of the request's waits. It skips a duration that is negative or far exceeds the wait's
+ * timeout, because the clock must then have jumped.
  */
 export class Stopwatch {
   elapsedMs = 0;

@@ -31,5 +31,8 @@ export const POLL_MS = 30_000;
 
 export type MethodRefusal = Pick<RaftLiteError, "code" | "message" | "status" | "details">;
 
-/** A handler's result or thrown error. Errors of the node itself are never sent in this form, because a retry may succeed. */
+/**
+ * The result of a user's handler, or the error that it threw. The client treats either as final. So the node's own errors,
+ * such as `no-leader`, are never sent in this form, because a retry may succeed.
+ */
 export type MethodAnswer = { readonly result: unknown } | { readonly refusal: MethodRefusal };

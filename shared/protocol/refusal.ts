@@ -44,7 +44,10 @@ export function asResult<Result>(result: Result): Result {
   return result;
 }
 
-/** Whether `result` has the fields of a refusal but was marked with `asResult`. A copy of it must be marked again. */
+/**
+ * Whether `result` has the fields of a refusal but was marked as an ordinary result with `asResult`. The mark is tied to
+ * object identity, so code that copies such a result must mark the copy too.
+ */
 export function isLookalike(result: unknown): boolean {
   return lookalikes.has(result as object);
 }
@@ -56,9 +59,9 @@ function hasRefusalFields(result: unknown): result is Refusal {
 }
 
 /**
- * Converts a refusal to the error that the client gets. The command is in the log but will never take effect, so the outcome
- * is `none`. If the state machine failed on the command (5xx), it may be partly executed. `applied` then tells the client
- * that the command has run and must not be retried.
+ * Converts a state machine's refusal to the error that the client gets. Normally the outcome is `none`: the command is in
+ * the log, but has changed nothing. A 5xx means that the state machine failed, perhaps halfway through the command. The
+ * outcome is then `unknown`, and `applied` tells the client not to retry.
  */
 export function refusalError({ refused, message, status, details: own }: Refusal): RaftLiteError {
   const details =

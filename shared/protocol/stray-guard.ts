@@ -24,8 +24,9 @@ export function strayGuard(
   for (const name in fields) {
     const value = fields[name];
     if (reads.includes(name) || value === undefined || value === null || value === false) continue;
-    // An unsupported index field is tolerated if it equals the supported one, because a row that was read and is written
-    // back contains its index twice.
+    // Tolerate an unsupported index field if a supported one has the same value, because the intended condition is then
+    // checked anyway. That happens when a client reads a row, copies its index into the supported field, and writes the
+    // whole row back.
     const isStray = COMPARE.test(name)
       ? !reads.some((read) => COMPARE.test(read) && fields[read] === value)
       : OTHERS.test(name) || (isBatch && ATOMIC.test(name));

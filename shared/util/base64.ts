@@ -1,6 +1,7 @@
 /**
  * Base64 (RFC 4648, section 4), strict and padded. Uses the runtime's native codec if there is one, and lookup tables
- * otherwise. A value has up to a megabyte, and `btoa` takes more than a hundred times as long.
+ * otherwise. `btoa` is avoided, because it takes more than a hundred times as long, which matters for values of up to a
+ * megabyte.
  */
 
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";

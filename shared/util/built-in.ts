@@ -1,7 +1,13 @@
-/** The symbol is in the global registry, because a program may load two copies of this package. */
+/**
+ * The property that marks this package's own state machines. `Symbol.for` is used so that, if a program loads two copies of
+ * the package, each copy recognises the other's mark.
+ */
 const BUILT_IN = Symbol.for("raft-lite.built-in");
 
-/** Marks a state machine as one of this package's own. Such a state machine must be reset before a second node can use it. */
+/**
+ * Marks a state machine as one of this package's own. The mark matters if an instance is reused unsafely, for example by two
+ * running nodes. A marked instance then causes `bad-state-machine`, whereas a user's own class causes only a warning.
+ */
 export function markBuiltIn(machine: object): void {
   Object.assign(machine, { [BUILT_IN]: true });
 }

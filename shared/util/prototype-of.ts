@@ -11,7 +11,8 @@ export const NativeDate = nativeDatePrototype(Date.prototype).constructor as Dat
 export function prototypeOf(value: object): object | null {
   const prototype = Object.getPrototypeOf(value);
   if (!(value instanceof NativeDate)) return prototype;
-  // A fake date is still recognisable after its fake timers are removed, because its `constructor` is the native one.
+  // Fake timers replace `Date` with a subclass. The first test recognises their dates while that subclass is installed. The
+  // second works after it was removed: unlike an instance of a user's subclass, a fake date has the native `constructor`.
   const isFake =
     prototype === Date.prototype ||
     (value.constructor === NativeDate && Object.getPrototypeOf(prototype) === NativeDate.prototype);

@@ -129,7 +129,8 @@ export class StateWriter {
 
   #itemsOf(value: readonly unknown[]): OpenObject {
     const names = Object.keys(value);
-    // Checking the last key is enough, because an array's named properties come after all its indexes.
+    // Reject an array with holes or named properties. The number of keys is not enough, because a named property can make up
+    // for a hole. Named properties are listed after all indexes, so the last key reveals them.
     if (names.length !== value.length || (names.length > 0 && names.at(-1) !== String(value.length - 1)))
       throw this.#refusal("an array with holes or with names");
     let at = 0;

@@ -77,7 +77,10 @@ function isNamespace(value: unknown): value is PlatformNamespace {
 /** With this flag the platform does not evict a Durable Object that has only timers and outgoing requests, such as a leader. */
 const STAYS_AWAKE = "durable_object_io_tasks_prevent_eviction";
 
-/** Throws if the compatibility date is too old. The date is visible only through the flags that it sets, and only in workerd. */
+/**
+ * Throws if the Worker's `compatibility_date` is too old. Code cannot read that date, so this checks a flag that the
+ * required date enables. Outside workerd there are no flags, and the check is skipped.
+ */
 function checkRuntime(): void {
   const { Cloudflare } = globalThis as {
     readonly Cloudflare?: { readonly compatibilityFlags?: Readonly<Record<string, boolean>> };
@@ -91,8 +94,8 @@ function checkRuntime(): void {
 }
 
 /**
- * Returns an error if the Durable Object class is not SQLite-backed, otherwise null. Such a class has `storage.sql` too, but
- * its methods throw.
+ * Returns an error if the Durable Object class is not SQLite-backed, otherwise null. A test query is needed, because
+ * `storage.sql` exists even without SQLite, and throws only when it is used.
  */
 export function missingSql({ storage }: PlatformState): RaftLiteError | null {
   try {

@@ -45,8 +45,9 @@ export class Failures {
   }
 
   /**
-   * Forgets the history of a Durable Object whose tables are gone, because it is effectively new. `reset()` in a user's
-   * tests ends all Durable Objects and deletes their storage, but keeps the isolate.
+   * Called when a Durable Object starts without tables. If its node has run before, the storage was wiped, so the old
+   * failures no longer apply. That happens with `reset()` in a user's tests, which deletes all storage but keeps the
+   * isolate, and so this history.
    */
   foundEmpty(name: string): void {
     if (this.#histories.get(name)?.hasRun) this.forget(name);

@@ -6,8 +6,9 @@ import type { Environment } from "../config/load-environment.ts";
 import type { GroupNamespace, PlatformState } from "../platform/platform-types.ts";
 
 /**
- * A Durable Object that was opened by its id, as the dashboard does, has no `id.name` while it stays in memory. A node of
- * the single cluster can work out its name. A group's member learns its name from its next caller.
+ * Recovers a Durable Object's name if `id.name` is missing. That happens if the instance was started by its id, as
+ * Cloudflare's dashboard does. A node of a standalone cluster finds its name in its storage or in RAFT_NODES. A group's
+ * member learns its name from its next caller.
  */
 
 /** The storage key under which a group's member keeps its name, if it had to learn the name from a caller. */

@@ -33,18 +33,21 @@ import { errorLine, openNode } from "./running-node.ts";
 const ALARM_FAILURES_KEY = "alarm-failures";
 
 /**
- * The failure history of all Durable Objects in this isolate, which outlives them. Losing the history with the isolate is
- * harmless, because starting a new isolate takes longer than a backoff.
+ * The failure history of all Durable Objects in this isolate. It is a module variable, so that it survives the reset of a
+ * Durable Object. Losing it with the isolate is harmless, because starting a new isolate takes longer than a backoff.
  */
 const failures = new Failures();
 
 /**
- * A key in the Durable Object's key-value storage: when the alarm first fired while the node could not report the program's
- * alarm time.
+ * The storage key for the time since which alarms have fired without a running node to handle them. The delay between the
+ * alarm's retries grows from that time.
  */
 const UNANSWERED_SINCE = "alarm-unanswered-since";
 
-/** Only a node that was evicted resumes its role. A node that was stopped, or has failed, starts like a new process. */
+/**
+ * How a node starts. After an eviction it may continue as before: quiesced, and in its old term and role. After a stop or a
+ * failure both fields are false, and it starts like a new process.
+ */
 type NodeStart = Pick<RunningNodeParts<StateMachine>, "quiet" | "resumesTerm">;
 
 export interface SupervisorOptions<Machine extends StateMachine> {
@@ -152,8 +155,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
       const why = "the object died without a word, over opening its node or soon after: is its storage full?";
       this.#log("error", `${why} ${nextAttempt(backoffMs)}`);
     }
-    // Start quiesced if no wake-up alarm is pending, because the node was then quiesced before its eviction. If the alarm
-    // has just fired, `ring` wakes the node.
+    // A node that must keep running sets an alarm to wake itself after an eviction. So if no such alarm is pending, start
+    // quiesced. If the alarm is missing only because it has just fired, `ring` wakes the node next.
     await this.#openSoon({ quiet: !this.#alarm.isPending, resumesTerm: true });
   }
 
@@ -335,12 +338,16 @@ export class NodeSupervisor<Machine extends StateMachine> {
     const { node } = this.#running;
     const { kv } = this.#state.storage;
     if (!this.#alarm.knowsProgramTime && kv.get(UNANSWERED_SINCE) !== undefined) kv.delete(UNANSWERED_SINCE);
-    // Wake the node if the stored alarm turns out to be its own wake-up and not the program's: the node started quiesced,
-    // although its peers expect it to run. A node with `hibernates` waits for that alarm instead.
+    // The node started quiesced, assuming that the stored alarm was for the user's `alarmAt`. If the alarm turns out to be
+    // the node's own wake-up, its peers expect it to run, so wake it now. In a hibernating cluster the node waits for that
+    // alarm instead.
     if (this.#alarm.setProgramTime(time) && !node.hibernates) node.wake();
   }
 
-  /** See `DurableObjectAlarm.ring`. */
+  /**
+   * Returns the earliest time from which the user's alarm counts as overdue. The delay between its retries grows from that
+   * time (`DurableObjectAlarm.ring`).
+   */
   #dueSince(): number {
     return this.#alarm.knowsProgramTime
       ? (this.#running?.node.lastEntryTime ?? 0)
@@ -365,8 +372,9 @@ export class NodeSupervisor<Machine extends StateMachine> {
 }
 
 /**
- * Returns when the program's alarm first fired while the node could not run. The alarm keeps repeating, because the
- * program's alarm time can be read only once the node starts again.
+ * Returns the time since which alarms have fired while the node could not run, and stores it at the first call. The retry
+ * delay grows from that time. The alarm must be retried and not dropped, because only a running node can tell whether the
+ * user's `alarmAt` is due.
  */
 export function unansweredSince({ storage: { kv } }: PlatformState): number {
   if (kv.get(UNANSWERED_SINCE) === undefined) kv.put(UNANSWERED_SINCE, Date.now());

@@ -3,8 +3,9 @@ import type { NodeApi, NodeStatus } from "../../shared/node/api.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 
 /**
- * Wraps a node for one client: `show` rewrites every text that contains addresses. `problemsOf` adds the host's own problems
- * to the node's status, one line each.
+ * Wraps a node, so that its responses show addresses that the client can use. `show` rewrites the addresses in a text,
+ * replacing the stored placeholder with the Worker's URL. `problemsOf` adds lines to the node's status for problems that
+ * only the host can detect.
  */
 export function presented(
   node: RaftNode,

@@ -25,8 +25,8 @@ export class DepthTracker implements RequestDepth {
   }
 
   /**
-   * The depth of the next outgoing request. If `withinDepthLimit` holds the request back, this is the greatest depth that it
-   * can have when it is sent.
+   * The nesting depth that the next outgoing request reports to its receiver. At the depth limit, the request is delayed
+   * until the depth falls below `DEPTH_RESET_THRESHOLD`, so that threshold is reported as an upper bound.
    */
   get next(): number {
     return this.#depth < MAX_REQUEST_DEPTH ? this.#depth + 1 : DEPTH_RESET_THRESHOLD;
@@ -45,8 +45,8 @@ export class DepthTracker implements RequestDepth {
   }
 
   /**
-   * Records the nesting depth of an incoming request. `depth` is given only if the request comes from a program's `alarm`
-   * callback.
+   * Records the nesting depth of an incoming request. Only requests from a user's `alarm` callback state their `depth`.
+   * Others are assumed to come straight from the routing Worker.
    */
   recordRequest(depth = DEPTH_OF_REQUEST): void {
     this.record(depth);

@@ -8,8 +8,8 @@ export class NodeChoice {
   #leader: string | null = null;
   #leaderHeardAt = 0;
   /**
-   * The failed nodes, oldest failure first. A failure does not expire with time, because trying that node again could make a
-   * client's write fail.
+   * The failed nodes, oldest failure first. A node is removed only after it has served a request or a probe. If failures
+   * expired with time, a client's write could go to a node that is still down, and fail.
    */
   readonly #failed = new Set<string>();
   #probedAt = Number.NEGATIVE_INFINITY;
@@ -51,8 +51,9 @@ export class NodeChoice {
   }
 
   /**
-   * Returns the node to probe now: a failed node that is reported as leader. Probes are rate-limited by time, not by
-   * completion, because the platform drops a pending probe when the client's request ends.
+   * Returns the node to probe now, or null. A node is probed if it is marked as failed but other nodes report it as leader.
+   * Probes are spaced by time instead of waiting for the previous one, which may never finish: Cloudflare drops it when the
+   * client's request ends.
    */
   takeProbe(now: number): string | null {
     if (this.#leader === null || !this.#failed.has(this.#leader)) return null;

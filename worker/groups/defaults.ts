@@ -16,8 +16,8 @@ export const GROUP_QUIESCE_AFTER_MS = 150;
 export const GROUP_TIMEOUT_MS = 10_000;
 
 /**
- * How long a stale read waits for a newly initialized member to receive the group's data. It is less than `SILENCE_MS`,
- * after which the next member is tried.
+ * How long a stale read waits for a newly initialized member to receive the group's data. It is less than `SILENCE_MS`, so
+ * that the member responds before the routing Worker fails over to the next member.
  */
 export const CATCH_UP_MS = 1500;
 

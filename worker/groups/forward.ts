@@ -29,13 +29,13 @@ import { isRead, WATCH_PATH, waitOf } from "./requests.ts";
 export async function forwardToGroup(target: GroupTarget, request: Request, base: string): Promise<Response> {
   const parameters = parametersOf(request.url);
   const timeoutMs = timeoutOf({ parameters }, GROUP_TIMEOUT_MS);
-  // If the client's timeout has no unit, forward it without one, because members recognise Raft Lite's own client by the
-  // missing unit (`wantsStoreIndex` in kv-parameters.ts).
+  // If the client's timeout has no unit, forward it without one. A member recognises Raft Lite's own client by the missing
+  // unit, and responds to its reads with the whole store's index (`wantsStoreIndex` in kv-parameters.ts).
   const unit = /^\d+$/.test(splitTimeout(parameters.get("timeout") ?? "").timeout) ? "" : "ms";
   const waitMs = waitOf(request);
   const init = await repeatable(request, base);
-  // Remove the user agent, because a member responds to some clients with 500 instead of 503 (retry-status.ts), and failover
-  // needs to see the 503.
+  // Remove the user agent. A member would respond to Patroni and Go clients with 500 instead of 503 (retry-status.ts), but
+  // failover needs the 503 to recognise an unavailable member.
   init.headers.delete("user-agent");
   const send = async ({ member, call, signal, ...limits }: MemberAttempt) => {
     const url = withParameters(request.url, {

@@ -7,8 +7,8 @@ import { forwardToGroup, forwardToMember } from "./forward.ts";
 import type { GroupTarget } from "./handle.ts";
 
 /**
- * Handles GET /g/NAME/health. Returns a healthy member's response, with a warning that names each unhealthy member. All
- * members are queried, because the members of a quiesced group do not contact each other.
+ * Handles GET /g/NAME/health. Returns a healthy member's response, with a warning that names each unhealthy member. Each
+ * member is queried directly, because a quiesced group has no heartbeats, so one member would not know that another is down.
  */
 export async function groupHealth(target: GroupTarget, request: Request, base: string): Promise<Response> {
   const reply = await forwardToGroup(target, request, base);

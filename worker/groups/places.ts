@@ -22,7 +22,10 @@ import { fillLocations, LOCATIONS, locationWarning } from "../platform/locations
 import { logFailedRequest } from "../platform/platform-log.ts";
 import type { GroupNamespace, PlatformStub } from "../platform/platform-types.ts";
 
-/** The methods of a member, each with the Durable Object's name as a further argument. */
+/**
+ * A member's RPC methods as they are sent. Each also carries the receiver's own name, because a Durable Object that was
+ * started by its id does not know it (name.ts).
+ */
 interface NamedRpcs {
   exchange(body: ExchangeBody, name: string, from?: string): Promise<TransportReply | null>;
   raftAsk(request: HandleRequest, timeoutMs: number, name: string, depth?: number): Promise<MemberAnswer>;
@@ -115,8 +118,9 @@ export class MemberStubs {
   }
 
   /**
-   * The group's first entry. Its bytes must never depend on a variable or a release, because a member may write it years
-   * after the others. The ids come from those of the Durable Objects, which differ between namespaces and jurisdictions.
+   * Returns the configuration in the group's first log entry. Each member writes that entry by itself, possibly years apart,
+   * and all copies must be identical. So its bytes must never depend on a setting or a release. Its ids are derived from the
+   * Durable Objects' ids, so they differ between namespaces and jurisdictions.
    */
   founding(): Configuration {
     const platformIds = MEMBER_IDS.map((id) => this.platformIdOf(id));

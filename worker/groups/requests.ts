@@ -11,7 +11,10 @@ export function isForChanges(request: Request): boolean {
   return /^\/v1\/changes\/?$/.test(new URL(request.url).pathname);
 }
 
-/** The internal path that only `watch` uses. The Worker of every release refuses client requests below /raft (group-front.ts). */
+/**
+ * The internal path on which the Worker opens a `watch` at a member. It is under /raft so that clients cannot reach it: the
+ * Worker of every release rejects their requests for such paths (group-front.ts).
+ */
 export const WATCH_PATH = "/raft/watch";
 
 export function isForWatch(request: Request): boolean {

@@ -9,8 +9,8 @@ import type { GroupMachine } from "./handle.ts";
 export type BoundRead = (stateMachine: StateMachine) => unknown;
 
 /**
- * Binds a read to its argument. Throws `bad-argument`, or `unknown-command`, because during a deployment the Worker may be
- * newer than a member.
+ * Binds a read to its argument. Throws `bad-argument` or `unknown-command`. Even a read that the Worker has accepted can be
+ * unknown at a member, which may still run older code during a deployment.
  */
 export function bindRead(machine: GroupMachine | undefined, read: string, argument: unknown): BoundRead {
   if (machine === undefined || !Object.hasOwn(machine.reads, read))

@@ -29,18 +29,18 @@ export function pageRulesOf({ allowOrigins, hostNames, url, nodes }: Config): Pa
 }
 
 /**
- * Detects a browser by its `User-Agent`. workerd drops an empty `Accept-Language` and replaces `Accept-Encoding`, so here a
- * page can hide the headers that browser-request.ts checks. Every browser's `User-Agent` contains "Gecko", and most browsers
- * do not let a page change it (Firefox does).
+ * Detects a browser by its `User-Agent`. The usual detection (browser-request.ts) is not enough in a Worker: it relies on
+ * `Accept-Language` and `Accept-Encoding`, but workerd drops the first if a page sets it empty, and replaces the second.
+ * Every browser's `User-Agent` contains "Gecko", and most browsers do not let a page change it (Firefox does).
  */
 function hasBrowsersName(headers: HttpRequest["headers"]): boolean {
   return headers.get("sec-fetch-mode") === null && /\bGecko\b/.test(headers.get("user-agent") ?? "");
 }
 
 /**
- * Returns the headers for forwarding a browser's request to an external node, without those that identify the page. The
- * Worker has already checked the origin, and the node may have other rules. The node then treats it as a non-browser
- * request.
+ * Returns the headers for forwarding a browser's request to an external node, changed to look like those of a non-browser
+ * client. The Worker has already accepted the page's origin. The node would otherwise check it again by its own rules, and
+ * might reject it.
  */
 export function withoutPage(request: Request): Headers {
   const headers = new Headers(request.headers);

@@ -23,8 +23,9 @@ export class Addresses {
   }
 
   /**
-   * Returns the name of the Durable Object at this address, or null for an external node. Also accepts an address with the
-   * placeholder, and a name that RAFT_NODES does not list, because that node may still be a member.
+   * Returns the name of the Durable Object at this address, or null for an external node. The address may begin with the
+   * Worker's URL, or with the placeholder that is stored if RAFT_URL is unset. The name need not be in RAFT_NODES, because a
+   * node that was taken off that list may still be a member.
    */
   nodeIdAt(address: string): string | null {
     if (this.#config.nodes.some(({ url }) => url === address)) return null;

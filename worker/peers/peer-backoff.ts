@@ -44,7 +44,8 @@ export class PeerBackoff {
 
   #recordFailure(id: string, error: unknown): void {
     const found = classifyError(error);
-    // RPCs that were in flight together count as one refusal.
+    // Back off only for overload and limit errors. Ignore an error during a running backoff: its RPC was sent before the
+    // backoff began, and must not double it again.
     if (!forbidsRetry(found) || this.#refusalWithin(id) !== undefined) return;
     const before = this.#refusalWithin(id, 2 * MAX_PAUSE_MS);
     const pauseMs = before === undefined ? FIRST_PAUSE_MS : Math.min(2 * before.pauseMs, MAX_PAUSE_MS);

@@ -13,11 +13,13 @@ const TICK_MS = 100;
 const MAX_LATENESS_MS = 50;
 
 /**
- * A Durable Object's monotonic clock. The platform has none: `performance.now()` steps with `Date.now()`.
+ * A monotonic clock for a Durable Object. Cloudflare has none: `performance.now()` jumps whenever `Date.now()` does.
  *
- * While the node has a deadline, the clock counts timeouts of a fixed length, called ticks. The wall clock only tells how
- * much of the current tick has passed. Without a deadline the clock follows the wall clock forward, because a pending
- * timeout would keep the Durable Object in memory. No session or lock-delay runs then.
+ * While the node's timer is set, this clock counts timeouts of a fixed length, called ticks. The wall clock only measures
+ * the progress within a tick, so a jump has little effect.
+ *
+ * Otherwise ticking would keep an idle Durable Object in memory, so the clock follows the wall clock's forward moves. A jump
+ * is harmless then, because no session TTL or lock-delay is running.
  */
 export class DurableObjectClock implements Clock {
   /** The largest error of a measured duration. A jump of the wall clock can distort the duration's first and last tick. */

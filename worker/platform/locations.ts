@@ -14,10 +14,16 @@ export const LOCATIONS = [
 ] as const;
 export type Location = (typeof LOCATIONS)[number];
 
-/** The regions for members without a hint. A write waits for the nearest other member, so the first two share a continent. */
+/**
+ * The default regions for members without a location hint. The first two are on one continent to keep writes fast: with
+ * three members, a commit needs only the leader and its nearest follower.
+ */
 const DEFAULT_LOCATIONS: readonly Location[] = ["enam", "wnam", "weur", "eeur", "apac", "oc"];
 
-/** For these hints the platform creates the Durable Object in a nearby region. It documents that region only for `sam`. */
+/**
+ * The location hints for regions in which Cloudflare hosts no Durable Objects. It uses a nearby region instead, and
+ * documents which one only for `sam`.
+ */
 const UNSERVED: readonly Location[] = ["sam", "afr", "me"];
 
 /**

@@ -4,8 +4,8 @@ import { printable } from "../../shared/text/printable.ts";
 /** Thousands of requests may meet the same error, so an isolate logs each reason once in this time. */
 const REPEATED_AFTER_MS = 10_000;
 /**
- * How many error messages are remembered, before the oldest is dropped. A limit is needed because some messages contain a
- * unique reference.
+ * How many error messages are remembered to suppress repeated log lines. Some of Cloudflare's messages contain a unique
+ * reference id, so without a limit the map would grow forever.
  */
 const MAX_REASONS = 100;
 

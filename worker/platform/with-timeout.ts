@@ -1,6 +1,6 @@
 /**
  * Resolves with the result of `work`, or with undefined after `limitMs`. The timer is always cleared, because a pending
- * timer would be billed.
+ * timer keeps a Durable Object awake, and that time is billed.
  */
 export async function withTimeout<Result>(
   limitMs: number,
