@@ -20,7 +20,7 @@ export class Entry {
   readonly session: string | null;
   /** How many times the lock was acquired since the last plain put. This count is not a fencing token. */
   readonly lockIndex: number;
-  /** Private, because `JSON.stringify` refuses a bigint. */
+  /** The flags with all 64 bits. A public bigint field would make `JSON.stringify(entry)` throw, so this field is private. */
   readonly #exactFlags: bigint;
 
   constructor(fields: Omit<Entry, "flags" | "text" | "json">) {

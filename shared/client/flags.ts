@@ -2,8 +2,9 @@ import { isCount, parseJson } from "../util/json.ts";
 import { badInput } from "./errors.ts";
 
 /**
- * Flags have 64 bits, but JavaScript's numbers only 53. So flags pass through `JSON` as strings: older runtimes have no
- * other way to keep their digits. The patterns cannot match inside a string, because quotes are escaped there.
+ * Helpers that carry a key's 64-bit flags through JSON without rounding them to a 53-bit number. Regular expressions quote
+ * the flags before parsing and unquote them after serialising, because older runtimes have no other way to keep the digits.
+ * The patterns cannot match inside a key or value by accident, because quotes are escaped there.
  */
 
 const decoder = new TextDecoder();

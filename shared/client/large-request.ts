@@ -7,9 +7,9 @@ const MIN_BODY_LENGTH = 64 << 10;
 const PROBE: ClientRequest = { method: "GET", target: "/v1/status/leader" };
 
 /**
- * Like `exchange`, for a request that may be large. `fetch` does not report upload progress, and a retry would start
- * from the first byte. So the request stays open as long as its node answers a probe in the second half of each
- * `replyTimeoutMs`.
+ * Like `exchange`, but lets a slow upload of a large request outlast `replyTimeoutMs`, because a retry would start again
+ * from the first byte. `fetch` does not report upload progress, so a small probe request tests whether the node is alive.
+ * The upload continues as long as the node answers a probe in the second half of each `replyTimeoutMs`.
  */
 export async function exchangeWrite(
   connection: Connection,

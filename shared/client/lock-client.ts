@@ -4,7 +4,10 @@ import type { Caller } from "./perform.ts";
 import type { SessionRequest } from "./session.ts";
 import { destroySession } from "./session.ts";
 
-/** How long a released lock's session is kept for the client's next call. A program may exit this much later. */
+/**
+ * How long a released lock's session is kept, in case the client requests the lock again. The timer that then destroys the
+ * session can delay a program's exit by this time.
+ */
 const KEEP_MS = 250;
 
 /**

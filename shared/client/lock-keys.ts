@@ -6,8 +6,9 @@ import type { TxnOperation } from "./txn.ts";
 export interface LockKeys {
   readonly name: string;
   /**
-   * A second key that the holder locks in addition to `name`. If another client deletes `name`, that key is free before the
-   * holder can notice. The guard key then keeps other clients out until the holder releases it.
+   * A second key that the holder locks in addition to `name`. Without it, deleting the key `name` would let another client
+   * acquire the lock before the holder notices the loss. Acquiring needs both keys, so other clients stay out until the
+   * holder releases the guard key too.
    */
   readonly guard: string;
   /**
@@ -25,7 +26,10 @@ export interface LockKeys {
    * may be absent at any time.
    */
   readonly tail: string;
-  /** True if the lock's name is truncated in the queue's keys. A token limited to a longer prefix cannot access those keys. */
+  /**
+   * True if the lock's name is so long that the queue's keys contain only its beginning. Those keys may then lie outside the
+   * prefix that a restricted token may access, although the name itself is inside.
+   */
   readonly isShortened: boolean;
 }
 
@@ -36,8 +40,8 @@ const MAX_STEM_BYTES = MAX_KEY_BYTES - `${QUEUE_KEYS}markers/`.length - SESSION_
 const HASH_DIGITS = 16;
 
 /**
- * Returns the keys of the lock `name`. All keys except `name` begin with the guard key, which has the same access rights as
- * `name`. Throws ClientError `key-too-large`.
+ * Returns the keys of the lock `name`. The queue's keys begin with the guard key, so a token needs no extra rights for them:
+ * nodes give the guard key the same rights as `name`. Throws ClientError `key-too-large`.
  */
 export function keysOfLock(name: string): LockKeys {
   const guard = LOCK_KEYS + name;

@@ -9,7 +9,10 @@ import type { Caller } from "./perform.ts";
  * its session and the lock are unchanged.
  */
 
-/** The wait for an idle first waiter is split into rounds, so that an outage of the cluster uses up one round at most. */
+/**
+ * The first waiter gets `ROUNDS` waits of `ROUND_MS` to acquire a free lock before it is skipped. A single long wait could
+ * pass entirely during a cluster outage, when even a live waiter cannot act. An outage uses up one round at most.
+ */
 const ROUNDS = 3;
 const ROUND_MS = 1_000;
 export const PASS_AFTER_MS = ROUNDS * ROUND_MS;
@@ -28,8 +31,9 @@ export async function passIdleWaiter(caller: Caller, own: LockWaiter, signal: Ab
     if (isHeld(lock)) return false;
     if (marker?.modifyIndex !== first.modifyIndex) return true;
     if (round === ROUNDS) break;
-    // A queued caller watches the first waiter, because it may be next when that waiter leaves. `tryLock` watches the lock,
-    // because it can give up as soon as the lock is taken.
+    // Wait for one round, or until a relevant change. A queued caller watches the first waiter, because the caller may be
+    // next when that waiter leaves. `tryLock` is not queued and watches the lock, because it can give up as soon as the lock
+    // is taken.
     if (own.mayBeQueued) await own.watch(first.key, first.modifyIndex, ROUND_MS, signal);
     else {
       const { rows, index } = await own.watch(guard, 0, 1, signal);
@@ -53,8 +57,9 @@ function isHeld(entries: readonly Entry[]): boolean {
 }
 
 /**
- * Tests with a dry-run transaction whether the lock could be acquired, because a read does not reveal a lock-delay. The
- * transaction changes nothing, since its last two checks contradict each other.
+ * Whether the lock could be acquired now. A read cannot show that, because a key in its lock-delay looks free. So this
+ * function tries the lock operations in a transaction that always rolls back: its last two steps require one key to be both
+ * present and absent.
  */
 async function canAcquire(own: LockWaiter, signal: AbortSignal): Promise<boolean> {
   const locks = lockOperations(own.keys, own.session, "");

@@ -40,8 +40,8 @@ export function readRequest(place: Entry): PlaceRequest {
 
 export function toKnownPlace(place: Entry): KnownPlace {
   const { holder, takesHandOver, watchesPlace } = readRequest(place);
-  // Requiring `watchesPlace` excludes clients of release 0.4, which never set it. They request a lock hand-over even with a
-  // TTL of hours.
+  // Never hand the lock over to a client of release 0.4, which is recognised by the missing `watchesPlace`. Such a client
+  // requests a hand-over even with a TTL of hours, and would block the lock for hours if it had died.
   return [place.modifyIndex, takesHandOver && watchesPlace ? holder : null];
 }
 

@@ -19,8 +19,9 @@ export interface LockOptions {
   /** How long the lock counts as held without a confirmed renewal: from 10,000 ms, the default, to a day. */
   readonly ttlMs?: number | undefined;
   /**
-   * How long other clients are kept out after the session has ended without a release: up to 60,000 ms. By default 3 s more than
-   * `ttlMs`, so that a holder that is cut off loses the lock in time even when its session is destroyed.
+   * How long other clients are kept out after the session has ended without a release: up to 60,000 ms. If the session is
+   * destroyed while the holder cannot reach the cluster, `lost` may take `ttlMs` to fire. So the default is `ttlMs` plus 3 s
+   * for the holder to stop its work.
    */
   readonly lockDelayMs?: number | undefined;
   /**
@@ -43,7 +44,10 @@ type WaitStep = "waiting" | "refused";
 export const STOP_WITHIN_MS = 3_000;
 const MAX_LOCK_DELAY_MS = 60_000;
 const MAX_HOLDER_LENGTH = 256;
-/** A waiter checks the lock this long before its timeout, which leaves enough time to skip an idle waiter. */
+/**
+ * This long before its timeout, a waiter checks whether the lock is free. If a dead waiter is blocking the queue, enough
+ * time then remains to skip it and acquire the lock.
+ */
 const LAST_CHECK_MS = PASS_AFTER_MS + 750;
 
 /**
@@ -76,7 +80,10 @@ export class LockAttempts {
   #isTaken = false;
   /** False if the client's access token does not permit access to the queue's keys. */
   #mayQueue = true;
-  /** This client has just passed the same lock to a waiter. */
+  /**
+   * True if this client has just released the same lock to a waiter. The lock is then known to be contended, so this call
+   * joins the queue without first trying to acquire it.
+   */
   #isReturning = false;
 
   constructor(client: LockClient, name: string, options: LockOptions) {
@@ -155,7 +162,8 @@ export class LockAttempts {
         this.#options.onRetry?.(error);
         askedMs = Math.min(this.#terms.ttlMs, error.retryAfterMs);
       }
-      // The first waiter has to poll, because the end of a lock-delay does not wake blocking queries.
+      // Back off after an error or a rejected acquisition. A free lock is rejected during its lock-delay, and the end of
+      // that delay wakes no blocking query, so the first waiter has to poll.
       await sleep(askedMs + backoffMs(pauses++), signal);
     }
   }
@@ -167,8 +175,8 @@ export class LockAttempts {
     const ticket = this.#client.arrivals.enter(this.#keys.name);
     try {
       const { mayBeQueued } = await this.#freshWaiter();
-      // An earlier call of this client wants the lock, so it counts as taken. This call may time out before it can ask
-      // the cluster.
+      // If an earlier call of this client wants the lock, count the lock as taken now. A timeout while waiting behind that
+      // call is then reported as `lock-taken`, and not as an unresponsive cluster.
       this.#isTaken ||= isBehind;
       await ticket.untilFirst(signal);
       const lock = this.#isReturning || mayBeQueued ? null : await this.#takeIfUnwanted(hasPlaces);
@@ -190,7 +198,8 @@ export class LockAttempts {
       const isWanted = !waiter.mayHold && (await this.#isWanted(check));
       // Start over if the session was replaced while the queue was being checked.
       if (waiter !== this.#own?.waiter) continue;
-      // The guard keeps a delayed duplicate of this request from jumping the queue after this call has joined it.
+      // Acquire the lock only while this session has no queue key. Otherwise a delayed duplicate of this request could take
+      // the lock out of turn, after this call has joined the queue.
       const guards = this.#mayQueue ? [{ verb: "check-not-exists", key: waiter.place } as const] : [];
       const found = isWanted ? "refused" : await waiter.acquire(signal, ...guards);
       if (found === "refused") {

@@ -16,7 +16,10 @@ export interface KnownNode {
   probedAt: number;
   /** When a probe last ended without an answer. */
   silentAt: number;
-  /** True if the node has sent the response header that disables liveness probes. */
+  /**
+   * True if the node has asked for no liveness probes, by a response header. Durable Objects do so, because each request is
+   * billed.
+   */
   refusesProbes: boolean;
 }
 
@@ -79,7 +82,8 @@ export class Nodes {
   /** Returns the best node that is not in `tried`, or null if all were tried. Without a leader, nodes are picked round-robin. */
   pick(tried: ReadonlySet<KnownNode>, preference: Preference, now: number): KnownNode | null {
     const leader = preference === "leader" ? this.leader : null;
-    // The backoff applies to the leader too, because other nodes may still report a leader that has just failed.
+    // Prefer the leader, unless it is in its backoff after a failure. A failed leader can be recorded as the leader again,
+    // because other nodes keep naming it until they notice the failure.
     if (leader !== null && leader.restsUntil <= now && !tried.has(leader)) return leader;
     const start = this.#turn++ % this.all.length;
     const turned = [...this.all.slice(start), ...this.all.slice(0, start)].filter((node) => !tried.has(node));
@@ -92,7 +96,10 @@ export class Nodes {
     node.restsUntil = Number.NEGATIVE_INFINITY;
   }
 
-  /** `spentMs`: how long the failed request took. The node is avoided for at least twice as long. */
+  /**
+   * Records a failed request, and makes `pick` prefer other nodes for a while. That backoff lasts at least twice `spentMs`,
+   * the time that the request wasted.
+   */
   recordFailure(node: KnownNode, spentMs: number, now: number): void {
     const restMs = Math.min(MAX_REST_MS, FIRST_REST_MS * 2 ** node.failures);
     node.restsUntil = now + Math.max(restMs, 2 * spentMs);

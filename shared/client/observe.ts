@@ -122,8 +122,8 @@ function observeCall<Value>(
 }
 
 /**
- * Builds the call for a text command. Only GET is always safe to retry. CAS is not, because it compares values, and a key
- * can return to an earlier value.
+ * Builds the call for a text command. Only GET is always safe to retry. Even CAS could take effect twice: it compares
+ * values, and another client may restore the expected value before the retry arrives.
  */
 export function commandCall(cmd: string): ClientCall<CommandResult> {
   if (typeof cmd !== "string") throw badInput("bad-command", "a command is a string, e.g. SET x=5");

@@ -43,8 +43,8 @@ export function txnCall(operations: readonly TxnOperation[]): ClientCall<TxnResu
     throw badInput("bad-txn", `a transaction is an array of 1 to ${MAX_OPERATIONS} operations`);
   return {
     message: jsonMessage("PUT", "/v1/txn", JSON.stringify(operations.map(encode))),
-    // A `cas` does not make a retry safe here: writing an unchanged value keeps the key's index, so a duplicate would pass
-    // too.
+    // A transaction with a `cas` is not a `guarded-write`, which relies on the first execution changing the key's index. In
+    // a transaction, writing an unchanged value keeps the index, so a retry could pass the `cas` and run again.
     safety: operations.every(({ verb }) => /^(get|check)/.test(verb)) ? "read" : "write",
     ask: "leader",
     read: readTxnResult,
@@ -54,8 +54,8 @@ export function txnCall(operations: readonly TxnOperation[]): ClientCall<TxnResu
 function encode(operation: TxnOperation): object {
   const { verb, key, value, flags, index, session } = fieldsOf(operation);
   if (typeof verb !== "string") throw badInput("bad-txn", 'an operation is e.g. { verb: "get", key: "x" }');
-  // These verbs ignore `index`, so the client rejects it. A node cannot reject an index of 0, because Go clients always send
-  // it.
+  // Reject `index` on verbs that ignore it, such as `set`, because the caller would wrongly believe the write to be
+  // conditional. The node cannot catch `index: 0`, since it must accept Go clients, which send that with every verb.
   checkGuards(
     operation,
     /^(set|delete|delete-tree|lock|unlock)$/.test(verb) ? ["session"] : ["index", "session"],

@@ -45,8 +45,9 @@ export class WriteCalls {
    */
   #isDateGuessed = false;
   /**
-   * The call ids that a node rejected for a local reason, such as having no leader. A proxy may have sent the same request
-   * to another node first, so only the log can show whether they took effect.
+   * The call ids that a node rejected for a local reason, such as having no leader. That does not prove that they had no
+   * effect, because a proxy may have sent the same request to another node first. Only a result from the Raft log settles
+   * them.
    */
   #unproven: readonly CallId[] = [];
   /** True if a request with the current call id may have taken effect. */
@@ -68,8 +69,9 @@ export class WriteCalls {
   }
 
   /**
-   * The timeout for one attempt. It is short while the call id's expiry is a guess, because a wrong guess must be detected
-   * while the nodes still remember the id.
+   * The timeout for one attempt. It is short while the call id's expiry is based on this machine's clock, which may be so
+   * far behind that the id is already expired. The client can safely replace such an id only if it finds out within
+   * `MIN_KEPT_MS` (see `#recordExpired`).
    */
   get maxWaitMs(): number {
     const mayCorrect = this.#call !== null && this.#isDateGuessed && this.#ageMs < MIN_KEPT_MS;
@@ -132,8 +134,9 @@ export class WriteCalls {
     { code, status, outcome, again, replyStatus }: RetryVerdict,
     hasTime: boolean,
   ): NextStep {
-    // Check more than the error code, because a custom state machine's errors may use any code. Its errors carry the time
-    // header, and have the outcome `applied` if their status is 5xx.
+    // Recognise the node's own errors about the call id, such as `result-lost`. The code alone is not enough, because a
+    // custom state machine may throw the same codes. A state machine's errors differ in that they carry the time header, and
+    // have the outcome `applied` if their status is 5xx.
     if (hasRetryRule(code, "for-result-only") && outcome === "applied" && !hasTime) {
       this.#isCallUnknown = true;
       this.#mayRepeat = false;
@@ -144,7 +147,8 @@ export class WriteCalls {
       if (hasTime && code === "call-expired") this.#recordExpired();
       else this.#recordUnproven();
       if (!hasTime || !this.#mayLeaveCall) return "last-round";
-      // A duplicate with this call id may have been executed and forgotten, which could make the retry's condition fail.
+      // A proxy's duplicate with the expired id may have been executed, and the nodes may have forgotten it since. Remember
+      // that, so that a failed `cas` under the new id is reported as an unknown outcome and not as a conflict.
       if (code === "call-expired" && wasUnproven && this.#isCallUnproven) this.isOtherUnknown = true;
       this.#leaveCall();
       return "resend";
@@ -157,11 +161,12 @@ export class WriteCalls {
       return "retry";
     }
     if (outcome !== "none") return "retry";
-    // A retryable rejection is specific to this node, so another node may have accepted a duplicate of the request.
+    // A retryable rejection, such as `no-leader`, shows only that this node did not execute the write. A proxy may also have
+    // sent the request to another node, which accepted it.
     if (again && replyStatus !== null) this.#recordUnproven();
     if (!hasRetryRule(code, "without-call-id")) return "retry";
-    // `bad-parameter` means that the node does not support call ids: `timeout`, which carries the id, is a write's only
-    // parameter.
+    // The call id travels in the `timeout` parameter, a write's only query parameter. So `bad-parameter` means that this
+    // node is too old to parse call ids. Otherwise the cluster's feature level is too low for them.
     if (code === "bad-parameter") node.plainUntil = performance.now() + PLAIN_WRITES_MS;
     else this.#isLevelTooLow = true;
     return this.#mayLeaveCall ? "resend" : "last-round";

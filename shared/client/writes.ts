@@ -107,9 +107,10 @@ function encode(operation: Operation): object {
 }
 
 /**
- * Decides whether a batch is safe to retry. An operation with a `cas` above 0 cannot take effect twice, because indexes
- * never repeat. A `cas` of 0 is not safe, because another client may delete the new key. One put with a `cas` makes a whole
- * atomic batch safe. A delete does not, because its `cas` also matches an absent key.
+ * Decides whether a batch is safe to retry, which means that it cannot take effect twice. That holds for a single operation
+ * with a `cas` above 0, because indexes never repeat. A `cas` of 0 could match again after another client deletes the key.
+ * In an atomic batch, one put with a `cas` above 0 makes the whole duplicate fail. A delete does not, because its `cas` also
+ * matches an absent key.
  */
 function safetyOf(operations: readonly Operation[], atomic: boolean): RetrySafety {
   const guarded = operations.filter(({ cas }) => cas !== undefined && cas > 0);

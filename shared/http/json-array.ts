@@ -12,8 +12,8 @@ const encoder = new TextEncoder();
 export type JsonItems = Iterator<string | null, void>;
 
 /**
- * Returns `count` nulls to yield as `JsonItems`. Each null charges the pacer one unit of work that the items' length does
- * not reflect.
+ * Returns `count` nulls to yield among `JsonItems`. A null adds nothing to the output, but counts as one unit of work. Yield
+ * them after an item that is short but was costly to read, so that the pacer pauses sooner.
  */
 export function idleSteps(count: number): null[] {
   return new Array(count).fill(null);

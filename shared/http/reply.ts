@@ -9,8 +9,8 @@ import type { HttpRequest } from "./request.ts";
 export const JSON_TYPE = "application/json";
 
 /**
- * Encodes JSON with terminal control characters escaped, because values and commands come from clients. The escapes do not
- * change the JSON's meaning.
+ * Encodes JSON with control characters escaped, so that a value stored by one client cannot control the terminal of another
+ * that prints the response. The escapes do not change the JSON's meaning.
  */
 export function jsonText(value: unknown): string {
   return printable(JSON.stringify(value));
@@ -59,8 +59,9 @@ export function publicError(cause: unknown): RaftLiteError {
 const LOG_TIME = Symbol("log time");
 
 /**
- * Attaches the cluster's clock to an error, for the header `raft-time`. `time` is the log timestamp of the failed call. If a
- * call id was rejected for its expiry, the time comes from the error's details instead.
+ * Attaches the cluster's clock to an error, for the header `raft-time`, from which clients compute the expiry of their call
+ * ids. `time` is the timestamp of the failed call's log entry. If a call id was rejected for its expiry, the time comes from
+ * the error's details instead.
  */
 export function withLogTime(error: RaftLiteError, time?: number): RaftLiteError {
   const { code, message, status, details, cause } = error;

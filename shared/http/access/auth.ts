@@ -4,7 +4,10 @@ import type { HttpRequest } from "../request.ts";
 import { Access, FULL_ACCESS } from "./access.ts";
 import { followed, parseSecrets, parseTokens } from "./credentials.ts";
 
-/** The cluster's secret is also valid for client routes. A client's token is never valid for the Raft routes. */
+/**
+ * The handler options that decide how requests are authenticated. The cluster's `secret` opens all routes, and a `token`
+ * opens only the client routes.
+ */
 type AuthOptions = Pick<
   HandlerOptions,
   "secret" | "token" | "closesRaftRoutes" | "clientsOnly" | "onForbidden"
@@ -22,9 +25,9 @@ export interface Guards {
 }
 
 /**
- * Both credentials travel as `authorization: Bearer …`: curl, proxies and log redaction know the header. On the
- * clients' routes the forms that Consul's clients use are accepted too. A request needs only one credential, because
- * the cluster's secret is valid for every route.
+ * Creates the authentication checks for client routes and Raft routes. The token and the cluster's secret both use
+ * `authorization: Bearer …`, which curl, proxies and log redaction know. One header is enough, because the secret is valid
+ * for client routes too. Client routes also accept Consul's `X-Consul-Token` and `?token`.
  */
 export function guards(options: AuthOptions): Guards {
   const { secret, token } = options;

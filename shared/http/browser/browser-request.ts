@@ -16,10 +16,10 @@ export function isMarked(headers: SenderHeaders): boolean {
 }
 
 /**
- * Over plain HTTP, browsers send a same-origin GET to a host name without `Origin` and without any `Sec-Fetch` header.
- * A page reads a node by exactly such a request after DNS rebinding. It is recognised by `Accept-Language`, which a page
- * can change but not leave out. The fetch of Node and of Deno sends that header too. They are recognised by headers that
- * no page can set: Node's by `Sec-Fetch-Mode`, Deno's by its `Accept-Encoding`.
+ * Recognises a browser's request that has neither `Origin` nor a `Sec-Fetch` header. Browsers send a same-origin GET to a
+ * host name that way over plain HTTP, so this is how a page reads a node after DNS rebinding. The sign is `Accept-Language`,
+ * which a page can change but not leave out. The fetch of Node and of Deno sends that header too, so they are excluded by
+ * headers that no page can set: Node by `Sec-Fetch-Mode`, Deno by its `Accept-Encoding`.
  */
 export function isUnmarkedBrowser(headers: SenderHeaders): boolean {
   return (

@@ -11,8 +11,8 @@ import { badParameter, parameter } from "../parameters.ts";
 
 /**
  * PUT /v1/kv/KEY with `?acquire`, `?release` or `?cas`, run as a one-step transaction. The response to an acquisition
- * carries the fencing token. Reads never return the token, because a holder whose session has ended would read its
- * successor's token.
+ * carries the fencing token. Reads never return the token: a former holder could otherwise read its successor's token, and
+ * pass fencing checks with it.
  */
 export function conditionalPutRoute(context: HttpContext): RouteHandler {
   const prepare = async (request: RoutedRequest) => {

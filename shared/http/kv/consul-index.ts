@@ -15,9 +15,11 @@ export function currentIndex({ store, node }: IndexContext): number {
 }
 
 /**
- * Index of the entry that founded the cluster; no write has this index. Reads return it before the first write, because
- * a Consul client takes 0 for "do not wait" and would poll without a pause. In a cluster restored from a backup it is
- * above all indexes of the old cluster, whose clients may have seen changes that the backup lacks.
+ * Returns the index of the entry that founded the cluster; no write has this index. Before the first write, reads report it
+ * instead of 0, because a query with index 0 does not block and a Consul client would poll without a pause.
+ *
+ * After a restore from a backup it is above all indexes of the old cluster. Blocking queries with an old index then return
+ * at once, as they must: their clients may have seen changes that the backup lacks.
  */
 export function firstIndex(node: IndexContext["node"]): number {
   return node?.firstIndex ?? 1;
@@ -48,8 +50,9 @@ export function readMoment(
 }
 
 /**
- * The index for a read's response. It changes only when the data that was read changes. That data is the same from this
- * index up to `moment`, so a client may wait for changes after the index.
+ * Returns the X-Consul-Index for a read's response, which the client passes to its next blocking query. The data that was
+ * read did not change between this index and `moment`, so that query misses no change. Where possible, writes to other keys
+ * do not move the index.
  */
 export function readIndex({ node }: IndexContext, asked: ReadRequest, moment: ReadMoment): number {
   const { current, changed, isPresent } = moment;
@@ -57,7 +60,7 @@ export function readIndex({ node }: IndexContext, asked: ReadRequest, moment: Re
   const earliest = Math.max(firstIndex(node), changed);
   if (isPresent) return earliest;
   const known = asked.blocking?.index ?? 0;
-  // If a blocking read ends without a change, the client gets its own index back.
+  // If a blocking read ends without a change, return the index that the client sent. A newer index would look like a change.
   if (known >= earliest && known <= current) return known;
   return isList(asked.form) && changed > 0 ? earliest : current;
 }

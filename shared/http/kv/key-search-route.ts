@@ -15,13 +15,19 @@ import { readMeter } from "./value-reads.ts";
  * cluster.
  */
 
-/** One request scans this many keys for a substring match. Prefix matches are found among any number of keys. */
+/**
+ * The most keys that one search request scans for a substring. The limit hides no prefix matches, because those are found
+ * directly in the sorted keys.
+ */
 const MAX_SCANNED = 10_000;
 const MAX_SEARCH_VALUE_BYTES = 8192;
 const PREVIEW_BYTES = 1024;
 /** The work charged to the pacer for each value. A value may be a megabyte long, so the pacer must yield after a few values. */
 const STEPS_PER_VALUE = 32;
-/** A search has two passes. Its cursor is one of these pass markers, followed by a key. */
+/**
+ * A search first finds the keys that begin with the text, then the keys that contain it. A paging cursor is one of these
+ * markers followed by a key, so the next request resumes in the right pass.
+ */
 const PREFIX_PASS = "1";
 const SUBSTRING_PASS = "2";
 

@@ -43,8 +43,9 @@ export class PieceMaker {
   }
 
   /**
-   * Does one time slice of work on the next chunk. When an evicted chunk is encoded again, `end` is the key or name at which
-   * it ended the first time, or null if it ended the list.
+   * Does one time slice of work on the next chunk. The returned `piece` is null until the chunk is complete. Pass `end` to
+   * rebuild a chunk that was evicted from the cache, so that it still fits the following chunk: `end` is its last key or
+   * name, or null if it ended the list.
    */
   work(end?: string | null): { readonly piece: Piece | null; readonly steps: number } {
     const stepsRead = readMeter(this.#store);

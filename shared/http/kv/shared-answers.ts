@@ -59,7 +59,10 @@ export class SharedAnswers {
   readonly #context: HttpContext;
   readonly #questions = new Map<string, Question>();
   readonly #kept = new KeptBodies();
-  /** The latest read with a complete body. It stays cached, so that consecutive clients can share it too. */
+  /**
+   * The most recent read whose whole body is cached. A cached body is normally dropped when its last client finishes. This
+   * one is kept, so that clients that arrive one after another can share it too.
+   */
   #newest: Question | null = null;
 
   constructor(context: HttpContext) {
@@ -67,8 +70,9 @@ export class SharedAnswers {
   }
 
   /**
-   * Builds the response to `asked` from the store's current or a later state. Await `untilReadable` first, because this
-   * method does not wait for the node to catch up.
+   * Builds the response to the read `asked`. The response includes every change that this node had applied when the method
+   * was called. That alone is not linearizable, because the node may lag behind the leader, so the caller must await
+   * `untilReadable` first.
    */
   async reply(asked: ReadRequest, hasWaited: boolean): Promise<Response> {
     const context = this.#context;
@@ -107,7 +111,8 @@ export class SharedAnswers {
       const { body, moment } = answer;
       steps = stepsRead();
       if (!(body instanceof SharedList)) {
-        // A newly computed answer is charged three times as much, because encoding takes about twice as long as sending.
+        // Charge the pacer for sending the body. A newly computed body also had to be encoded, which takes about twice as
+        // long as sending, so it costs three times as much in total.
         steps += stepsToSend(body) * (answer === known ? 1 : 3);
         return { answer, moment, reader: null, body };
       }
@@ -121,8 +126,8 @@ export class SharedAnswers {
   }
 
   /**
-   * Whether a cached answer includes the change at index `needed`. The answer may lack later changes, which the client finds
-   * by waiting from the answer's index.
+   * Whether a cached answer is fresh enough for a client that needs all changes up to index `needed`. Missing a later change
+   * is harmless: the response carries the answer's older index, so the client's next blocking query returns that change.
    */
   #serves(answer: Answer, asked: ReadRequest, needed: number): boolean {
     const { store } = this.#context;

@@ -11,8 +11,8 @@ export interface ListStream extends ReadableStream<Uint8Array> {
   /** True if the list is the response to a blocking read that had to wait. */
   readonly hasWaited: boolean;
   /**
-   * Returns an identity for the stream's next chunk. Streams that will send the same chunk next return the same JavaScript
-   * object.
+   * Returns an object that identifies the stream's next chunk. Streams that share the chunk return the same object, so that
+   * the host reserves memory for it only once.
    */
   nextPiece(): object;
 }
@@ -53,7 +53,10 @@ class ListPosition implements Evictable {
  * snapshot, and shares them with nearby readers.
  */
 export class SharedList {
-  /** Whether new readers may still join. Joining must end, or a steady flow of readers could block the store's cleanup forever. */
+  /**
+   * Whether new readers may still join. While the list is open, the store must keep the old data that it shows. So joining
+   * must end at some point, or a steady flow of readers could keep that data forever.
+   */
   isJoinable = true;
   readonly #list: KeyList;
   readonly #kept: KeptBodies;

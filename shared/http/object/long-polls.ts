@@ -49,8 +49,8 @@ export class LongPolls {
       return () => {
         this.#waiting.delete(poll);
         this.#due.delete(poll);
-        // Remove the idle listener: a Durable Object creates routes for each host name, and listeners would keep them all in
-        // memory.
+        // Unsubscribe from the state machine when the last poll ends. A Durable Object creates a `LongPolls` for each host
+        // name under which it is reached, and a remaining listener would keep each of them from being garbage collected.
         if (this.#waiting.size === 0) listeners.delete(this.#recordChange);
       };
     };

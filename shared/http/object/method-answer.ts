@@ -19,8 +19,8 @@ export interface WatchMessage {
 }
 
 /**
- * Runs a read and returns its result or refusal. Throws if this node cannot open its state, because a retry on another node
- * may succeed.
+ * Runs a read method, and returns its result or its error as the client's answer. A failure of this node, such as being
+ * unable to open its state, is thrown instead, so that the client retries on another node.
  */
 export function answerOfRead(read: () => unknown): MethodAnswer {
   try {
@@ -69,7 +69,10 @@ export function typedText(answer: MethodAnswer): string {
   return [...new StateWriter(true, [], MAX_RESULT_DEPTH + 2).write(answer)].join("");
 }
 
-/** Adds a digest to an answer. It uses two independent 32-bit hashes, because the platform's digest API is asynchronous. */
+/**
+ * Pairs an encoded result with a digest, by which a watch detects changes. The digest combines the length and two
+ * independent 32-bit hashes, because it is needed synchronously and `crypto.subtle.digest` is asynchronous.
+ */
 export function watchMessage(json: string): WatchMessage {
   const text = printable(json);
   return { text, digest: `${text.length} ${hashText(text)} ${crc32c(new TextEncoder().encode(text))}` };

@@ -44,8 +44,8 @@ export function checkMethod({ commands, reads }: RemoteMethods, method: string, 
 }
 
 /**
- * Scopes a call id to its method. A repeated id returns the first result, so without the scope a public method could return
- * the result of a restricted one.
+ * Makes a call id specific to its method. Nodes answer a repeated id with the first result. Without this step, a caller
+ * could send the id of a restricted method's call to a public method, and get the restricted result.
  */
 export function callIdFor(method: string, call: CallId | undefined): CallId | undefined {
   return call && { id: `${call.id}-${hashText(method).toString(36)}`, until: call.until };
@@ -68,7 +68,7 @@ export function parseMethodCall(
 
 function parseJsonArgument(method: string, body: string): unknown {
   if (body.trim() === "") return undefined;
-  // `parseValue` is only the fallback, for its error messages. It cannot come first, because it treats a field named `Flags`
-  // specially.
+  // Try plain `parseJson` first, because `parseValue` would turn a large number in a field named `Flags` into a bigint.
+  // `parseValue` is only there to throw a helpful error for invalid JSON.
   return copyArgument(method, parseJson(body) ?? parseValue(body, '{"seat":"1A"} or "1A"')).value;
 }

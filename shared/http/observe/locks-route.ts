@@ -7,7 +7,7 @@ import { freshReply, jsonText } from "../reply.ts";
 import { lockWaiters } from "./lock-waiters.ts";
 import type { SeenWaiter } from "./observe-reply.ts";
 
-/** The most waiters listed. The number is limited because they are collected in one turn of the event loop. */
+/** The most waiters in a response. They are collected without yielding, so an unlimited number could block the event loop. */
 const MAX_WAITERS = 1_000;
 
 /** A key that a session holds, or that its lock-delay still blocks. */

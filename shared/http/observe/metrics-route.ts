@@ -13,8 +13,8 @@ export function metricsRoute(
   store: StoreReader | null,
   certificateEndsAt?: () => number,
 ): RouteHandler {
-  // Concurrent requests share one count of the locks. This limits the work that can be caused through a route that needs no
-  // token.
+  // Concurrent requests share one pass that counts the locks. /metrics needs no token, so anyone could otherwise start many
+  // such passes at once.
   let counting: Promise<Metric[]> | null = null;
   return async () => {
     const metrics = [...node.metrics(), ...(node.metricFamilies?.() ?? [])];

@@ -61,7 +61,10 @@ function put(
   space.commit(revision);
 }
 
-/** Parses a command from the log. Rejects surrounding whitespace, because the command's byte ranges refer to the trimmed text. */
+/**
+ * Parses a command from the log. Rejects surrounding whitespace, because `parseCommand` computes value offsets in the
+ * trimmed text, and the caller uses them as offsets in `body`.
+ */
 function parseBody(body: Uint8Array): Command {
   let text: string;
   try {

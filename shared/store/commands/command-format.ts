@@ -23,6 +23,10 @@ export interface CommandFormat {
   readonly describe: (bytes: Uint8Array) => string;
   /** Whether the command stores no value. Such a command is still accepted when disk space is low. */
   readonly onlyDeletes: (bytes: Uint8Array) => boolean;
-  /** Every key that the command may change. Too many keys are safe; too few allow stale reads. */
+  /**
+   * Returns every key that the command may change. A restarted node rejects `?stale` reads of these keys until it knows
+   * whether the command is committed. So extra keys are safe, but a missing key could let a read return an overwritten
+   * value.
+   */
   readonly touchedKeys: (bytes: Uint8Array) => readonly TouchedKey[];
 }

@@ -34,7 +34,10 @@ export interface DeleteOperation {
   /** With `recurse`: a prefix, which may be empty. */
   readonly key: string;
   readonly recurse: boolean;
-  /** The ModifyIndex that the key must have to be deleted; 0 never deletes. As in Consul, deleting an absent key succeeds. */
+  /**
+   * The ModifyIndex that the key must have to be deleted, or null for no condition. No existing key matches 0. As in Consul,
+   * deleting an absent key succeeds with any `cas`.
+   */
   readonly cas: number | null;
 }
 

@@ -151,7 +151,8 @@ function utf8Length(text: string, start: number, end: number): number {
   for (let at = start; at < end; at++) {
     const unit = text.charCodeAt(at);
     if (unit < 0x80) continue;
-    // A surrogate pair is two units and four bytes: two for each half.
+    // Add the bytes beyond the one already counted for this code unit. A surrogate pair takes four bytes, so each half adds
+    // one.
     length += unit < 0x800 || (unit >= 0xd800 && unit <= 0xdfff) ? 1 : 2;
   }
   return length;
@@ -177,7 +178,10 @@ function isControl(unit: number): boolean {
   return unit < 0x20 || (unit >= 0x7f && unit <= 0x9f);
 }
 
-/** Verbs must be ASCII, because some non-ASCII letters upper-case to ASCII: the long s becomes S. */
+/**
+ * Whether `text` is all ASCII. Only such verbs are upper-cased, because `toUpperCase` turns some other letters into ASCII:
+ * "ſet", with a long s, would become SET.
+ */
 function isAscii(text: string): boolean {
   for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 0x7f) return false;
   return true;

@@ -7,8 +7,8 @@ import type { RangeTombstones } from "../tables/range-tombstones.ts";
 import type { FreedBytes } from "./freed-bytes.ts";
 
 /**
- * The minimum cost charged for one search of the key table, expressed as the number of rows that could be written in the
- * same time.
+ * The sweep's work budget is counted in written rows. Each search of the key table is charged at least this many, because it
+ * takes time even if it finds nothing to write.
  */
 const ROWS_PER_SEARCH = 64;
 /**
@@ -18,10 +18,11 @@ const ROWS_PER_SEARCH = 64;
 const PART_BEYOND = 1 / 8;
 
 /**
- * Sweeps range tombstones: marks the keys under each as deleted in the key table, some with each flush.
+ * Sweeps range tombstones, which record the deletion of a whole prefix. Each flush marks some of the keys under the prefix
+ * as deleted in the key table, until the range tombstone can be removed.
  *
- * A range tombstone is swept only when the table has all changes from before it. Otherwise an older state of a key could be
- * written, or read from the change log, after the range tombstone is removed.
+ * A sweep starts only when the table has all changes from before the deletion. Otherwise an older put could be written or
+ * replayed after the range tombstone is gone, and would bring its key back.
  */
 export class DeletionSweep {
   readonly #pending: RangeTombstones;
@@ -87,7 +88,8 @@ export class DeletionSweep {
     const page = this.#tables.findPage(this.#from ?? first, end, revision - 1);
     const deleted: KeyRecord[] = [];
     for (const state of page.states) {
-      // Passing `revision` ignores later deletions, because a list read that began before them may still need their keys.
+      // Skip keys that no prefix deletion up to `revision` covers. Later deletions must not be applied yet, because a list
+      // read that began before them may still need their keys.
       if (this.#pending.prefixes.of(state, revision) === 0) continue;
       // Check the cached record too, because it may already be marked deleted or have a newer value.
       const record = this.#cache.recordOf(state);

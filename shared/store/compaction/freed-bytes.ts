@@ -8,8 +8,8 @@ const ROW_BYTES = 32;
 export class FreedBytes {
   bytes = 0;
   /**
-   * The part of `bytes` freed since `KeySpace.release` last began. The compaction that follows `release` does not reclaim
-   * this part.
+   * The part of `bytes` that was freed after `KeySpace.release` began to prepare a compaction. That is too late for this
+   * compaction to reclaim, so the count restarts from this value.
    */
   late = 0;
 

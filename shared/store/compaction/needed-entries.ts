@@ -14,8 +14,9 @@ const MIN_SUMS = 1 << 15;
 const SPREAD_LOW = 0x9e3779b1;
 const SPREAD_HIGH = 0x85ebca6b;
 /**
- * One search collects at most this many live values from sparse (mostly obsolete) entries, which takes about 10 MB. Each
- * such entry also counts as a few values, for its own overhead.
+ * Limits the memory for trimming, which rewrites a sparse (mostly obsolete) log entry to keep only its live values. One
+ * search records the positions of at most this many values, in about 10 MB. Each entry counts as a few extra values, for its
+ * own overhead.
  */
 const MAX_SPARSE_VALUES = 200_000;
 const VALUES_PER_SPARSE_ENTRY = 4;
@@ -36,16 +37,16 @@ export interface Trimming {
 }
 
 /**
- * Finds, in steps, the log entries that hold a current value of a key, or a value that an open list still shows. Returns a
- * predicate that is true for every such entry that was flushed before the first step, and for a few others. `salt` must differ
- * from that of the last search.
+ * Finds, in steps, the log entries that compaction must keep: those with a key's current value, or a value that an open list
+ * still shows. Returns a predicate that is true for every such entry that was flushed before the first step, and for a few
+ * false positives. `salt` must differ from that of the last search, so that the false positives differ too.
  *
- * Keys change during the search, so the order of its three parts matters:
- * 1. The first step notes the states that are newer than the key table.
+ * Key states move during the search. This order makes sure that none is missed:
+ * 1. The states that are newer than the key table are noted in the first step.
  * 2. All other states are in the key table, and stay there until their keys change.
  * 3. An open list keeps the old state of a key that changes. So the lists are searched last.
  *
- * If some entries turn out to be sparse, a second pass in the same order collects their values.
+ * If some entries are sparse (mostly obsolete), a second pass in the same order collects their live values, for trimming.
  */
 export function* findNeededEntries(
   tables: KeyTables,
@@ -77,7 +78,8 @@ export function* findNeededEntries(
   yield* visitValues((entry, { keyLength = 0, valueLength }) => {
     found.add(entry);
     values.add(entry, 1);
-    // Count the key's bytes as live too, so that an entry whose values are all live is never chosen for trimming.
+    // Count the key's bytes as live too, because the sum is compared with the whole entry's size. Otherwise an entry with
+    // long keys and short values would look mostly obsolete although all its values are live.
     live.add(entry, keyLength + valueLength + PART_OVERHEAD_BYTES);
   });
   const isNeeded = (index: number) => found.mayHave(index);

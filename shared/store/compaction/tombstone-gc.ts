@@ -5,9 +5,12 @@ import type { ChangeLog } from "../tables/change-log.ts";
 import { NO_ROW } from "../tables/key-row.ts";
 import type { KeyTables } from "../tables/key-tables.ts";
 
-/** The rows to scan for each change that was just written. With fewer, the table could grow faster than it is scanned. */
+/**
+ * How many rows to scan for tombstones, per change just written. Each change can add a row, so with fewer the table could
+ * grow faster than it is scanned.
+ */
 const ROWS_PER_CHANGE = 4;
-/** Reading and removing this many rows takes about a millisecond. */
+/** The bounds on the rows that one `removeSome` call scans. `MIN_ROWS` take about a millisecond. */
 const MIN_ROWS = 512;
 const MAX_ROWS = 2048;
 /** The smallest fraction of tombstones among the rows that justifies a scan of the whole table. */
@@ -16,9 +19,10 @@ const MIN_SHARE = 1 / 64;
 /**
  * Removes tombstones, the rows of deleted keys, so that the table's size follows the number of present keys.
  *
- * A tombstone records when its key was deleted, for blocking queries. Each node removes tombstones independently and has
- * its own `upTo`. A client may still switch between nodes. A query with an index below a node's `upTo` returns at once,
- * with an index of at least `upTo`. The node knows every deletion after that index.
+ * Blocking queries need tombstones to see that a key was deleted after their index. A query with an index below `upTo` could
+ * miss a removed tombstone, so it returns at once, with an index of at least `upTo`. The node knows every deletion after
+ * that index. This holds on each node by itself, so nodes remove tombstones independently, and a client may still switch
+ * between them.
  */
 export class TombstoneGc {
   /** Tombstones up to this index may have been removed; 0 if none was. Never above the index of the last written change. */
@@ -45,8 +49,8 @@ export class TombstoneGc {
   removeSome(upTo: number, changes: number): boolean {
     const { deletedRows, blocks } = this.#tables;
     if (this.#from.length === 0 && deletedRows < MIN_SHARE * blocks.rows) return true;
-    // Keep tombstones newer than the oldest running list read, which needs their rows to find keys deleted since it began.
-    // Future list reads begin after `upTo`.
+    // Keep tombstones newer than the oldest running list read. That read must still show keys that were deleted after it
+    // began, and it finds them only through their rows.
     this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
     for (let left = Math.min(MAX_ROWS, Math.max(MIN_ROWS, ROWS_PER_CHANGE * changes)); left > 0; ) {
       const { rows, removed, end } = this.#tables.removeDeleted(this.#from, this.upTo);

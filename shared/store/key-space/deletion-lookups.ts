@@ -5,8 +5,8 @@ import type { RowState } from "../tables/key-row.ts";
 export type FoundKey = KeyRecord | RowState;
 
 /**
- * The number of lookups per call of `step`. They take about a millisecond; that time is kept short because three nodes may
- * share one thread.
+ * The number of lookups per call of `step`, which take about a millisecond. A step blocks the thread, and up to three nodes
+ * may share that thread.
  */
 const LOOKUPS_PER_STEP = 50;
 

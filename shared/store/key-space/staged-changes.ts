@@ -73,7 +73,8 @@ export class StagedChanges {
     else {
       scans.keep(record, deletedAt);
       this.#parts.freed.note(record.keyLength, record.valueLength, null);
-      // An earlier entry deleted the key, so its bytes stay freed after a rollback.
+      // Count the freed bytes in the rollback copy too. An earlier entry deleted this key, so rolling back the current entry
+      // must not undo the count.
       this.#savedFreed.note(record.keyLength, record.valueLength, null);
       record.markDeleted(deletedAt);
     }
@@ -157,7 +158,8 @@ export class StagedChanges {
     this.#emptied.set(prefix, prefix);
     const known = this.lookupsFor(revision)?.get(prefix);
     if (known === null) return this.#deletePuts(revision, prefix);
-    // Check the key again, because this entry may have changed it since the lookup.
+    // If the advance lookup found a key under the prefix, a range tombstone can delete the prefix without another search.
+    // Check that the key is still present, because an earlier operation of this entry may have deleted it.
     const first = known && cache.recordOf(known);
     if (first !== undefined && this.#isPresent(first)) {
       deletions.stage(prefix, revision);
@@ -165,7 +167,9 @@ export class StagedChanges {
       this.#deletePuts(revision, prefix);
       return true;
     }
-    // At least one key gets a tombstone of its own, so that the change shows under shorter prefixes too.
+    // Delete keys one by one up to the entry's limit, and the rest with a range tombstone. At least one key is always
+    // deleted individually: a query for the last change under `a/` sees that key's tombstone, but not a range tombstone for
+    // `a/b/`.
     const left = this.#left ?? (deletions.areSupported ? limits.deletedKeys : limits.deletedKeysForOlder);
     const found = this.#findUnder(prefix, left + 1);
     const areMore = found.length > left;
@@ -206,7 +210,8 @@ export class StagedChanges {
       const record = cache.recordOf(row);
       if (this.#isPresent(record)) return [record];
     }
-    // Sorting is deferred, because there may be tens of thousands of dirty keys.
+    // Fetch the dirty keys unsorted. There may be tens of thousands, and the early return below sorts only those that it
+    // returns.
     const newest = cache.dirtyInAnyOrder(prefix);
     const present = newest.filter((one) => this.#isPresent(one));
     if (row === null || present.length >= atMost) return present.slice(0, atMost).sort(compareKeys);

@@ -8,7 +8,7 @@ import { MAX_KEY_BYTES } from "./keys.ts";
 export class KeyHash {
   readonly #weights: Int32Array;
 
-  /** `weights`: one for each position in a key, and one more. */
+  /** `weights` has a multiplier for each byte position in a key, followed by the hash's start value. */
   constructor(weights = crypto.getRandomValues(new Int32Array(MAX_KEY_BYTES + 1))) {
     this.#weights = weights;
   }
@@ -19,8 +19,8 @@ export class KeyHash {
     let sum = weights[MAX_KEY_BYTES]!;
     // Add 1 to each byte, so that trailing zero bytes affect the hash.
     for (let at = 0; at < length; at++) sum = (sum + Math.imul(bytes[offset + at]! + 1, weights[at]!)) | 0;
-    // Mix the bits. Otherwise sequentially numbered keys would have evenly spaced hashes, and long runs of them could
-    // overlap.
+    // Mix the bits. The sum is linear, so keys like `k1`, `k2`, `k3` would get evenly spaced hashes, and two such series
+    // could collide in a hash table key after key.
     return Math.imul(sum ^ (sum >>> 16), 0x9e3779b1);
   }
 }

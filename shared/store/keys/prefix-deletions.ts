@@ -3,8 +3,9 @@ import { isAbsent } from "./key-state.ts";
 import { PrefixMap } from "./prefix-map.ts";
 
 /**
- * The range tombstones, indexed by prefix. The keys under a deleted prefix still have their old states. Such a state counts as
- * deleted by the first range tombstone that covers its key and has a higher revision.
+ * The range tombstones (deletions of whole prefixes), indexed by prefix. Such a deletion does not update the keys under the
+ * prefix, so readers must check each key's state here. A state counts as deleted by the first range tombstone that covers
+ * its key and has a higher revision.
  */
 export class PrefixDeletions {
   /** For each prefix, the indexes of the entries that deleted it, in ascending order. */

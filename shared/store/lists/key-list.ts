@@ -22,7 +22,10 @@ export interface KeyList {
   close(): void;
 }
 
-/** After a seek, the next page reads this many rows for each name found on the previous page. */
+/**
+ * Sizes the pages of a directory-style listing: the next page reads this many rows for each name on the previous page. Pages
+ * thus stay small if most keys collapse into a few names, whose remaining keys are skipped.
+ */
 const ROWS_PER_NAME = 8;
 
 /** The key up to and including the first separator after the prefix; the whole key if there is none. */
@@ -40,8 +43,8 @@ export function rowsOf(
 }
 
 /**
- * Yields the distinct names under the scan's prefix. Seeks past the remaining keys of each name, so the cost is proportional
- * to the number of names.
+ * Yields the distinct names under the scan's prefix, as in a directory listing: `a/1` and `a/2` both give `a/`. After
+ * finding a name, the scan jumps past its other keys, so the cost grows with the number of names and not of keys.
  */
 export function* namesOf(
   scan: Scan,

@@ -47,8 +47,9 @@ export class OpenScan {
 }
 
 /**
- * The lists that are being read while keys change. When a key changes, its earlier state is kept for each list that has not
- * reached it yet. So a slow client costs memory for what has changed meanwhile, and old changes are never searched.
+ * Gives each running list read a consistent snapshot while keys change. Before a key changes, its state is saved for each
+ * list that has not reached it yet. So a list never has to search the history for an old state, and a slow client costs
+ * memory only for the keys that change meanwhile.
  */
 export class OpenScans {
   readonly #open = new Set<OpenScan>();
@@ -94,7 +95,8 @@ export class OpenScans {
     for (const scan of this.#open) {
       if (scan.revision >= before || scan.isAborted) continue;
       const { prefix, revision, from } = scan;
-      // Skip a state that is newer than the list: the state that the list needs was saved at an earlier change.
+      // Skip keys outside the list's prefix, and keys that have already changed since the list began. The state that the
+      // list needs was saved at the first such change.
       if (record.revision > revision || !record.key.startsWith(prefix)) continue;
       if (compareBytes(record.keyBytes, from) < 0) continue;
       // Count each key only once. Its state can be saved a second time after an entry was rolled back.

@@ -11,7 +11,10 @@ const DEFAULT_READ_AHEAD_BYTES = 48 << 20;
 const LIST_SHARE = 2 / 3;
 /** The minimum size of a read-ahead window, which every list read gets even when memory is short. */
 const MIN_WINDOW_BYTES = 64 << 10;
-/** A read-ahead window counts as costly if loading its values reads more than this multiple of its own size from the log. */
+/**
+ * A read-ahead window (a run of a list's keys) is costly if loading its values reads more than this multiple of its size
+ * from the log. After two costly windows in a row, the list switches to large windows.
+ */
 const COSTLY_FACTOR = 4;
 /** The memory that a state takes in addition to its key and value. */
 const STATE_BYTES = 320;
@@ -37,17 +40,20 @@ class Window {
     this.#excessBytes += more;
   }
 
-  /** Whether the log entries behind this read-ahead window also hold other keys' data, which later keys of the list may need. */
+  /**
+   * Whether loading this window's values also loads other keys' data from the same log entries. A larger window may then pay
+   * off, because later keys of the list may need those entries too.
+   */
   get isWasteful(): boolean {
     return this.#excessBytes > 0;
   }
 }
 
 /**
- * Reads the values for list reads, one window (a run of consecutive keys) at a time. A log entry can only be read and
- * verified whole. If keys were not imported in key order, neighbouring keys lie in different large entries, and no cache
- * holds them all. A list of such keys therefore uses a large window, and reads each entry once per window. All other lists
- * use small windows.
+ * Reads the values for list reads, one window (a run of consecutive keys) at a time. Values live in log entries, and an
+ * entry can only be read and verified whole. If keys were imported in random order, neighbouring keys lie in different large
+ * entries, too many to cache, so each key would cost a whole entry. Such a list gets large windows, and reads each entry
+ * once per window. All other lists use small windows.
  */
 export class ReadAhead {
   readonly #values: EntryValues;
@@ -91,7 +97,8 @@ export class ReadAhead {
             continue;
           }
           const allowed = Math.max(MIN_WINDOW_BYTES, isLarge ? LIST_SHARE * (this.#freeBytes + reserved) : 0);
-          // Return the first key without filling a large window, so that the response can start early.
+          // End the window when it is full. If the list's first window would be large, end it after one key, so that the
+          // response can start early.
           if (!isEmpty && ((isFirst && isLarge) || window.bytes + memoryOf(state) > allowed)) break;
           window.add(state);
           at++;

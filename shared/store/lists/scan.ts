@@ -37,7 +37,10 @@ export function* readParts<State extends KeyState>(
   }
 }
 
-/** The cost of reading a page, in single-row lookups: `ROWS_PER_PAGE`, plus one for every `KEYS_PER_ROW` keys. */
+/**
+ * The work that reading a page adds to the store's read counter, which decides when to yield to the event loop. A page
+ * counts as `ROWS_PER_PAGE` single-row lookups, plus one for every `KEYS_PER_ROW` keys.
+ */
 const ROWS_PER_PAGE = 16;
 const KEYS_PER_ROW = 4;
 

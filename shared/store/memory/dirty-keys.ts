@@ -4,8 +4,9 @@ import type { KeyRecord } from "./key-record.ts";
 const SORT_COST = 8;
 
 /**
- * A set of records with prefix search. Searches are usually rare compared with changes, but one entry may run thousands of
- * them. So the records are sorted only once linear scans have cost as much as a sort.
+ * The records of changed keys, with prefix search. Searches are usually rare, so keeping the records sorted would be wasted
+ * work. But one entry may run thousands of searches. So a search scans the unsorted records, and sorts them once the scans
+ * together have cost as much as a sort.
  */
 export class DirtyKeys {
   #sorted: KeyRecord[] = [];
@@ -22,8 +23,8 @@ export class DirtyKeys {
   }
 
   /**
-   * Removes the last `count` added records. The caller must clear their `isDirty` first, because that flag identifies them
-   * after a sort.
+   * Removes the last `count` added records, for a rollback. The caller must clear their `isDirty` first: a sort may have
+   * mixed them with older records, and then only that flag tells them apart.
    */
   removeLast(count: number): void {
     const sorted = count - this.#recent.length;

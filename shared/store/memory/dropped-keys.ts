@@ -23,7 +23,10 @@ export class DroppedKeys {
   readonly #hash: KeyHash;
   /** The marks (hash and segment id) of the evicted keys, sorted. A key that was evicted several times has several marks. */
   #marks = new Uint32Array(0);
-  /** For each change log segment, the common prefix of its evicted keys. */
+  /**
+   * For each change log segment, the common prefix of its evicted keys. A prefix search uses it to skip segments that cannot
+   * match.
+   */
   readonly #prefixes = new Map<number, string>();
   #lastSegment = 0;
   /** A cache of the change log segments read since the last eviction, by id. Its records are never modified. */
@@ -67,8 +70,8 @@ export class DroppedKeys {
   }
 
   /**
-   * Returns the evicted keys under `prefix`, sorted by code units. The records are the cached ones, so a caller that
-   * modifies them must discard this `DroppedKeys`.
+   * Returns the evicted keys under `prefix`, sorted by code units. The records are not copies. Modifying them corrupts this
+   * object's cache, so a caller that does so must not use this `DroppedKeys` again.
    */
   under(prefix: string): KeyRecord[] {
     for (const [segment, common] of this.#prefixes)

@@ -16,11 +16,14 @@ import { KeyRecord } from "./key-record.ts";
 export interface KeySpaceLimits {
   /** The table is written when this many keys are dirty. */
   readonly dirtyKeys: number;
-  /** The table is written after this many changes, because startup must read all changes that the table lacks. */
+  /**
+   * The key table is brought up to date after this many changes. That limits the startup time, because startup replays all
+   * changes that the table lacks.
+   */
   readonly dirtyChanges: number;
   /**
-   * The key table is written after this many change log segments. Meant for hosts that bill each row read at startup.
-   * Default: no limit.
+   * The key table is brought up to date after this many change log segments. Startup reads one row for each segment that the
+   * table lacks, so this limit saves money on hosts that bill row reads. Default: no limit.
    */
   readonly dirtySegments?: number;
   /** The minimum number of keys that a flush writes to the table. A larger number blocks the event loop for longer. */
@@ -30,11 +33,14 @@ export interface KeySpaceLimits {
   /** The most keys that one entry's prefix deletions remove one by one. The remaining keys are deleted by a range tombstone. */
   readonly deletedKeys: number;
   /**
-   * The limit used instead of `deletedKeys` while an older release can still open the data. Once a range tombstone is
-   * stored, that release can no longer open it.
+   * A higher limit that replaces `deletedKeys` while an older release can still open the data. It keeps a downgrade possible
+   * for longer, because that release cannot open data with a range tombstone.
    */
   readonly deletedKeysForOlder: number;
-  /** If an entry deletes this many prefixes, the keys under them are looked up before it is applied. */
+  /**
+   * If an entry deletes at least this many prefixes, their keys are looked up in small steps beforehand, so that applying
+   * the entry does not block the event loop for long.
+   */
   readonly prefixesLookedUp: number;
   /** Above this many range tombstones, flushes do extra work to sweep them. */
   readonly deletionsWaiting: number;
@@ -150,8 +156,8 @@ export class KeyCache {
 
   /** Drops all records. Requires that no changes are staged, and that all their values are in the log's table `entries`. */
   dropRecords(): void {
-    // Include the keys that the current write-back round has already written, so that an older change of such a key is never
-    // mistaken for its newest.
+    // Register all keys of the current write-back round as evicted, even those already written to the key table. Lookups
+    // prefer the change log's evicted keys to the table, and could otherwise find an older change of such a key there.
     const dirty = [...this.#dirty.under(""), ...this.#round.filter(({ isDirty }) => !isDirty)];
     this.#dropped ??= new DroppedKeys(this.#log, this.#hash);
     this.#dropped.add(dirty);
@@ -170,8 +176,9 @@ export class KeyCache {
   }
 
   /**
-   * Loads the evicted records back into memory for a write-back round. Skips records that the round has already written:
-   * their rows may reflect a range tombstone that the change log does not, and the tombstone sweep would skip such a row.
+   * Loads the evicted records back from the change log, so that a write-back round can write them. Skips keys that the
+   * interrupted round has already written. Such a key's row may already show a prefix deletion that the change log lacks.
+   * The sweep skips deleted rows, so it would never delete the reloaded record, and the key would come back.
    */
   #restore(): void {
     const resumesAt = this.#roundResumesAt;
@@ -247,8 +254,9 @@ export class KeyCache {
   }
 
   /**
-   * Sets `rowSum` in the key's record, if the record is cached. Called for each row at startup, because records built from
-   * the change log lack the sum. Also called with NO_ROW when a row is removed.
+   * Stores the checksum of a key's table row in the key's cached record, if there is one. The next write of the row needs
+   * it, to subtract it from the block's sum. Called for each row at startup, because records replayed from the change log
+   * lack it, and with NO_ROW when a row is removed.
    */
   noteRow({ keys, keyOffset, keyLength }: KeyPlace, rowSum: number): void {
     const record = this.#inMemory(keys, keyOffset, keyLength);
@@ -344,7 +352,8 @@ export class KeyCache {
     this.#round = [];
     this.#written = 0;
     if (this.#young.size < 2 * this.#limits.dirtyKeys) return;
-    // The keys that are dirty now are in `#young`. They stay in memory as `#old` until the next round has written them.
+    // Start a new cache generation, which evicts the records that are only in `#old`. No unwritten change is lost: all dirty
+    // keys are in `#young`, and stay in memory as `#old` until the next round has written them.
     this.#old = this.#young;
     this.#young = new KeyIndex();
     this.#generation++;

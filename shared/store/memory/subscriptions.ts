@@ -47,7 +47,8 @@ export class Subscriptions {
       this.#ofPrefixes.visit(prefix, wakeAll);
       prefixes.set(prefix, true);
     }
-    // Each subscription is checked once, for all prefixes together. The loops run over copies, as in `wakeAll`.
+    // Now wake the subscribers below the deleted prefixes, in one pass for all prefixes. The loops run over copies, because
+    // a woken subscriber may subscribe or unsubscribe.
     for (const [key, wakes] of [...this.#ofKeys]) {
       if (prefixes.hasPrefixOf(key) && hasChanged(key, false)) wakeAll(wakes);
     }
@@ -63,7 +64,10 @@ type ByName = Pick<Map<string, Set<Wake>>, "get"> & {
   delete(name: string): unknown;
 };
 
-/** Wraps `wake` in a new function for each subscription, because a caller may subscribe the same one twice. */
+/**
+ * Adds a subscription, and returns a function that ends it. `wake` is wrapped in a new function, because the Set would
+ * otherwise merge two subscriptions with the same callback, and ending one would end both.
+ */
 function subscribe(all: ByName, name: string, wake: Wake): () => void {
   const own = () => wake();
   const known = all.get(name);
@@ -75,7 +79,10 @@ function subscribe(all: ByName, name: string, wake: Wake): () => void {
   };
 }
 
-/** Iterates over a copy, because `wake` may unsubscribe or subscribe. A new subscription starts with the next change. */
+/**
+ * Calls each subscriber. A callback may subscribe or unsubscribe, so the loop runs over a copy. A subscription added
+ * meanwhile is therefore first woken by the next change.
+ */
 function wakeAll(wakes: ReadonlySet<Wake>): void {
   for (const wake of [...wakes]) wake();
 }

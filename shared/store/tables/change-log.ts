@@ -7,11 +7,11 @@ import type { Segment } from "./change-segment.ts";
 import { readSegment, SegmentWriter } from "./change-segment.ts";
 
 /**
- * All changes of all keys, in their order, in segments of a few kilobytes. A row for each change would cost ten times as much.
- * Rows are never changed. The changes of a large entry may be in several segments.
+ * The change log's table: all changes of all keys, in order. Each row is an immutable segment of a few kilobytes, because a
+ * row for each change would cost ten times as much. The changes of a large entry may span several segments.
  *
- * A start reads the segments that are not in the key table yet (`keys_written`). The older ones are never read, and are
- * removed, except for the newest segment, which holds the last id.
+ * Startup replays the segments that are not in the key table yet (`keys_written`). Older segments are removed, but the
+ * newest always stays, because the next segment's id is derived from it.
  */
 const TABLE = `
   CREATE TABLE IF NOT EXISTS change_segments (
@@ -26,7 +26,7 @@ const TABLE = `
 const INSERT = `
   INSERT INTO change_segments (id, first_revision, last_revision, checksum, changes) VALUES (?, ?, ?, ?, ?)`;
 const REMOVE = "DELETE FROM change_segments WHERE id <= ?";
-/** A flush removes at most this many segments. On average a flush adds far fewer. */
+/** A flush removes at most this many obsolete segments. Removal still keeps up, because on average a flush adds far fewer. */
 const MAX_REMOVED = 64;
 const FIRST_ID = "SELECT coalesce(min(id), 1) AS id FROM change_segments";
 const LAST_ID = "SELECT coalesce(max(id), 0) AS id FROM change_segments";

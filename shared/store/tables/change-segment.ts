@@ -13,7 +13,10 @@ export interface Segment {
   readonly bytes: Uint8Array;
 }
 
-/** A segment with this many bytes is full. That is large enough to make the cost of its row small. */
+/**
+ * A segment with this many bytes is full. Each segment is one SQL row, so this size spreads the fixed cost of a row over
+ * many changes.
+ */
 const SEGMENT_BYTES = 4096;
 /** The maximum size of a change's nine varints, each up to 2^53-1. */
 const NUMBERS_BYTES = 9 * 8;
@@ -33,7 +36,10 @@ const ASCII = /^[ -~]*$/;
  *     extra  = length in bytes, ASCII
  */
 export class SegmentWriter {
-  /** The buffer grows on demand, because thousands of small stores may share a process. */
+  /**
+   * The buffer starts empty and grows on demand. Thousands of small stores may share a process, and a full-size buffer for
+   * each would waste memory.
+   */
   #bytes = new Uint8Array(0);
   #length = 0;
   #first = 0;

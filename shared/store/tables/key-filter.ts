@@ -5,8 +5,8 @@ const BITS_PER_KEY = 16;
 /** How many bits each key sets in the Bloom filter. */
 const BITS_SET = 4;
 /**
- * The minimum capacities of the filter's parts. The first is small, because thousands of small stores may share a process.
- * Later parts are larger, because each part adds false positives.
+ * The minimum capacities of the Bloom filter's bit arrays. The first is small, because thousands of small stores may share a
+ * process. Later arrays are large so that few are needed: a lookup tests all arrays, and each adds false positives.
  */
 const MIN_FIRST_KEYS = 256;
 const MIN_LATER_KEYS = 8192;

@@ -107,8 +107,8 @@ export class KeysWritten {
 }
 
 /**
- * Returns the row's checksum. Older releases checksum only `segment`, so they cannot open the tables once a tombstone has
- * been removed.
+ * Returns the checksum of the `keys_written` row. `forgotten` is left out while it is 0, so that older releases, which
+ * checksum only `segment`, can still open the tables. Once a tombstone has been removed, they cannot.
  */
 export function writtenChecksum({ segment, forgotten }: Written): number {
   return forgotten === 0 ? rowChecksum(segment) : rowChecksum(segment, forgotten);

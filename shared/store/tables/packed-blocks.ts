@@ -13,8 +13,9 @@ export interface KeyBlock {
   /** Whether the block has any key that is not deleted; null if unknown. */
   hasPresent: boolean | null;
   /**
-   * The index of a range tombstone that covers the whole block, or 0. It is the first such tombstone after `newest`, if that
-   * is known. The rows may still hold their older states.
+   * The index of a prefix deletion that covers the whole block, or 0. If it is above `newest`, later scans can skip the
+   * block, although its rows may not be marked as deleted yet. Of several such deletions, the first after `newest` is kept,
+   * if known.
    */
   deletedAt: number;
 }

@@ -21,15 +21,18 @@ type RangeTombstoneRow = Record<"id" | "segment" | "checksum", number> & { delet
 type RangeTombstone = readonly [prefix: string, revision: number];
 
 /**
- * The most prefix deletions in one row. A Durable Object limits a row to 2 MB, and JSON may take six bytes for each byte of
- * a prefix.
+ * The most prefix deletions in one row, chosen to stay below a Durable Object's row limit of 2 MB. A prefix has up to 512
+ * bytes, and JSON escaping can make it six times as long.
  */
 const DELETIONS_PER_ROW = 256;
 
 /** A row of the table: the deletions of one flush, or a part of them. */
 export interface DeletionBatch {
   readonly id: number;
-  /** The id of the newest change log segment when this row was flushed. */
+  /**
+   * The id of the newest change log segment when this row was flushed. The row's deletions are swept only once the key table
+   * contains that segment.
+   */
   readonly segment: number;
   readonly deletions: readonly RangeTombstone[];
 }

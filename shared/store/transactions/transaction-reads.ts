@@ -13,13 +13,16 @@ import { hasValue } from "../tables/entry-values.ts";
 /** The limits of what one transaction reads. It is executed in one turn of the event loop, so it must be short. */
 const MAX_ROWS = 4096;
 const MAX_BYTES = 4 << 20;
-/** The number of rows charged for each page of a prefix scan. About this many are read even if all their keys are deleted. */
+/**
+ * The work that each page of a `get-tree` scan counts as, in rows, for deciding when to yield. It is fixed, because a page
+ * may read about this many rows even if all are deleted and it returns no key.
+ */
 const ROWS_PER_PAGE = 256;
 
 /**
- * Prefetches the data that a transaction needs. This runs in steps, because each value may be in a different large entry,
- * and a few keys may be hidden among thousands of deleted ones. Keys may change between steps only if the transaction is
- * read-only.
+ * Prefetches the data that a transaction needs, in steps that let the event loop run. Even a small transaction can be slow
+ * to read: each value may be in a different large entry, and a few keys may be hidden among thousands of deleted ones. Other
+ * writes can be applied between the steps only if the transaction is read-only.
  */
 export class TransactionReads {
   /** The checksum (`sumOfValue`) of each operation's value; 0 for operations that store no value. */
@@ -29,8 +32,8 @@ export class TransactionReads {
   /** The prefetched values of individual keys, by their location in the log. */
   readonly #values = new Map<string, Uint8Array>();
   /**
-   * In a read-only transaction, the states of the individually read keys, from the same point in time as the `get-tree`
-   * results.
+   * For a read-only transaction, the states of the keys that it reads one by one. They are saved when its `get-tree` scans
+   * begin, so that all results show the same point in time although writes continue.
    */
   readonly #single = new Map<string, KeyState | null>();
   /**
