@@ -14,8 +14,8 @@ import { hasValue } from "../tables/entry-values.ts";
 const MAX_ROWS = 4096;
 const MAX_BYTES = 4 << 20;
 /**
- * The work that each page of a `get-tree` scan counts as, in rows, for deciding when to yield. It is fixed, because a page
- * may read about this many rows even if all are deleted and it returns no key.
+ * Each page of a `get-tree` scan counts as at least this many rows of work, for deciding when to yield. A page may read about
+ * this many rows even if all are deleted and it returns no key.
  */
 const ROWS_PER_PAGE = 256;
 
