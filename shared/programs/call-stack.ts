@@ -5,8 +5,8 @@ const V8Error = Error as { captureStackTrace?: (holder: object, below: Callable)
 const FORMATTER = "prepareStackTrace";
 
 /**
- * Whether V8's stack traces are available. Bun has `captureStackTrace` but is not V8. Bun needs no stack check, because it
- * never continues after terminating a script.
+ * Whether `isOffStack` can rely on V8's stack traces. Bun has `captureStackTrace` but is not V8, so it is excluded. That is
+ * harmless: the check detects a handler that the runtime terminated midway, and Bun runs no more code after a termination.
  */
 const hasV8Traces = V8Error.captureStackTrace !== undefined && !("Bun" in globalThis);
 
@@ -17,7 +17,8 @@ const hasV8Traces = V8Error.captureStackTrace !== undefined && !("Bun" in global
  */
 export function isOffStack(callee: Callable): boolean {
   if (!hasV8Traces) return false;
-  // Disable the program's stack trace formatter, which may hide frames or consume a handler's random numbers.
+  // Temporarily remove any custom stack trace formatter. It could hide the frames that are compared below. It could also
+  // call `Math.random`, and so shift the running handler's deterministic sequence on this node alone.
   const formatter = Object.getOwnPropertyDescriptor(Error, FORMATTER);
   if (!Reflect.deleteProperty(Error, FORMATTER)) return false;
   try {

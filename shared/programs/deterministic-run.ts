@@ -50,8 +50,8 @@ class Run {
   }
 
   /**
-   * The generator behind the global random functions. It is separate from the generator of `CommandMoment`, because a logger
-   * or another library may call the globals on only one node.
+   * The generator behind `Math.random` and the other global random functions. A logger or another library may call those on
+   * only one node. `CommandMoment` has a separate generator, so such calls cannot make its numbers differ between nodes.
    */
   get ofGlobals(): SeededRandom {
     this.#ofGlobals ??= this.#random("globals");
@@ -90,8 +90,8 @@ function restoreGlobals(): void {
 }
 
 /**
- * Builds a handler's `CommandMoment`. Its functions are not enumerable, because programs store the moment in their state and
- * compare it.
+ * Builds a handler's `CommandMoment`. Its functions are not enumerable, so that it looks like plain `{ time, index }` data.
+ * Programs compare moments and store them in their state, and a function there could not be serialized.
  */
 export function momentOf(entry: LogEntry): CommandMoment {
   const moment = { time: entry.data.time, index: entry.index };
@@ -129,8 +129,8 @@ class ReplacedGlobal {
 
   install(object: object | undefined): void {
     const name = this.#name;
-    // Find the object in the prototype chain that owns the method, and replace it there, because adding and deleting a
-    // property is slow.
+    // Replace the method on the object in the prototype chain that owns it. Shadowing an inherited method would mean adding
+    // and deleting a property for each command, which is slow.
     let holder = (object ?? null) as Record<string, Method> | null;
     while (holder !== null && !Object.hasOwn(holder, name)) holder = Object.getPrototypeOf(holder);
     const original = holder?.[name];
@@ -203,7 +203,10 @@ const randomValues = method("getRandomValues", (run, array: ArrayBufferView) => 
   return array;
 });
 const dateClass = new ReplacedGlobal("Date", proxyOfDate);
-/** Keeps `date.constructor === Date` true. */
+/**
+ * Replaces `Date.prototype.constructor` with the same Proxy as the global `Date`, so that `date.constructor === Date` stays
+ * true.
+ */
 const dateConstructor = new ReplacedGlobal("constructor", proxyOfDate);
 const REPLACEMENTS = [
   dateNow,

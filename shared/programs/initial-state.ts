@@ -2,13 +2,14 @@ import { warn } from "../text/warn.ts";
 import { NativeDate, prototypeOf } from "../util/prototype-of.ts";
 
 /**
- * Returns a function that creates a fresh state from `initial`. JavaScript objects that two calls of `initial` share are the
- * program's constants. Constants of plain data are copied. Non-constant objects are left alone, because a closure or a
- * private field may refer to them.
+ * Returns a function that creates a fresh state from `initial`. If `initial` returns module-level constants, as in `() => ({
+ * items: DEFAULTS })`, all nodes in the process would mutate the same objects. So `initial` is called twice, and objects
+ * that appear in both results count as constants. Constants of plain data are copied. Other objects are left alone, because
+ * a closure or a private field may refer to them.
  *
- * A constant that is a class instance, or is frozen and not plain data, keeps its identity and causes one warning. No
- * snapshot can contain such a constant, so a handler may compare against it. Only the program can copy these constants and
- * the contents of private fields and closures: `recode` does so with the program's `encode` and `decode`.
+ * A constant that is a class instance, or is frozen and not plain data, is not copied and causes one warning. A handler may
+ * rely on `===` with such a constant, because no built-in snapshot can hold it and replace it by a copy. Only the program
+ * can copy these constants and the contents of private fields and closures: `recode` does so with its `encode` and `decode`.
  */
 export function initialStateMaker<State>(
   initial: () => State,
@@ -24,7 +25,8 @@ export function initialStateMaker<State>(
       try {
         return recode(state);
       } catch {
-        // Ignore the error: `encode` may rely on a field that only the first command sets.
+        // Fall back to the state without the round trip through `encode` and `decode`. A correct `encode` may throw on the
+        // initial state, if it relies on a field that only the first command sets.
       }
     }
     if (copier.shared !== null && !hasWarned) {
@@ -87,11 +89,13 @@ class ConstantCopier {
     const done = this.#done.get(value);
     if (done !== undefined) return done;
     const isConstant = this.#constants.has(value);
-    // The fields of a frozen object can be replaced only in a copy.
+    // A frozen object is copied even if it is not a constant, because constants in its fields could not be replaced in
+    // place.
     const isFrozen = Object.isFrozen(value);
     const blank = blankCopy(value);
     if (blank === null) this.mayHideConstants = true;
-    // Commands must be able to change the state itself, so a frozen root is copied.
+    // A constant is not copied if it is a class instance, or if it is frozen and holds more than plain data. A frozen root
+    // is copied anyway, because commands must be able to change the state.
     const keepsIdentity =
       isConstant && (blank === null || (isFrozen && value !== this.#root && holdsCode(value)));
     const own = (!keepsIdentity && (isConstant || isFrozen) && blank) || value;
@@ -107,7 +111,8 @@ class ConstantCopier {
       if (own === original && Object.is(value, field.value)) continue;
       const configurable = !(Array.isArray(own) && name === "length");
       const copy = "value" in field ? { ...field, value, writable: true, configurable } : field;
-      // A sealed object accepts a new value but no new attributes. The field of a frozen class instance cannot be replaced.
+      // If redefining the field fails, set only its value, which a sealed object still allows. If that fails too, as in a
+      // frozen class instance, the field keeps its shared constant, which is recorded for the warning.
       if (!Reflect.defineProperty(own, name, copy) && !Reflect.defineProperty(own, name, { value }))
         this.shared ??= [...objectsIn(field.value)].find((part) => this.#constants.has(part)) ?? null;
     }

@@ -18,8 +18,9 @@ export function nextDeadline(core: Core): number {
 }
 
 /**
- * Returns the earliest deadline that peers rely on: election, heartbeat, check-quorum or transfer. Only these deadlines are
- * used to detect that this node was paused.
+ * Returns the earliest of the election, heartbeat, check-quorum and transfer deadlines. If the timer fires long after this
+ * time, `onDeadline` concludes that the process was paused. Other deadlines, such as that of deferred entries, are not used
+ * for that test.
  */
 function promisedDeadline(core: Core): number {
   const { state } = core;

@@ -24,7 +24,10 @@ const moments = new Set([
   "since",
 ]);
 
-/** These fields hold the end of a period. Once it has ended, the exact time does not affect behaviour. */
+/**
+ * These fields hold the end of a period. All past values are encoded as 0, because states that differ only in how long ago a
+ * period ended behave the same.
+ */
 const periodEnds = new Set(["leaderLostUntil", "leaderAskedUntil", "handOverAt", "hasClientsUntil"]);
 
 /** Serializes the state with all times relative to now, so that the same situation at another time gives the same text. */

@@ -30,13 +30,14 @@ export interface StoredLeader {
 
 export const roundsPerStart = 2 ** 30;
 /**
- * The maximum number of restarts across which a leader may resume one term. The limit keeps heartbeat round numbers below
- * 2^53.
+ * The maximum number of restarts across which a leader may resume one term. Each restart takes the next 2^30 heartbeat round
+ * numbers, so this limit keeps the numbers below 2^53, where they are exact.
  */
 const maxStarts = 2 ** 22;
 /**
- * Each restart of a leader has its own range of heartbeat round numbers, and this many stay unused at its end as a safety
- * margin. Far fewer can be used between two heartbeats.
+ * A leader steps down this many heartbeat round numbers before the end of the range for its current start. The margin is
+ * needed because the limit is checked only at heartbeats, and reads use round numbers in between, though far fewer than
+ * this.
  */
 const spareRounds = 2 ** 20;
 
@@ -70,9 +71,10 @@ export function takeLeaderToStore({ settings, state }: Core): NodeId | null {
 }
 
 /**
- * Whether a follower's request for a read index confirms the leadership by itself, which saves a round trip. The
- * follower was in this term after its client's read began, and so is the leader. In a cluster of three they are a
- * majority. A follower that has lost data does not count, because it may have lost a later term too.
+ * Whether a follower's ReadIndex request confirms the leadership by itself, which saves a round of heartbeats. The request
+ * proves that the follower was still in this term after its client's read began, and the leader is in it too. If these two
+ * are a majority, as in a cluster of three, no later leader existed when the read began. A follower that has lost data does
+ * not count, because it may have forgotten a later term.
  */
 export function confirmsLeader(
   { settings, state }: Core,
@@ -107,8 +109,9 @@ export function giveUpIfDue(core: Core): boolean {
 }
 
 /**
- * Whether a quiesced node answers a vote request without waking. A node that knows no leader wakes only if its log is more
- * up to date than the candidate's. Otherwise the members of a minority would keep waking each other.
+ * Whether a quiesced node that knows no leader answers a vote request without waking. Waking would start its own campaign,
+ * so the members of a minority would keep waking each other. It does wake if its log is ahead of the candidate's, because it
+ * then refuses the vote and may be the only node that can win.
  */
 export function staysQuietFor(
   { settings, state }: Core,

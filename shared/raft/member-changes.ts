@@ -107,9 +107,9 @@ function remove(
 }
 
 /**
- * Checks that a majority of the remaining voters is alive. Returns null once that is confirmed, and otherwise a refusal. The
- * voters must respond to a new heartbeat: an earlier response proves nothing, and a new or just woken leader has received
- * none.
+ * Checks that the cluster keeps a live majority after a voter is removed. `left` lists the remaining voters. Returns null
+ * once that is confirmed, and otherwise a refusal. The voters must respond to a new heartbeat: one may have died since its
+ * last response, and a new or just woken leader has no recent responses at all.
  */
 function rollCall(core: Core, leader: LeaderState, left: readonly Member[]): ChangeRefusal | null {
   const isMajority = (answers: (id: NodeId) => boolean) =>
@@ -147,8 +147,9 @@ function takeNextStep(core: Core, leader: LeaderState): void {
   if (configuration === null || core.state.quiet) return;
   const replacement = members(configuration).find(({ replaces }) => replaces !== undefined);
   if (replacement?.replaces !== undefined) {
-    // If the old voter cannot be removed for lack of a majority, go on to promote a learner. The new voter may have died,
-    // and the learner that replaces it must not wait for that removal.
+    // Finish a replacement by removing the old voter. If that would leave no live majority, for example because the new
+    // voter has died, fall through and promote a learner. That learner may be needed to restore the majority, so it must not
+    // wait for the removal.
     if (remove(core, leader, configuration, replacement.replaces) !== "no-majority") return;
   }
   const learner = configuration.learners?.find((one) => !one.stays && hasCaughtUp(core, leader, one.id));
@@ -187,9 +188,10 @@ function contactTimeoutMs(core: Core): number {
 }
 
 /**
- * A learner catches up in rounds (thesis 4.2.1). A round ends when the learner holds what was committed as the round began. The
- * learner keeps pace if a round takes no longer than the one before. A fixed limit of one heartbeat or one election timeout
- * would exclude a distant learner, whose rounds take two or three round trips.
+ * Tracks whether a learner is fast enough to be promoted. It catches up in rounds (thesis 4.2.1), and a round ends when it
+ * holds what was committed as the round began. The learner keeps pace if a round takes no longer than the one before. A
+ * fixed limit of one heartbeat or one election timeout would exclude a distant learner, whose rounds take two or three round
+ * trips.
  */
 function advanceCatchUp(core: Core, progress: Progress): void {
   const { commitIndex } = core.state;

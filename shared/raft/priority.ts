@@ -34,7 +34,10 @@ export function considerHandOver(core: Core, leader: LeaderState): void {
   startTransfer(core, successor.id);
 }
 
-/** Delays the next leadership transfer. The previous leader had a reason to transfer leadership to this node. */
+/**
+ * Keeps a low-priority node that was just given leadership by a transfer from passing it on at once. Leadership could go
+ * straight back to the previous leader, which had a reason to give it up, such as a stalled disk.
+ */
 export function deferHandOver(core: Core): void {
   const { state } = core;
   state.handOverAt = Math.max(state.handOverAt, state.now + minWaitTimeouts * electionTimeoutMinMs(core));

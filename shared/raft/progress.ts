@@ -11,7 +11,7 @@ export interface Progress {
   matchIndex: LogIndex;
   /**
    * The leader's heartbeat round number when `matchIndex` last rose. A message with a higher round number was sent after
-   * that acknowledgement.
+   * that acknowledgement, so `provesLoss` can tell lost data from a delayed rejection.
    */
   matchRound: number;
   /**
@@ -48,7 +48,10 @@ export interface Progress {
    * flag.
    */
   away: boolean;
-  /** The most bytes in one message. Halved by every loss, so that a message gets through a slow link in time. */
+  /**
+   * The current size limit for one message to this follower. It is halved each time messages are lost, because on a slow
+   * link a large message may time out at every attempt.
+   */
   maxBytes: number;
   /** For a learner that awaits promotion: its current catch-up round (member-changes.ts). */
   catchUp?: CatchUpRound;
@@ -67,8 +70,9 @@ interface CatchUpRound {
 const minBytes = 16 << 10;
 
 /**
- * The factor by which a follower with a pipelined connection may have more messages in flight. It is needed because each
- * node's clients add about eight messages per round trip. Other followers get fewer, larger messages, which cost less.
+ * The limit on messages in flight is multiplied by this factor for a pipelined connection, which sends without waiting for
+ * earlier responses. The normal limit would throttle such a connection, because each node's clients cause about eight
+ * messages per round trip. Other connections keep the normal limit, and so get fewer, larger messages, which cost less.
  */
 const pipelinedWindows = 16;
 
@@ -147,8 +151,8 @@ export function recordAcknowledged(
     progress.movedAt = now;
   }
   if (progress.state === "probe") {
-    // Ignore a stale response. Any other response ends the probing, because it shows where the logs agree, even if it
-    // answers another message.
+    // Ignore a stale acknowledgement: one that is not new and lies below the probed index. Any other acknowledgement shows
+    // where the logs agree, so it ends the probing, even if it is not the response to the probe.
     if (!advanced && matchIndex + 1 < progress.nextIndex) return false;
     progress.state = "replicate";
     progress.paused = false;
@@ -183,9 +187,9 @@ export function recordRejected(progress: Progress, rejected: LogIndex, hint: Log
 }
 
 /**
- * Whether a rejection proves that the follower has lost entries: it had acknowledged the index `rejected` before the
- * rejected message was sent. Late, duplicated or reordered messages never prove that. Within a term a follower removes
- * no acknowledged entry, and a rejection from before the acknowledgement names a round that had begun by then.
+ * Whether a rejection proves that the follower has lost entries. Within a term, a healthy follower never removes an entry
+ * that it has acknowledged. So it has lost data if it rejects an acknowledged index in a message that was sent after the
+ * acknowledgement. `round > matchRound` establishes that order, and so rules out late, duplicated and reordered rejections.
  */
 export function provesLoss(progress: Progress, rejected: LogIndex, round: number): boolean {
   return (
@@ -196,7 +200,10 @@ export function provesLoss(progress: Progress, rejected: LogIndex, round: number
   );
 }
 
-/** Whether a follower that had lost entries has them again, because its newest data directory was put back. */
+/**
+ * Whether a follower that had lost entries has them again. That happens if it was started on an old copy of its data
+ * directory, and the current directory has since been put back.
+ */
 export function provesReturn({ lost, sentRound }: Progress, matchIndex: LogIndex, round: number): boolean {
   return lost !== null && matchIndex >= lost.index && round > lost.round && round <= sentRound;
 }

@@ -114,7 +114,7 @@ function areSettled(core: Core, leader: LeaderState): boolean {
   );
 }
 
-/** See `Raft.isAnyBehind`. */
+/** Whether a peer of this leader may lack entries, because it has long been unreachable or has never claimed its voter slot. */
 export function isAnyBehind({ state }: Core): boolean {
   if (state.role.type !== "leader") return false;
   const hasOpenSlot = configurationOf(state)?.slots.some(({ id }) => id === null) === true;
@@ -221,7 +221,8 @@ function askLeader(core: Core, leader: NodeId): void {
   const { state, settings, out } = core;
   const beatMs = heartbeatMs(core);
   state.leaderAskedUntil = state.now + Math.max(beatMs, electionTimeoutMinMs(core) / 2);
-  // Even a low-priority node gets no extra delay here, because the other nodes stay quiesced until its pre-vote wakes them.
+  // Campaign soon after the probe times out, even with low priority. The usual extra delay lets other nodes campaign first,
+  // but they are quiesced, and stay so until this node's pre-vote wakes them.
   state.electionDeadline = state.leaderAskedUntil + randomBelow(core, beatMs);
   state.leaderLostUntil = state.leaderAskedUntil + electionTimeoutMinMs(core);
   state.leaderLostBy = "wake";
@@ -241,16 +242,19 @@ export function onLeaderAbsent(core: Core, peer: NodeId): void {
     campaignSoon(core);
 }
 
-/** Called when this follower has refused a pre-vote because it heard from its leader recently. */
+/**
+ * Called when this follower has refused a pre-vote because it heard from its leader recently. The request suggests that the
+ * leader may have failed since, so the follower probes the leader if `distrustsLeader` applies.
+ */
 export function onLeaderDoubted(core: Core): void {
   const { leader, leaderAskedUntil, now } = core.state;
   if (distrustsLeader(core) && leader !== null && now >= leaderAskedUntil) askLeader(core, leader);
 }
 
 /**
- * Whether this follower probes its leader at the first sign that the leader is gone. The followers of a Durable Object group
- * need this: both have low priority, so their election timeouts are longer than a client waits. A false alarm is harmless,
- * because pre-vote protects a live leader.
+ * Whether this follower reacts to the first sign that its leader is gone, such as a failed RPC or a peer's pre-vote, without
+ * waiting for its election timeout. The two followers of a Durable Object group need this: both have low priority, so their
+ * election timeouts are longer than a client waits. A false alarm is harmless, because pre-vote protects a live leader.
  */
 function distrustsLeader({ settings, state }: Core): boolean {
   return (

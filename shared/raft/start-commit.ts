@@ -13,10 +13,13 @@ interface StoredLog {
 }
 
 /**
- * Returns the commit index with which a node starts. If no cluster id is stored, a client's entry does not prove that the
- * log's first entry is committed, because release 0.1 accepts client entries earlier. The log is kept anyway, because the
- * client's entry may have been acknowledged. The exception is a log that would shrink the quorum (`electorateOf`): two nodes
- * of a five-node peer list could then serve beside a cluster of the other three.
+ * Returns the commit index with which a node starts. The hard case is a log with a client's entry but no stored cluster id.
+ * Its first entry may be uncommitted, because release 0.1 accepts client entries before that commit. It still counts as
+ * committed, so that a competing bootstrap cannot erase an entry that may have been acknowledged.
+ *
+ * There is one exception. After the first commit, unclaimed voter slots no longer count (`electorateOf`). If that would
+ * shrink the quorum, the commit is not assumed: two nodes of a five-node peer list could otherwise serve beside a cluster of
+ * the other three.
  */
 export function commitAtStart({ clusterId, applied, knownCommitted, configurations }: StoredLog): LogIndex {
   const [first, second] = configurations;

@@ -17,7 +17,10 @@ export interface TermLog {
   sizes: number[];
 }
 
-/** The sizes of at least this many of the newest entries are kept: far more than a window of messages holds. */
+/**
+ * Sizes are kept for at least this many of the newest entries. Flow control needs the sizes of the entries in flight, which
+ * are normally far fewer.
+ */
 const sizesKept = 8192;
 
 export function createTermLog(runs: readonly TermRun[], start: LogIndex, lastIndex: LogIndex): TermLog {

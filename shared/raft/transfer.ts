@@ -51,8 +51,8 @@ export function advanceTransfer(core: Core): void {
   if (state.role.type !== "leader" || !state.role.transfer || state.role.transfer.sent) return;
   const { transfer, progress } = state.role;
   const target = progress.find(({ id }) => id === transfer.to);
-  // Wait until the target has the whole log, unless the leader's disk has stalled. The target may win even without the last
-  // entries.
+  // Wait until the target has the whole log, so that it can win the election. A leader with a stalled disk does not wait: it
+  // must give up leadership anyway, and the target may win even without the last entries.
   if (!target || (target.matchIndex < state.log.lastIndex && !state.stalled)) return;
   transfer.sent = true;
   out.send.push({ type: "TimeoutNow", from: settings.id, to: transfer.to, term: state.term });

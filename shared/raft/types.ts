@@ -102,7 +102,10 @@ export interface RequestVoteResponse extends Envelope {
   readonly type: "RequestVoteResponse";
   readonly voteGranted: boolean;
   readonly preVote: boolean;
-  /** The term of the request. `term` is the voter's own. */
+  /**
+   * The term for which the vote was requested, so that the candidate can match the response to its campaign. It can differ
+   * from `term`, the voter's own, because a pre-vote does not raise the voter's term.
+   */
   readonly requestTerm: Term;
 }
 
@@ -115,7 +118,10 @@ interface AppendEntriesHeader extends Envelope {
   readonly leaderCommit: LogIndex;
   /** The leader's heartbeat interval. Followers derive their election timeout from it. */
   readonly heartbeatMs: number;
-  /** The cluster id in the first entry of the leader's log. Absent only from hand-written messages. */
+  /**
+   * The cluster id in the first entry of the leader's log. A follower uses it to detect that its own log comes from a
+   * competing bootstrap. A real leader always sets it.
+   */
   readonly logClusterId?: string;
   /**
    * The leader's heartbeat round number. The response echoes it, so the leader can tell which responses were sent after a
@@ -131,11 +137,15 @@ interface AppendEntriesHeader extends Envelope {
 /** AppendEntries (paper 5.3) as a follower receives it, with the entries. */
 export interface AppendEntries extends AppendEntriesHeader {
   readonly entries: readonly Entry[];
-  /** The leader's commit index one election timeout ago. The node loop adds and reads it, for health checks alone. */
+  /**
+   * The leader's commit index one election timeout ago. A follower's health check counts it as caught up once it has applied
+   * this index. The node loop sets and reads the field, and `Raft` ignores it.
+   */
   readonly pastCommit?: LogIndex;
   /**
-   * Set by the receiver's node loop: its uncommitted entry at this index differs from the leader's, although the terms
-   * are equal.
+   * The index of an uncommitted entry that the follower must treat as a conflict. Its term equals the leader's, but its
+   * content differs, as can happen after storage was rolled back. `Raft` compares only terms, so the receiver's node loop
+   * sets this field.
    */
   readonly differsAt?: LogIndex;
 }

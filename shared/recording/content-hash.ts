@@ -4,14 +4,17 @@ import type { LogEntry } from "../storage/entry.ts";
 import { bodyOf } from "../storage/entry-row.ts";
 
 /**
- * 32-bit hashes of the log's content. The log is divided into blocks of `BLOCK_ENTRIES` entries. The hash at an index is a
- * CRC-32C over the entries from the start of the block to that index, including their indexes and terms. So two logs can be
- * compared at every index for which both hashes are known, and a starting node reads at most one block.
+ * 32-bit hashes with which the verifier compares the nodes' logs. The log is divided into blocks of `BLOCK_ENTRIES` entries.
+ * The hash at an index is a CRC-32C over the entries from the start of its block to that index, including their indexes and
+ * terms. The hash starts over in each block, so a restarted node need only read its last block to continue hashing.
  */
 
 export const BLOCK_ENTRIES = 64;
 
-/** Hashes are kept only for this many of the newest entries, because a truncation hardly ever reaches further back. */
+/**
+ * Hashes are kept for this many of the newest entries, so that hashing can continue from the new last entry after a
+ * truncation. A truncation hardly ever reaches further back.
+ */
 const kept = 4096;
 
 const kindNumbers: Readonly<Record<EntryKind, number>> = { noop: 1, configuration: 2, command: 3 };

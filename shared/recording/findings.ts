@@ -47,8 +47,8 @@ interface RawFinding {
 }
 
 /**
- * Findings beyond this number are only counted. The first findings show what went wrong, and the records of each kept
- * finding must be read again.
+ * Findings beyond this number are counted, but not shown. The first ones are enough to see what went wrong, and showing a
+ * finding requires reading its lines from the files again.
  */
 const maxKept = 20;
 

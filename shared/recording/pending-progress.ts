@@ -8,7 +8,7 @@ import { recordedConfiguration } from "./records.ts";
 /** The maximum number of block hashes in one record. The size is limited, because readers keep a whole record in memory. */
 const maxBlocks = 1024;
 
-/** The added entries, with the fields of `ProgressRecord`. */
+/** The entries that were appended to the Raft log since the last progress record. The fields are those of `ProgressRecord`. */
 interface AddedEntries {
   readonly first: LogIndex;
   last: LogIndex;

@@ -64,8 +64,9 @@ export class RecordedClusters {
       const message = `clusters ${one.clusterId} and ${other.clusterId} have a member in common, and both have committed`;
       this.#findings.add("one-cluster", message, mine, theirs);
     }
-    // Skip the leader check if a node id has different data directories in the two clusters. A voter that lost its disk
-    // before the first commit restarts with a new directory, and may vote again.
+    // Next, check that the two clusters had no different leaders in one term. Skip the check if a node id has different data
+    // directories in them: that voter lost its disk before the first commit, so it may legitimately have voted twice in a
+    // term.
     if (shareIdOnly(one, other)) return;
     for (const [term, leader] of one.elections.leaders) {
       const rival = other.elections.leaders.get(term);

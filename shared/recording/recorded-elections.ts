@@ -63,8 +63,8 @@ export class RecordedElections {
   }
 
   /**
-   * Records a leadership. `isElected` is true if the node has just won the election, and false if it was already leader;
-   * that election may have been recorded too.
+   * Records a leadership, and reports a second one in the same term. `isElected` is false if a file header merely says that
+   * the node is still leader. That may repeat an election that is already recorded, and is not a violation.
    */
   leads(leadership: Leadership, isElected: boolean): void {
     const { term, node, store, where } = leadership;
@@ -99,8 +99,8 @@ export class RecordedElections {
   }
 
   /**
-   * Checks that a majority elected the leader. A voter counts against the leader only if its recording covers the whole term
-   * and has no vote for the leader, or if it is an unclaimed voter slot.
+   * Checks that a majority can have elected the leader. Recordings may be incomplete, so each voter is assumed to have voted
+   * for it, unless the voter's recording covers the whole term and has no such vote. An unclaimed voter slot never votes.
    */
   #checkMajority(
     leadership: Leadership,

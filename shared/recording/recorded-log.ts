@@ -49,7 +49,10 @@ interface Holdings {
   readonly held: ReadonlyMap<Term, LogRange>;
   /** Entries that the recording does not cover. */
   readonly unknown: readonly LogRange[];
-  /** The recording has all of the node's acknowledgements for terms below this value. */
+  /**
+   * The recording has all of the node's acknowledgements for terms below this value. For those terms, an entry's absence
+   * from the recording shows that the node did not hold it.
+   */
   readonly reachesTerm: Term;
 }
 
@@ -192,8 +195,9 @@ export class RecordedLog {
         if (part.first > last) break;
         if (part.term !== term) continue;
         const index = Math.max(first, part.first);
-        // The removal is legal if the entry was not committed yet: a leader may overwrite an entry that a later leader
-        // commits (Raft paper, Figure 8).
+        // Removing the entry was legal if it happened in a later term and before the commit. A leader may overwrite an
+        // uncommitted entry on this node, and a later leader may still commit another node's copy of it (Raft paper, Figure
+        // 8).
         if (inTerm > term && !this.#isCommittedBy(inTerm, index)) continue;
         const message = `${node} lost entry ${index} of term ${term}, which ${part.node} calls committed`;
         this.#findings.add("committed-never-changes", message, part.where, where);
@@ -239,8 +243,8 @@ export class RecordedLog {
    */
   #checkMajority(part: Committed): void {
     const { voters, term, first, last } = part;
-    // Accept a majority of any configuration from the entry's own onwards. A leader computes its quorum from its newest
-    // configuration, which may have been appended after the entry.
+    // Accept a majority of the configuration that was in force at the entry, or of any later one. A leader computes its
+    // quorum from its newest configuration, which may have been appended between the entry and its commit.
     const possible = [...this.#electorates.values()].filter(({ index }) => index >= part.since);
     const ends = this.holdings.flatMap(({ held }) => held.get(term)?.last ?? []);
     for (const index of [first, ...ends.map((end) => end + 1)]) {

@@ -98,7 +98,8 @@ export class RecordedReplica implements RecordedElectorate {
       const { elections } = evidence.clusters.of(clusterId);
       for (const following of this.#followings) elections.followings.push({ ...following, node });
     }
-    // Uses the durable term and not the current one, because a node that stopped may have run again without a recorder.
+    // The recording counts as complete only for terms below the durable term. The node may have restarted without a
+    // recorder. It would then be back in its durable term, and could acknowledge entries that no record shows.
     this.#log.conclude(this.#durableTerm);
     if (this.#ended === null && isWhole) {
       this.#node.gap("tail", "may have gone on after the last of its records");

@@ -40,8 +40,8 @@ const maxWaiting = 8192;
  * Turns a node's activity into records, which the file writer collects periodically in the background. Records contain only
  * hashes of clients' data, never the data itself.
  *
- * Within one turn of the node's loop, the order is: events, removed entries, added entries, commit index. So no record
- * depends on a later record.
+ * Each turn of the node's loop is recorded in this order: events, removed entries, added entries, commit index. So the
+ * verifier can check each record against the earlier ones alone: for example, a commit never precedes its entry.
  */
 export class Recorder implements NodeRecorder {
   readonly #options: RecorderOptions;
@@ -54,7 +54,10 @@ export class Recorder implements NodeRecorder {
   #news: "urgent" | "progress" | null = null;
   #hasStopped = false;
 
-  /** `last`, `hash`, `runs` and `configuration` are filled in by `#open`, from the fields below. */
+  /**
+   * The node's state, for the header of the next file. Its `last`, `hash`, `runs` and `configuration` are not kept up to
+   * date: `#open` takes them from the fields below.
+   */
   readonly #state: { -readonly [Name in keyof RecordedState]: RecordedState[Name] } = { ...emptyState };
   #runs = new TermRuns([], 0);
   readonly #hash = new ContentHash();
@@ -162,8 +165,8 @@ export class Recorder implements NodeRecorder {
   }
 
   /**
-   * Reports new records to the writer. Runs only at the end of each `NodeRecorder` method, because until then records and
-   * state may disagree.
+   * Tells the file writer that records are queued. It runs only at the end of each `NodeRecorder` method, because the writer
+   * may react by starting a new file, whose header must not capture a half-updated state.
    */
   #notify(): void {
     const news = this.#news;
@@ -250,7 +253,8 @@ export class Recorder implements NodeRecorder {
       case "gave-up":
         return;
       case "vote-granted":
-        // Only pre-votes are recorded here. A real vote is recorded later, when its response is sent.
+        // Only pre-votes are recorded here. A real vote is recorded when its response is sent, so that the verifier can
+        // check that the vote was durable by then.
         if (!trace.preVote) return;
         break;
       case "leader":
@@ -310,8 +314,8 @@ export class Recorder implements NodeRecorder {
     } else if (promised > this.#acknowledged) {
       this.#acknowledged = promised;
       this.#progress.set("acknowledged", promised);
-      // An acknowledgement beyond the durable index gets its own record. Otherwise a later durable index in the same record
-      // would hide that the acknowledgement was premature.
+      // Acknowledging entries that are not durable is a bug that the verifier must see, so end the progress record here. If
+      // batching continued, a later durable index in the same record would make the acknowledgement look correct.
       if (promised > this.#state.durable) this.#flush();
       this.#progressed();
     }
@@ -328,7 +332,8 @@ export class Recorder implements NodeRecorder {
       }
       if (first > 0) durable = last;
     }
-    // Entries that a pending write replaces do not count as durable.
+    // Cap the durable index below any entry that a pending write replaces, because the disk holds only that entry's old
+    // version.
     durable = Math.min(durable, this.#writes.untouched);
     if (durable !== this.#state.durable) this.#moved("durable", durable);
     for (const { votes, acknowledged } of done) {

@@ -102,16 +102,16 @@ export type UnplacedOpener = Omit<Opener, "segment" | "after">;
  * order: entries were added, became durable, were acknowledged, committed and applied, and reads were answered.
  */
 const progress = {
-  /** The first and last index of the added entries. */
+  /** The first and last index of the entries that were appended to the Raft log since the previous record. */
   first: optional(index),
   last: optional(index),
-  /** The terms of the added entries. */
+  /** The terms of the newly appended log entries. */
   runs: optional(runs),
-  /** The hash of each block that ends within the added entries; null if unknown. */
+  /** The content hash (content-hash.ts) of each block of log entries that the newly appended entries complete; null if unknown. */
   blocks: optional(listOf(orNull(hash))),
-  /** The hash at `last`. */
+  /** The log's content hash (content-hash.ts) at index `last`. */
   hash: optional(orNull(hash)),
-  /** The configurations among the added entries. */
+  /** The configurations among the newly appended log entries. */
   configurations: optional(listOf(object(configuration))),
   durable: optional(count),
   /** The highest index that the node has acknowledged to a leader as durable and matching the leader's log. */
@@ -194,7 +194,8 @@ export function recordProblem(value: unknown): string | null {
   const { event } = record;
   const shape = shapes.get(event as string);
   if (shape === undefined) {
-    // A value that is not text may have any size, so only its type is shown.
+    // Keep the message short: show at most 80 characters of a string, and only the type of any other value, which may be
+    // huge.
     const shown = typeof event === "string" ? JSON.stringify(event.slice(0, 80)) : typeof event;
     return `it has no event that this version knows: ${shown}`;
   }

@@ -42,7 +42,10 @@ export class RecordedNode {
  */
 export class ReplicaLog {
   readonly #node: RecordedNode;
-  /** The clusters that the node belonged to. It can change clusters only while none of their entries is committed. */
+  /**
+   * The ids of the clusters that the node belonged to. There can be several, because a competing bootstrap may replace a log
+   * in which nothing is committed.
+   */
   readonly clusters = new Set<string>();
   runs = new TermRuns([], 0);
   /** How far the log is durable, acknowledged, committed and applied. */
@@ -103,8 +106,8 @@ export class ReplicaLog {
       this.#node.refuse("durable-survives-restart", `${what}, which was durable`, before);
     }
     const { id: node, where } = this.#node;
-    // The earliest term whose leader could have replaced the entry: above the entry's term, and at least the last recorded
-    // term.
+    // The removal itself was not recorded, so assume the earliest term in which it can have happened. A leader that replaced
+    // the entry had a higher term than the entry, and at least this node's last recorded term.
     const inTerm = isReplaced ? Math.max(this.#node.term, term + 1) : term;
     this.#log?.removals.push({ node, inTerm, stretches: this.runs.stretches(at, due), where });
   }
@@ -165,8 +168,9 @@ export class ReplicaLog {
   }
 
   /**
-   * Drops the configurations from index `from` on. After a restart only the newest configuration is known. If it is
-   * truncated, a placeholder represents the older configuration of the same cluster.
+   * Drops the configurations from index `from` on. That may drop the only known one, because a file header records just the
+   * newest configuration. If entries remain, a copy at index 1 then stands in for the unknown older configuration, so that
+   * the log keeps its cluster id.
    */
   #forgetConfigurations(from: LogIndex): void {
     const newest = this.#configurations.at(-1);

@@ -53,7 +53,10 @@ export class TermRuns {
     return this.#newest?.term ?? 0;
   }
 
-  /** Returns a copy in constant time, which matters because a recording may have an election for every entry. */
+  /**
+   * Returns a copy in constant time. The verifier copies the log's terms at every election, so copying each run would take
+   * quadratic time on a recording with very many elections.
+   */
   copy(): TermRuns {
     const copy = new TermRuns([], this.last);
     copy.#newest = this.#newest;

@@ -2,9 +2,9 @@ import { damaged, readable, rowChecksum } from "./entry-row.ts";
 import type { DurableStorage, SqlStorage } from "./port.ts";
 
 /**
- * The incarnations (starts) of one data directory, each with a random id. An older copy of the directory lacks the later
- * ids, so a peer that saw one of those detects the copy. A counter would not do, because the copy would reach the same
- * numbers. The stored name of an incarnation's id is `run`.
+ * Lists the incarnations (starts) of one data directory, so that peers can detect a rollback to an older copy. Each start
+ * gets a random id, stored as `run`. A peer remembers the last id that it saw, and an older copy lacks that id. A counter
+ * would not do, because the copy would reach the same numbers after a few restarts.
  *
  * Rows are kept permanently, because a peer may have been away for thousands of starts. An older release that does not know
  * this table adds no rows, which does no harm.
@@ -28,8 +28,8 @@ export class IncarnationHistory {
   }
 
   /**
-   * Records a new incarnation. The node may send `run` to peers only after a `sync` has resolved, because a crash before
-   * then could lose the id.
+   * Records a new incarnation. The node may send `run` to peers only after a `sync` has resolved. Otherwise a crash could
+   * lose an id that a peer has seen, and the directory would look like an older copy.
    */
   static begin(storage: DurableStorage, boot: number, run: string): IncarnationHistory {
     const { sql } = storage;

@@ -17,7 +17,10 @@ export interface StoreIdentity {
   readonly id: string;
   /** Creates a random store id. Called only when the storage is empty. */
   readonly mintStoreId: () => string;
-  /** The configuration that empty storage begins with, as a committed entry. If absent, a leader writes the first entry. */
+  /**
+   * A configuration entry to write into empty storage, already committed. Without this option, the log starts empty and the
+   * first leader writes that entry.
+   */
   readonly firstEntry?: UncountedEntry | undefined;
 }
 

@@ -11,8 +11,9 @@ export interface LogStart {
   /** The timestamp of the entry at `index`. */
   readonly time: number;
   /**
-   * The checksum of the entry at `index` (entry-checksum.ts). Valid only if `last.index` equals `index`, because earlier
-   * releases do not update this field when they compact.
+   * The checksum of the last compacted entry (entry-checksum.ts), kept because the entry itself may be gone. It is valid
+   * only if `last.index` equals `index`: an earlier release advances `index` when it compacts, but leaves this field
+   * unchanged.
    */
   readonly last?: { readonly index: LogIndex; readonly checksum: number } | undefined;
   /** The number of commands up to `index`, removed ones included. */

@@ -24,7 +24,10 @@ export class OldTables {
     return this.#names.length > 0;
   }
 
-  /** Takes a table out of use, in the caller's transaction. Its triggers and indexes are dropped at once, which frees their names. */
+  /**
+   * Renames a table to a temporary name, so that `removeSome` can empty it later. Runs in the caller's transaction. Its
+   * triggers and indexes are dropped at once, so that a replacement table can reuse their names.
+   */
   add(table: string): void {
     const name = `${PREFIX}${++this.#last}`;
     dropObjects(this.#sql, attachedTo(this.#sql, table));

@@ -31,7 +31,10 @@ export class PeerRecords {
   readonly stores: Map<string, KnownStore>;
   /** The problem with this node's data, as a phrase that follows "its data directory" in messages; null if there is none. */
   problem: string | null;
-  /** Peers that have reported that they do not participate in the cluster. */
+  /**
+   * The peers that have reported that they are quarantined: they take no part, because their storage was rolled back or
+   * their log differs.
+   */
   readonly out: Set<NodeId>;
   isRemoved: boolean;
   readonly #sql: SqlStorage;

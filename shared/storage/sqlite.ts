@@ -19,12 +19,16 @@ export interface SqliteStatement {
 
 /** The Durable Objects limit on bindings. It is enforced on all hosts, so that a statement behaves the same everywhere. */
 const MAX_BINDINGS = 100;
-/** How many statements are kept prepared. Far fewer are in use, so the limit matters only for generated ones. */
+/**
+ * The maximum number of cached prepared statements. The fixed queries are far fewer, so the limit only keeps dynamically
+ * built SQL from growing the cache without bound.
+ */
 const MAX_PREPARED = 500;
 
 /**
- * Statements for transactions, locks and files, which only the adapter may run. Durable Objects reject most of them too. The
- * only allowed pragmas describe a table or last for one transaction.
+ * Matches the statements that `sql.exec` rejects, because they control transactions, locks or files, which this class and
+ * its subclasses manage. Durable Objects reject most of them too. The only allowed pragmas describe a table or last for one
+ * transaction.
  */
 const RESERVED =
   /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|ATTACH|DETACH|VACUUM|PRAGMA(?! defer_foreign_keys = ON$))\b/i;
@@ -196,7 +200,8 @@ export abstract class SqliteStorage implements DurableStorage {
     try {
       this.#database.exec("ROLLBACK");
     } catch {
-      // SQLite has rolled back by itself, as it does when the disk is full or broken.
+      // Ignore a failed ROLLBACK. It means that SQLite has already rolled back by itself, as it does when the disk is full
+      // or broken.
     }
     this.afterRollback();
   }
@@ -219,7 +224,10 @@ function isSeveral(text: string): boolean {
   return false;
 }
 
-/** An empty view of a non-empty buffer. Node 22 binds an empty array as NULL if it has no backing memory. */
+/**
+ * The value to bind for an empty blob. It is an empty view of a one-byte buffer, because Node 22 binds an array without
+ * backing memory as NULL.
+ */
 const EMPTY_BLOB = new Uint8Array(new ArrayBuffer(1), 0, 0);
 
 /** @internal for tests */
@@ -236,7 +244,8 @@ export function toSqlite(value: SqlBinding): SqliteBinding {
 function toPort(rows: readonly Record<string, unknown>[]): Record<string, SqlValue>[] {
   if (rows.length === 0) return [];
   const columns = Object.keys(rows[0]!);
-  // Assigning a column named `__proto__` to a plain object would set its prototype.
+  // If a column is named `__proto__`, copy into objects without a prototype. On a plain object, that assignment would set
+  // the prototype instead of a field.
   const isPlain = !columns.includes("__proto__");
   return rows.map((row) => {
     const copy: Record<string, SqlValue> = isPlain ? {} : Object.create(null);

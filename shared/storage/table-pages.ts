@@ -12,7 +12,10 @@ import { keyOf, rowidName, storedColumns } from "./table-schema.ts";
  * TEXT bytes with the prefix "t", and a BLOB bytes with the prefix "b".
  */
 
-/** The storage port allows 100 bindings in a statement. */
+/**
+ * The most columns that a copied table may have. Inserting a row takes one binding for each column, and the storage port
+ * allows 100 bindings in a statement.
+ */
 export const MAX_COLUMNS = 100;
 const READ_ROWS = 512;
 const READ_BYTES = 256 << 10;
@@ -40,9 +43,11 @@ export function* readPages(sql: SqlStorage, table: string): Generator<TableRows,
   const key = keyOf(sql, table);
   const values = names.map((name, at) => `${tagged(`t.${name}`)} AS c${at}`).join(", ");
   let last: SqlBinding[] = [];
-  // How many rows the next size query covers. That query reads the rows, so the limit stays low while rows are large.
+  // How many rows `countWithin` measures to size the next page. Measuring reads the rows, so the limit starts at 1 and is at
+  // most twice the last page's row count. That avoids reading many large rows that will not fit.
   let limit = 1;
-  // Each query reads the next rows whose first `shared` key columns equal those of the last row. -1 before the first row.
+  // Keyset pagination, one key column at a time. With the key (a, b) and the last row (1, 5), first read `a = 1 AND b > 5`,
+  // and when no such row is left, `a > 1`. `shared` is the number of columns compared with `=`, or -1 before the first row.
   for (let shared = -1; ; ) {
     const bound = last.slice(0, shared + 1);
     const from = `FROM ${quoteName(table)} AS t ${after(key, bound)} ORDER BY ${orderOf(key.slice(Math.max(shared, 0)))}`;
@@ -69,8 +74,8 @@ function collated({ name, collation }: KeyColumn): string {
 }
 
 /**
- * Builds a WHERE clause for keyset pagination. The leading key columns must equal `values`, except that the column of the
- * last value must sort after that value.
+ * Builds a WHERE clause for keyset pagination. For the key (a, b) and the values (1, 5) it is `a = 1 AND b > 5`, with `<` if
+ * b is descending.
  */
 function after(key: readonly KeyColumn[], values: readonly SqlBinding[]): string {
   const terms = values.map((_, at) => {
@@ -120,7 +125,10 @@ export function insertRows(sql: SqlStorage, table: string, { columns, rows, isTa
   }
 }
 
-/** Removes the next rows. Returns false if there were none, or if the table can only be dropped whole. */
+/**
+ * Deletes the next batch of a table's rows. Returns false if the table is empty, or has no key by which a batch could be
+ * selected. The caller then drops the table.
+ */
 export function deleteSome(sql: SqlStorage, table: string): boolean {
   const key = keyOf(sql, table);
   if (key.length === 0) return false;
@@ -129,7 +137,8 @@ export function deleteSome(sql: SqlStorage, table: string): boolean {
   const count = countWithin(sql, names, `${from} LIMIT ${DELETE_ROWS}`, [], DELETE_BYTES);
   if (count === 0) return false;
   const list = key.map(({ name }) => name).join(", ");
-  // Use the key's own collation, or SQLite would scan the whole table.
+  // Select the keys with the collation of the primary key. With another collation, SQLite could not use that index for the
+  // DELETE, and would scan the whole table.
   const keys = `SELECT ${key.map(collated).join(", ")} ${from} LIMIT ${count}`;
   sql.exec(`DELETE FROM ${quoteName(table)} WHERE (${list}) IN (${keys})`);
   return true;

@@ -153,8 +153,9 @@ export function dropObjects(sql: SqlStorage, objects: readonly SchemaObject[]): 
 }
 
 /**
- * Renames a table without updating views and triggers, which SQLite would otherwise point at the new name. Must run in a
- * transaction, because they are dropped and recreated, and a crash in between would lose them.
+ * Renames a table, but leaves views and triggers referring to the old name, which a replacement table may take. SQLite would
+ * rewrite them to the new name, so they are dropped first and recreated afterwards. Must run in a transaction, because a
+ * crash in between would lose them.
  */
 export function renameTable(sql: SqlStorage, from: string, to: string): void {
   const all = schemaObjects(sql).filter(({ type }) => type === "view" || type === "trigger");

@@ -13,7 +13,10 @@ import type { TextCommand } from "./command.ts";
  */
 export const TYPED_SCHEMA = 0x3e55_7e9d;
 
-/** The nesting limit of an encoded argument. A Set uses two nesting levels in the encoding. */
+/**
+ * The nesting limit of an encoded argument. It is about twice the argument's own limit, because a Set is encoded with two
+ * levels: `{"$set":[…]}`.
+ */
 const MAX_TYPED_TEXT_DEPTH = 2 * MAX_ARGUMENT_DEPTH + 1;
 
 /** The name of a command, and the text of its argument. */
@@ -73,7 +76,10 @@ export function describeTyped(text: string): string {
   return json === undefined || isDeeper(json, MAX_TYPED_TEXT_DEPTH) ? text : `${name} ${show(json)}`;
 }
 
-/** Formats the encoded form rather than the decoded value, in which one object may be referenced very many times. */
+/**
+ * Formats an argument from its encoded JSON form. Formatting the decoded value could produce a huge text, because a shared
+ * object would be printed again for each reference to it.
+ */
 function show(written: unknown): string {
   if (typeof written !== "object" || written === null) return JSON.stringify(written);
   if (Array.isArray(written)) return `[${written.map(show)}]`;

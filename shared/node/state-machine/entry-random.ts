@@ -7,8 +7,9 @@ import { RESTORED_MARK } from "../../storage/entry.ts";
  */
 
 /**
- * Returns a command's random seed: 32 hex digits that are unique to the command, even across clusters. A restore changes an
- * entry's index, origin and cluster, so it preserves the seed in the new origin.
+ * Returns a command's random seed: 32 hex digits that are unique to the command, even across clusters. Restoring a backup
+ * changes the index, origin and cluster id from which the seed is computed. So the restore saves the old seed in the entry's
+ * new origin, and a replay still draws the same numbers.
  */
 export function seedOf({ clusterId = "", index, data: { origin, time } }: LogEntry): string {
   if (origin?.node[0] === RESTORED_MARK) return origin.node.slice(1);
@@ -32,7 +33,8 @@ export class SeededRandom {
 
   /** 32 bits, unsigned. */
   #next(): number {
-    // Without the constant, a state of zeros would stay so.
+    // Add a constant first. The rounds below map an all-zero state to itself, so the generator could otherwise return 0
+    // forever.
     let a = (this.#a + 0x9e37_79b9) | 0;
     let b = this.#b;
     let c = this.#c;

@@ -47,8 +47,9 @@ export class Eraser {
   }
 
   /**
-   * Whether a deletion must wait until its entry is written. An entry can be committed before this node has written it, and
-   * a deletion is stored as applied at once.
+   * Whether a group's deletion must wait until its entry is in this node's stored log. Other nodes can commit an entry
+   * before this node has written it. `erase` stores the applied index at once, and that index must not point past the stored
+   * log.
    */
   get awaitsWrite(): boolean {
     const entry = this.#deletion;

@@ -45,7 +45,10 @@ export function persistenceOf(
   return new StoredState(storage, machine, hooks.cannotStore, snapshotAfterBytes);
 }
 
-/** A state in memory that is never stored. Every start applies the whole log, so a copy has no tables. */
+/**
+ * Persistence for an in-memory state without snapshots. Every start rebuilds the state from the whole log. So the log keeps
+ * all entries, and a copy for another node needs no tables.
+ */
 const IN_LOG: Persistence = {
   found: { index: 0, term: 0, sessions: [] },
   index: 0,
@@ -53,7 +56,10 @@ const IN_LOG: Persistence = {
   copy: () => ({ tables: [], early: [], late: () => [], contains: () => 0, end() {} }),
 };
 
-/** A state in tables that only the state machine knows. Its methods are looked up at each use, because `open` may add them. */
+/**
+ * Persistence for a state machine that manages its own tables. Its `neededEntries` and `copy` are looked up at each use,
+ * because a state machine may define them as late as in `open`.
+ */
 function inOwnTables(
   machine: StateMachine,
   storage: DurableStorage,
@@ -74,7 +80,10 @@ function inOwnTables(
   };
 }
 
-/** A state in the tables of `stateTables`, which the node copies. The state machine's own methods take precedence. */
+/**
+ * Persistence for a state machine that lists its tables in `stateTables`, so that the node can copy them. Compaction may
+ * remove all applied commands, unless the state machine has its own `neededEntries`.
+ */
 function inNamedTables(own: Persistence, copies: TableCopies, { cannotCopy }: PersistenceHooks): Persistence {
   let reported: string | null = null;
   function checkTables(): boolean {

@@ -17,9 +17,10 @@ import { joinBytes } from "../../util/join-bytes.ts";
 import { decodeRows, encodeRows } from "../wire/packed-rows.ts";
 
 /**
- * A state machine's own tables in a snapshot. They cannot be built under other names and renamed, as the node's are: an index
- * keeps its name, and foreign keys follow a table that is renamed. So their rows are *staged* as bytes. Once the snapshot is
- * accepted they are *installed*, in steps that go on after a crash, before the state machine is opened:
+ * Installs a state machine's own tables from a snapshot. The node's built-in tables are received under temporary names and
+ * then renamed. That fails for arbitrary tables: their index names would clash with the existing ones, and foreign keys
+ * would follow the renamed old tables. So the rows are first *staged* as bytes. Once the snapshot is accepted they are
+ * *installed*, before the state machine is opened. These steps resume after a crash:
  *
  * 1. Drop the triggers and views. Empty and drop the old tables, children before parents.
  * 2. Create the tables and indexes by the sender's statements, and fill them, parents before children.
@@ -33,7 +34,10 @@ const PLAN = `${SCRATCH_PREFIX}plan`;
 const PART_BYTES = 1 << 20;
 
 interface StagingPlan {
-  /** `define`: the snapshot has no schema, and the tables are made as this node has them. */
+  /**
+   * `clear` drops the old tables, and `fill` fills the new ones. `define` comes first if the snapshot has no CREATE
+   * statements, and takes them from this node's existing tables.
+   */
   readonly phase: "define" | "clear" | "fill";
   /** The tables that remain to be dropped or, in the phase `fill`, to be filled. */
   readonly left: readonly string[];
@@ -114,7 +118,8 @@ function ofType(schema: readonly SchemaObject[], ...types: string[]): SchemaObje
 function beginToClear(sql: SqlStorage, replaced: readonly string[], schema: readonly SchemaObject[]): void {
   const old = schemaOf(sql, [...replaced, ...schema.map(({ table }) => table)]);
   dropObjects(sql, ofType(old, "trigger", "view"));
-  // Dropping a virtual table also drops its shadow tables.
+  // Drop virtual tables first. That also drops their shadow tables (SQLite's backing tables), which the `hasTable` filter
+  // below then leaves out.
   dropObjects(sql, old.filter(isVirtual));
   const left = ofType(old, "table")
     .map(({ name }) => name)
@@ -196,7 +201,8 @@ function nextTables(
   const keys = references(sql).filter((key) => names.has(key.child) && names.has(key.parent));
   const free = left.find((name) => keys.every((key) => key[second] !== foldCase(name)));
   if (free !== undefined) return { tables: [free], isCycle: false };
-  // Collect each table with all its predecessors. The smallest such set is a cycle.
+  // Every remaining table must wait for some table, so the foreign keys contain a cycle. To find it, collect each table with
+  // all tables that must come before it. The smallest such set is a cycle that waits for no table outside it.
   const sets = [...names].map((name) => {
     const before = new Set([name]);
     for (const one of before) for (const key of keys) if (key[second] === one) before.add(key[first]);
@@ -224,10 +230,14 @@ function deferForeignKeys(sql: SqlStorage, tables: readonly string[]): string[] 
   return indexes;
 }
 
-/** Sets cascading foreign keys to NULL, because a chain of rows can exceed SQLite's limit on the depth of a cascade. */
+/**
+ * Sets a table's ON DELETE CASCADE columns to NULL, so that deleting its rows starts no cascade. A long chain of rows, such
+ * as a linked list, could exceed SQLite's limit on the depth of a cascade.
+ */
 function endCascades(sql: SqlStorage, table: string): void {
   for (const { column, onDelete } of foreignKeys(sql, table)) {
-    // A rowid cannot be set to NULL.
+    // Skip primary key columns, which may be the rowid, and generated columns. Neither a rowid nor a generated column can be
+    // set to NULL.
     const isKey = columnsOf(sql, table).some(({ name, pk, hidden }) => name === column && (pk || hidden));
     if (onDelete !== "CASCADE" || isKey) continue;
     sql.exec(`UPDATE OR IGNORE ${quoteName(table)} SET ${quoteName(column)} = NULL`);

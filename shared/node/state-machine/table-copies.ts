@@ -15,8 +15,8 @@ import {
 import type { StateCopy, StateTables } from "./state-machine.ts";
 
 /**
- * Flushes are blocked while tables are copied. The copy is aborted if the unflushed commands exceed this size plus the bytes
- * copied so far.
+ * Limits the memory of unflushed commands, which pile up because flushes are blocked while tables are copied. The copy is
+ * aborted if those commands exceed this size plus the bytes copied so far.
  */
 const HELD_BYTES = 32 << 20;
 /** The memory overhead of an unflushed command, added to its size. */
@@ -30,9 +30,9 @@ export interface DescribedCopy extends StateCopy {
 }
 
 /**
- * Copies of the tables that a state machine names. Only `flush` writes to them, so they are stable while the node skips
- * that call. Commands are still applied and answered: they are in the log, and their changes wait in memory. A copy
- * that is read more slowly than commands arrive is aborted, which bounds that memory.
+ * Makes consistent copies of the tables in `stateTables`. Only the state machine's `flush` writes to these tables, so the
+ * node suspends flushes while a copy is read. Commands are still applied and answered: they are durable in the log, and
+ * their changes wait in memory. To bound that memory, a copy is aborted if it is read more slowly than commands arrive.
  */
 export class TableCopies {
   readonly #sql: SqlStorage;
@@ -141,7 +141,8 @@ export function describeCopy(sql: SqlStorage, copy: StateCopy): DescribedCopy {
         throw cannotCopyError(
           `table ${outside.child} has a foreign key to ${outside.parent}, and is not copied`,
         );
-      // Omit the schema if a parent table is not copied or a table is missing: only the state machine can create those.
+      // Send no table definitions if they would be incomplete: a foreign key refers to a table outside the copy, or a listed
+      // table does not exist. The receiver then uses the tables that its own state machine creates.
       return keys.length === 0 && own.every((table) => hasTable(sql, table)) ? schemaOf(sql, own) : undefined;
     },
   };

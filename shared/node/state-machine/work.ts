@@ -1,6 +1,6 @@
 /**
- * The number of characters that count as one unit of *work*, the cost of copying one list item. The cost of a `defineObject`
- * object is counted in these units. Time cannot be used, because the clock does not advance during execution in workerd.
+ * The CPU cost of a `defineObject` object is estimated in units of *work*. One unit is the cost of copying one list item, or
+ * this many characters. Elapsed time cannot serve as the measure, because workerd's clock stands still while code runs.
  * Entry size cannot either, because a small entry may rebuild a long list.
  */
 export const BYTES_PER_WORK = 8;

@@ -34,7 +34,8 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
   readonly initial: () => State;
   /** The command handlers by name. A name must not contain spaces. */
   readonly commands: Handlers;
-  // Without `& Record<…>` the compiler would infer the parameter types from the default, `NoReads`, which has no functions.
+  // `& Record<…>` lets the compiler infer the type of `state` in a user's read function. Without it, the compiler would look
+  // for that type in the default for `Reads`, which is `NoReads` and has no functions.
   /** The reads by name: functions that compute a result from the state. Any changes that they make are discarded. */
   readonly reads?: Reads & Record<string, ReadHandler<State>>;
   /** Returns when the host's `alarm` callback should run, in milliseconds since the epoch, or null for no alarm. */
@@ -62,8 +63,9 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
 export type DefinedObject<State, Handlers, Reads = NoReads> = DefinedStateMachine<State, Handlers, Reads>;
 
 /**
- * Makes it a type error if a schema has no command or read of the same name. The second member of the union is for the
- * compiler's first inference pass, which skips reads without type annotations.
+ * Makes it a type error if a schema has no command or read of the same name. The compiler's first inference pass skips reads
+ * without type annotations, so `Reads` is still empty, and their schemas would be rejected. The second member of the union
+ * accepts the definition during that pass.
  */
 type SchemasOfMethods<Handlers, Reads, Schemas> =
   | { readonly schemas?: NoInfer<Record<Exclude<keyof Schemas, keyof Handlers | keyof Reads>, never>> }

@@ -13,7 +13,10 @@ const LONG_TEXT = 256;
 /** A JavaScript object of the state that is queued to be encoded as an edit. */
 interface Job {
   readonly live: object;
-  /** The stored `Part` that `live` was built from, or that `live` replaces. */
+  /**
+   * The stored `Part` that `live` was built from, or that `live` replaces. The edit encodes only the differences from this
+   * part.
+   */
   readonly base: Part | null;
   readonly isInPlace: boolean;
   readonly depth: number;
@@ -30,8 +33,9 @@ export class EditWriter {
   readonly #numbers = new Map<object, number>();
 
   /**
-   * `partOf` returns the stored `Part` of a JavaScript object, if the last traversal of the state reached that part. For
-   * `isLenient`, see `kindOf`.
+   * `partOf` returns the stored `Part` of a JavaScript object that was already in the state, and undefined for a new object.
+   * With `isLenient`, data that cannot be stored but that release 0.4 accepted, such as a non-enumerable field, is not an
+   * error.
    */
   constructor(partOf: (live: object) => Part | undefined, isLenient = false) {
     this.#isLenient = isLenient;
@@ -125,7 +129,10 @@ export class EditWriter {
   }
 }
 
-/** Returns a part's path for error messages. The root is skipped, because its only item is the state. */
+/**
+ * Returns a part's path for error messages, such as `state.seats[3]`. The root part adds no segment, because it is only a
+ * wrapper around the state.
+ */
 export function placeOf(part: Part): string {
   let place = "";
   for (let one = part; one.parent?.parent; one = one.parent)

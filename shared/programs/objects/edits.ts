@@ -121,8 +121,8 @@ function readList(
   const old = base?.items ?? [];
   const items: unknown[] = [];
   /**
-   * The end of the last range copied from the base. While the ranges ascend, the new size follows from the skipped items, so
-   * a long list need not be measured again.
+   * The end of the last range copied from the old list. It avoids measuring a long list again: the new size starts as the
+   * old size, and only the items that are skipped, repeated or added are measured.
    */
   let copiedTo = 0;
   let bytes = base?.bytes ?? 0;
@@ -152,15 +152,16 @@ function readList(
       continue;
     }
     const [from, head, , tail] = text;
-    // Measure the replaced middle of the string with one extra character on each side, because the edit may split a
-    // surrogate pair.
+    // Update the size by measuring only the string's replaced middle. Include one extra character on each side, because the
+    // edit may split a surrogate pair, whose halves would be measured with the wrong UTF-8 size.
     const middleOf = (whole: string) => [whole.slice(Math.max(0, head - 1), whole.length - tail + 1)];
     countRun(from, from + 1);
     bytes += measure(middleOf(item as string)) - measure(middleOf(old[from] as string));
     work += (item as string).length / BYTES_PER_WORK;
   }
   bytes -= measure(old, copiedTo);
-  // `slice` drops the array's spare capacity.
+  // Copy the list with `slice` to save memory: an array that was grown item by item has spare capacity, and the copy has
+  // none.
   return { items: items.slice(), bytes, work: Math.ceil(work) + items.length };
 }
 

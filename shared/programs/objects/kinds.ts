@@ -29,14 +29,18 @@ export const PROTOTYPES: readonly (object | null)[] = [
 /** A Uint8Array is split into chunks of this size, so that changing a few bytes logs only one chunk. */
 const CHUNK_BYTES = 384;
 
-/** The longest Uint8Array whose property names are listed. Each index becomes a string, so more would take too much memory. */
+/**
+ * Up to this length, a Uint8Array is checked for extra fields by listing its property names. That creates a string for each
+ * index, which would take too much memory for a longer array.
+ */
 const MAX_LISTED_BYTES = 4096;
 
 type Fields = Record<string, unknown>;
 
 /**
  * Returns the value's kind, or a text that says why it is not plain data. An instance of a subclass is refused, because it
- * would be restored without its class. `isLenient` ignores the fields that release 0.4 dropped.
+ * would be restored without its class. `isLenient` tolerates fields that cannot be stored, such as non-enumerable ones,
+ * which release 0.4 dropped silently.
  */
 export function kindOf(value: object, isLenient = false): Kind | string {
   const kind = PROTOTYPES.indexOf(prototypeOf(value)) as Kind | -1;
@@ -45,7 +49,8 @@ export function kindOf(value: object, isLenient = false): Kind | string {
   if (kind === BYTES) return !isLenient && hasField(value as Uint8Array) ? "a Uint8Array with a field" : kind;
   const names = isLenient ? Object.keys(value) : Object.getOwnPropertyNames(value);
   if (kind === ARRAY) {
-    // An array's property names are ordered: indexes, then `length`, then any extra names.
+    // Detect holes and extra fields from the count and the last name alone. That works because an array's property names are
+    // ordered: indexes, then `length`, then any extra names.
     if (names.at(-1) === "length") names.pop();
     const { length } = value as unknown[];
     const isDense = names.length === length && (length === 0 || names.at(-1) === String(length - 1));
@@ -96,7 +101,8 @@ function bytesOf(items: readonly unknown[]): Uint8Array {
 export function createEmpty(kind: Kind, items: readonly unknown[]): object {
   if (kind === FIELDS) return {};
   if (kind === BARE_FIELDS) return Object.create(null);
-  // Copy the items to get the exact size: an array that grows from empty reserves 17 slots.
+  // Start from a copy of the items, which `fill` overwrites, so that the array has exactly the needed capacity. An array
+  // that grows from empty reserves 17 slots, which wastes memory.
   if (kind === ARRAY) return items.slice();
   if (kind === MAP) return new Map();
   if (kind === SET) return new Set();
@@ -117,7 +123,10 @@ export function fill(kind: Kind, live: object, items: readonly unknown[]): void 
   else (live as Uint8Array).set(bytesOf(items));
 }
 
-/** Calls `remove` for each key that is not the next key in `items`. The remaining keys are a prefix of `items`. */
+/**
+ * Calls `remove` for each key that is not the next expected key in `items`. The remaining keys are then a prefix of `items`,
+ * so the caller gets the right order by appending the missing keys. `stride` is 2 if `items` alternates keys and values.
+ */
 function removeMisplaced(
   keys: Iterable<unknown>,
   items: readonly unknown[],

@@ -10,14 +10,14 @@ export interface LegacyProgram {
 }
 
 /**
- * The state that `defineStateMachine` commands built before the program switched to `defineObject`. Only the program that
- * logged those commands can replay them. Without that program they are skipped, because a later log entry may replace the
- * whole state.
+ * The state that `defineStateMachine` commands built before the program switched to `defineObject`. Only the old program
+ * (the option `legacy`) can replay those commands. Without it they are skipped and `problem` is set. The node keeps
+ * applying, because a later entry may hold the whole converted state, which makes the skipped commands irrelevant.
  */
 export class LegacyState {
   readonly #program: LegacyProgram | undefined;
   #machine: MemoryStateMachine<unknown> | undefined;
-  /** The last snapshot, and the commands since then. */
+  /** The last snapshot, and the commands since then. `#replay` builds a copy of the state from them. */
   #base: Uint8Array[] | null = null;
   #commands: { readonly entry: LogEntry; readonly level: number }[] = [];
   /** True if no `defineStateMachine` command was ever logged, so there is no legacy state to convert. */
@@ -98,8 +98,8 @@ export class LegacyState {
   }
 
   /**
-   * Copies the state by replaying the commands. A state with class instances has no snapshot, and a clone would lack their
-   * private fields.
+   * Copies the state by replaying the commands on a new state machine. This is the fallback for a state with class
+   * instances: it cannot be serialized, and cloning it would lose the instances' private fields.
    */
   #replay(): unknown {
     const other = this.#program!.create();

@@ -50,13 +50,15 @@ export function migrate(state: unknown, { tag, up }: Migration): void {
 }
 
 /**
- * Whether a migration mistakenly returned a new state instead of mutating its argument. An arrow function may return the
- * value of an assignment, so only a new object together with an unchanged state proves the mistake.
+ * Whether a migration mistakenly returned a new state instead of mutating its argument. Returning an object is not enough to
+ * tell, because `(state) => (state.tags = {})` is correct and returns one. So the state must also be unchanged, and the
+ * result must not be part of it.
  */
 function isReplacement(result: unknown, state: unknown, textBefore: string): boolean {
   if (Object(result) !== result || Object.getPrototypeOf(result) !== Object.getPrototypeOf(state))
     return false;
-  // If the result is part of the state, serializing both writes the result as a `$same` reference.
+  // The regular expression tests whether the result is part of the state. In that case, serializing `[state, result]` ends
+  // with a `$same` back reference in place of the result.
   return textOf(state) === textBefore && !/\{"\$same":\d+\}\]$/.test(textOf([state, result]) ?? "");
 }
 
@@ -70,8 +72,8 @@ function textOf(value: unknown): string | null {
 }
 
 /**
- * Runs the migrations, mutating `state`, and returns a mirror of the result. The state is copied between migrations, so that
- * a migration cannot change constants that the previous one inserted.
+ * Runs the migrations, mutating `state`, and returns a `Mirror` of the result. The state is copied between migrations.
+ * Otherwise, if one migration inserted a module-level constant into the state, the next could mutate that constant.
  */
 export function migrateAll(state: unknown, migrations: readonly Migration[]): Mirror {
   let current = state;
@@ -86,7 +88,10 @@ export function haveSameState(one: Mirror, other: Mirror): boolean {
   return JSON.stringify([...one.dump()]) === JSON.stringify([...other.dump()]);
 }
 
-/** Copies the state if it is plain data. A legacy state may need several migrations to become plain data. */
+/**
+ * Returns a copy of the state, or the state itself if it is not plain data. That is not an error yet: a legacy state may
+ * hold class instances that only a later migration removes.
+ */
 function copyIfPlain(state: unknown): unknown {
   try {
     return Mirror.of(state).openForMigration();
@@ -100,7 +105,7 @@ export function alarmTimeOf({ alarmAt }: ObjectProgram, state: Pick<Mirror, "ope
   if (alarmAt === undefined) return null;
   const time = refusePromise("alarmAt", alarmAt(state.open() as never)) ?? null;
   const ms = time instanceof Date ? time.getTime() : time;
-  // Infinity means no alarm, because `Math.min()` of an empty list returns it.
+  // Infinity means no alarm, so that `alarmAt` can return `Math.min(...deadlines)`, which is Infinity for an empty list.
   if (ms === null || ms === Number.POSITIVE_INFINITY) return null;
   if (typeof ms === "number" && !Number.isNaN(ms)) return Math.max(0, Math.ceil(ms));
   throw new TypeError(

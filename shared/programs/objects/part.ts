@@ -56,14 +56,17 @@ export function pathOf(part: Part): number[] {
 const PART_MEMORY = [150, 260, 150, 230, 210, 180, 420] as const;
 const ITEM_MEMORY = [8, 16, 8, 16, 20, 8, 16] as const;
 
-/** Estimates a part's memory in bytes. A character may take two bytes, and a Uint8Array's content is held three times. */
+/**
+ * Estimates a part's memory in bytes. Text counts twice, because a character may take two bytes. A Uint8Array counts three
+ * times, because its content is held in `items`, `live` and `decoded`.
+ */
 export function memoryOf(kind: Kind, { items, bytes }: Pick<Part, "items" | "bytes">): number {
   return PART_MEMORY[kind] + ITEM_MEMORY[kind] * items.length + (kind === BYTES ? 3 : 2) * bytes;
 }
 
 /**
- * The longest array whose property names are listed to detect mutations. For a longer array, listing them would cost several
- * times as much as the rest of the comparison.
+ * Up to this length, an array is checked for extra fields (such as `list.note = 1`) by listing its property names. A longer
+ * array gets a cheaper check, because the listing would cost several times as much as comparing the elements.
  */
 const MAX_LISTED_ELEMENTS = 16;
 
@@ -119,7 +122,8 @@ function hasElements(live: readonly unknown[], items: readonly unknown[]): boole
   if (live.length !== items.length) return false;
   for (let at = 0; at < items.length; at++) if (!Object.is(live[at], liveOf(items[at]))) return false;
   if (items.length <= MAX_LISTED_ELEMENTS) return Reflect.ownKeys(live).length === items.length + 1;
-  // Unlike `Object.keys`, `Object.values` creates no string for each index.
+  // Detect extra fields on a long array by counting its values. That is cheaper than counting its keys, which creates a
+  // string for each index.
   return Object.values(live).length === items.length && Object.getOwnPropertySymbols(live).length === 0;
 }
 

@@ -2,7 +2,10 @@ import type { Command } from "../../node/state-machine/command.ts";
 import { runnerOf } from "../../node/state-machine/hooks.ts";
 import type { StateMachine } from "../../node/state-machine/state-machine.ts";
 
-/** Marks a definition with `remote: true`, and its state machines. Uses `Symbol.for` for the same reason as `RUNNER`. */
+/**
+ * Marks a definition with `remote: true`, and its state machines. `Symbol.for` makes the key match even if a program loads
+ * two copies of this package.
+ */
 export const REMOTE: unique symbol = Symbol.for("raft-lite.remote");
 
 /** The methods that other processes may call. */

@@ -9,8 +9,8 @@ export interface ListRun {
 
 const NEW_ITEM: ListRun = { start: -1, length: 1 };
 /**
- * The offsets in the old list at which a match is tried first: the expected position, and shifts by one or two removed or
- * added Map entries.
+ * The offsets from the expected position in the old list at which a match is tried first. They cover the usual small
+ * insertions and removals. A Map entry takes two items, so removing one or two entries shifts the rest by 2 or 4.
  */
 const OFFSETS = [0, 1, 2, 4, -1, -2];
 /** A match of this length ends the search. */
