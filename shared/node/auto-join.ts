@@ -37,6 +37,6 @@ export interface AutoJoinPlan {
   /** Why the node is not a member yet, in one line. */
   readonly reason: string;
   readonly isListed: boolean;
-  /** The nodes that have answered the survey, by address. */
+  /** The nodes that have told auto-join which cluster they are in, if any. Keyed by address. */
   readonly answers: ReadonlyMap<string, Pick<Introduction, "storeId" | "clusterId">>;
 }

@@ -38,7 +38,7 @@ export class TimeoutTimer implements Timer {
     this.#armedFor = at;
     if (at === Number.POSITIVE_INFINITY) return;
     const delay = at - this.#clock.now();
-    // Negated so that a NaN deadline fires and gets noticed, instead of never firing.
+    // `!(delay > 0)` is also true for NaN, unlike `delay <= 0`. So a NaN deadline fires at once, and the bug gets noticed.
     if (!(delay > 0)) {
       this.#cancel = this.#soon(() => this.#fire());
       return;

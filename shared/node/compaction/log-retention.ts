@@ -50,7 +50,8 @@ export class LogRetention {
     const before = this.#progress;
     this.#progress = new Map();
     for (const { id, matchIndex } of raft.view().peers) {
-      // The follower may be restarting from the snapshot that it received. It then needs the entries after that snapshot.
+      // Count a snapshot that was just sent as the follower's progress. While the follower installs it, `matchIndex` is
+      // still old, but the entries after the snapshot must be kept.
       const last = Math.max(matchIndex, this.#snapshotSender.givenTo(id));
       const known = before.get(id);
       this.#progress.set(id, known?.last === last && last < log.lastIndex ? known : { last, at: now });
@@ -58,9 +59,9 @@ export class LogRetention {
   }
 
   /**
-   * Returns the last index that compaction may remove, or Infinity if no follower sets a limit. With `wantsSpace`, no
-   * entries are kept for absent followers. A quiet (quiesced) leader keeps none for them either, because it has no timer to
-   * end the wait.
+   * Returns the last index that compaction may remove without taking entries that a follower needs, or Infinity if no
+   * follower sets a limit. Entries are normally kept for a while even for an unreachable follower. They are not if disk
+   * space is needed (`wantsSpace`), or if the leader is quiet (quiesced) and so has no timer to end that wait.
    */
   limit(now: number, wantsSpace: boolean): LogIndex {
     const { log, raft } = this.#context;

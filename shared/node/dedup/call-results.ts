@@ -13,7 +13,10 @@ export interface FirstOutcome {
 }
 
 interface StoredOutcome extends FirstOutcome {
-  /** Marks an ordinary result that happens to have the fields of a refusal. */
+  /**
+   * Marks a successful result that happens to have the fields of a refusal (a command's error value), so that it is not
+   * mistaken for an error when it is read back.
+   */
   readonly isResult?: true;
 }
 
@@ -43,7 +46,10 @@ export function outcomeToText(outcome: FirstOutcome, maxLength: number): string 
   return text;
 }
 
-/** Whether the value is small, and `stateToText` would write it as plain JSON. `seen`: the objects that came before it. */
+/**
+ * Whether the value is small, and `stateToText` would write it as plain JSON. `seen` collects the objects visited so far, to
+ * limit their number and to detect shared references.
+ */
 function isSmallJson(value: unknown, seen: object[]): boolean {
   if (typeof value === "number") return Number.isFinite(value) && !Object.is(value, -0);
   if (typeof value !== "object") return typeof value === "string" || typeof value === "boolean";
@@ -54,7 +60,8 @@ function isSmallJson(value: unknown, seen: object[]): boolean {
   if (prototype !== Object.prototype || Object.getOwnPropertySymbols(value).length > 0) return false;
   const names = Object.keys(value);
   if (names.length > MAX_SMALL_PARTS || "toJSON" in value) return false;
-  // Reading the descriptor rejects getters, because a getter's descriptor has no `value`.
+  // Take each value from its property descriptor, so that no getter runs. A getter's descriptor has no `value`, so an object
+  // with a getter fails the check.
   return names.every(
     (name) =>
       name[0] !== "$" &&

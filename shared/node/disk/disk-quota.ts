@@ -2,7 +2,10 @@ import { FOR_VALUES } from "../../text/disk-notice.ts";
 import { sizeText } from "../../text/size-text.ts";
 import type { DiskSpace } from "../ports.ts";
 
-/** The largest disk reserve: enough for the Node host's write-ahead log, the largest group commit and a recording. */
+/**
+ * The upper limit of the disk reserve, which is the free space that new values may not use. It is enough for the Node host's
+ * write-ahead log, the largest group commit and the flight recorder's files.
+ */
 const MAX_RESERVE_BYTES = 128 << 20;
 /** The fraction of the disk reserve that delete commands may use. The rest is kept for storing terms and votes. */
 const FOR_DELETIONS = 0.75;
@@ -23,7 +26,10 @@ export function lackingSpaceText(bytes: number): string {
   return `this node needs about ${sizeText(bytes)} more free disk space to receive a snapshot`;
 }
 
-/** Decides whether this node has disk space for client commands. That must be known before a command is in any log. */
+/**
+ * Decides whether this node has disk space for client commands. The check comes before a command is appended to any log,
+ * because afterwards the command can no longer be rejected.
+ */
 export class DiskQuota {
   /** The bytes that the file system lacks for the snapshot that this node needs (snapshots/snapshot-receiver.ts). */
   lackingForSnapshot = 0;
@@ -75,11 +81,12 @@ export class DiskQuota {
   }
 
   /**
-   * Reads the disk space if that is due. Call it only while all accepted commands are written.
+   * Measures the disk space, if a measurement is due. Call it only while all accepted commands are written, because the
+   * measurement replaces the reservations made with `take`.
    *
-   * `logBytes` is given while the database holds a second copy of the data: an incoming snapshot, or the data that one
-   * has replaced. That copy does not count against the quota. The node's own data is assumed to be as large as before,
-   * and at least as large as its log.
+   * Pass the log's size as `logBytes` while the database holds a second copy of the data: an incoming snapshot, or the data
+   * that a snapshot has replaced. That copy must not count against the quota. So the size of the node's own data is then
+   * estimated as the previous size or `logBytes`, whichever is more.
    */
   poll(now: number, logBytes: number | null = null): void {
     if (this.#readSpace === undefined || now < this.#polledAt + POLL_EVERY_MS) return;

@@ -49,9 +49,9 @@ export class SlowDisk {
   }
 
   /**
-   * The time after which a write counts as stalled. A leader transfers leadership at its first slow write. A leader whose
-   * disk is already known to be slow waits longer: the other disks are probably slow too, and another election would only
-   * interrupt writes.
+   * The time after which a write counts as stalled, which makes a leader give up its leadership. It is normally one election
+   * timeout. A leader whose recent syncs were slower than that waits longer: the other nodes' disks are probably slow too,
+   * and another election would only interrupt writes.
    */
   get stallMs(): number {
     const timeoutMs = this.#timeoutMs;

@@ -1,6 +1,9 @@
 import type { LogIndex } from "../../raft/types.ts";
 
-/** Increases of the commit index within this fraction of the time span share one sample, which limits the number of samples. */
+/**
+ * Limits the number of samples of the commit index. Increases that are closer together than this fraction of the remembered
+ * time span (`spanMs`) share one sample.
+ */
 const RESOLUTION = 1 / 16;
 
 /** Remembers what the commit index was a short time span ago. */

@@ -9,8 +9,8 @@ const TOLERATED_MS = 10_000;
  */
 const RATE_WHILE_AHEAD = 0.5;
 /**
- * While log timestamps are far ahead of the wall clock, each restart advances them by this much, because a node cannot know
- * how long it was down or evicted.
+ * While log timestamps are far ahead of the wall clock, they advance only with the node's running time. A node cannot
+ * measure how long it was down or evicted, so each restart counts as this much time.
  */
 const START_MS = 1000;
 
@@ -20,7 +20,10 @@ const START_MS = 1000;
  * it is slewed: it runs more slowly than the monotonic clock.
  */
 export class LogClock {
-  /** The slewed log time. It derives only from the log, so a wrong wall clock on this node has no lasting effect. */
+  /**
+   * The time to use while the log's timestamps are ahead of the wall clock: the newest timestamp, advanced at reduced speed.
+   * The wall clock's value is never copied into it, so a wrong clock on this node has no lasting effect.
+   */
   #slewed: number;
   #readAt: number;
 

@@ -149,7 +149,8 @@ export class LogTail {
     this.#lists.add(list);
     try {
       while (list.next <= last) {
-        // Log matching: the same term at the same index implies that all earlier entries are the same.
+        // Check that no leader has overwritten the entries being listed. Comparing the last entry's term is enough: by
+        // Raft's log matching property, all earlier entries are then unchanged too.
         const isSame = last <= this.lastIndex && this.#termAt(last) === term;
         if (this.#isClosed || !isSame || list.next <= this.#store.start.index) throw logChangedError();
         // Jump to the next command that /status shows, because thousands of session entries may precede it.
@@ -177,9 +178,9 @@ export class LogTail {
   }
 
   /**
-   * Evicts old entries from memory. Entries after `needed` always stay. Entries that every follower has (up to
-   * `replicated`) are evicted at once, except the newest: long-lived objects are expensive to garbage-collect. Others
-   * are evicted when they exceed the limit.
+   * Evicts old entries from memory, but none after `needed`. Entries up to `replicated`, which every follower has, are
+   * evicted at once, because long-lived objects are expensive to garbage-collect. Only the newest few stay, for /status.
+   * Entries that a follower still lacks stay until the memory limit is exceeded.
    */
   evict(needed: LogIndex, replicated: LogIndex): void {
     const few = this.lastIndex - newestEntries;

@@ -28,8 +28,9 @@ function takeOver(earlier: ClaimContext, { options, log }: ClaimContext): void {
   const { stateMachine, storage } = options;
   const isSameData = earlier.log.storeId === log.storeId;
   const hasEnded = earlier.state === "stopped" || earlier.state === "failed";
-  // An earlier Durable Object on the same data counts as replaced, because the platform replaces it without stopping its
-  // node. An earlier node in a process counts only if it is not running, because the new node may use a copy of its data.
+  // The state machine may be reused only if the earlier node is gone. The platform replaces a Durable Object without
+  // stopping its node, so there a new node on the same data is proof enough. In a process the earlier node must also not be
+  // running, because the new node may run beside it on a copy of the data.
   const isReplaced = isSameData && (earlier.options.isDurableObject !== undefined || !earlier.isRunning);
   if (!hasEnded && !isReplaced) {
     refuseOrWarn(stateMachine, `belongs to node ${earlier.id}`);
@@ -40,7 +41,8 @@ function takeOver(earlier: ClaimContext, { options, log }: ClaimContext): void {
   const { volatile } = stateMachine;
   if (volatile && applied === 0) return;
   const cannotReset = "holds the state of an earlier node, and cannot be reset";
-  // Reset the state machine explicitly: `open` reloads the tables, but only `close` discards unflushed changes.
+  // Clear the earlier node's state from memory: `erase` an in-memory state machine, and `close` one that has tables. The
+  // coming `open` is not enough, because it reloads the tables but keeps unflushed changes.
   if ((volatile ? stateMachine.erase : stateMachine.close) !== undefined) {
     try {
       if (volatile) stateMachine.erase!(storage, 0);

@@ -3,7 +3,10 @@ import type { Uses } from "../context/node-context.ts";
 
 type FlushContext = Uses<"applier" | "diskQuota" | "lifecycle" | "log" | "options" | "raft" | "tail">;
 
-/** A node defers a flush only with fewer unflushed entries than this, because each start applies them again. */
+/**
+ * With this many unflushed entries, a hibernating node flushes instead of deferring. Every start must replay the unflushed
+ * entries, so this limit keeps starts quick.
+ */
 const MAX_REPLAYED = 100;
 
 /**
@@ -63,8 +66,8 @@ export class FlushPolicy {
   }
 
   /**
-   * Whether to record now that no compaction round is in progress. A hibernating node always starts quiet, so it needs this
-   * record to know that its eviction interrupted no round.
+   * Whether to store a mark that compaction has finished. A hibernating node cannot otherwise tell at startup whether its
+   * eviction interrupted a compaction round. Without the mark it runs another round to be safe.
    */
   get #settles(): boolean {
     return !this.#context.log.isSettled && this.#compaction.isIdle && this.#compaction.hasMuchData;
@@ -79,8 +82,8 @@ export class FlushPolicy {
   }
 
   /**
-   * Whether a flush is due. If the node became quiet while a write was in flight, the state missing from that write is due
-   * at once.
+   * Whether applied state must be flushed now. An active node flushes at its deadline. A quiet (quiesced) node flushes any
+   * remaining changes at once, unless it defers flushes. Changes remain if it became quiet while a write was in flight.
    */
   isDue(now: number): boolean {
     const { raft, applier } = this.#context;

@@ -7,7 +7,10 @@ type ShutdownContext = Uses<"clock" | "enqueue" | "isRunning" | "options" | "raf
 /** How long a stopping leader waits for a successor, and then for pending client requests. */
 const HAND_OVER_MS = 1000;
 const DRAIN_MS = 500;
-/** The timeout of the final write. Entries whose effects are not stored are applied again at the next start. */
+/**
+ * How long a shutdown waits for its final write. Giving up is safe, because the next start applies again any entries whose
+ * effects were not stored.
+ */
 const LAST_WRITE_MS = 1000;
 
 /** The steps of a graceful shutdown. Each waits until its condition holds after a turn, or until it times out. */

@@ -8,8 +8,9 @@ const KEPT_FOR_READS_MS = 150;
 
 /**
  * Drops the caches of a quiet (quiesced) node that shares its memory with other nodes (`dropsCachesWhenQuiet`). A stale read
- * refills the caches without waking the node, so they are dropped again afterwards. A single stale read sets no timer,
- * because the platform bills the time in which a timer is pending.
+ * refills the caches without waking the node, so they are dropped again afterwards. After a single read that happens at
+ * once, because the platform bills the time in which a timer is pending. Only reads in quick succession delay the drop with
+ * a timer.
  */
 export class QuietCaches {
   /** When the caches are to be dropped. Infinity: no drop is postponed. */

@@ -130,8 +130,8 @@ export class StatusReader {
   observe(seen: SeenEvents): Omit<Observation, "isCutOff"> {
     const { id, clock, raft, incarnations, log, reporter, view } = this.#context;
     const contactAt = raft.contactAt();
-    // Append the boot number for a hibernating node, because it keeps its incarnation id but numbers its events from 1 at
-    // each start.
+    // Observers recognize a restart, after which events are numbered from 1 again, by a new `run`. A hibernating node keeps
+    // its incarnation id across restarts, so append its boot number.
     const run = raft.settings.hibernates ? `${incarnations.run}-${log.boot}` : incarnations.run;
     return {
       run,

@@ -20,7 +20,7 @@ export type NodeTrace =
       readonly directory: string;
       readonly term: Term;
       readonly entries: number;
-      /** Instructions for starting with empty data. Present only if doing so is safe. */
+      /** Tells the user how to discard the stored state and start afresh. Present only if doing so is safe. */
       readonly advice?: string;
     }
   | { readonly type: "stopping" }
@@ -135,8 +135,9 @@ export type NodeEvent = {
 export type EntryStep = "appended" | "committed" | "applied";
 
 /**
- * Receives the number of commands (`count`, ending at `ordinal`) before they are reported individually. If it returns true,
- * no individual events are created. That saving matters at a hundred thousand commands a second.
+ * Lets a logger count commands in bulk. It is called first with the size of a batch (`count`) and the position of the
+ * batch's last command (`ordinal`). If it returns true, the node creates no event for each command. That saving matters at a
+ * hundred thousand commands a second.
  */
 export type EntryCounter = (
   step: EntryStep,

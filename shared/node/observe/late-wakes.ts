@@ -6,7 +6,10 @@ interface LateWakeSummary {
   readonly elapsedMs: number;
 }
 
-/** Limits late wake-ups to one log line a minute. Under a CPU limit they occur several times a second. */
+/**
+ * Limits the warnings that the node's timer fired late to one log line a minute. Under a CPU limit, the timer is late
+ * several times a second.
+ */
 export class LateWakes {
   #loggedAt = Number.NEGATIVE_INFINITY;
   #count = 0;

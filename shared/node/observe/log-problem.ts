@@ -1,6 +1,9 @@
 import type { NodeId } from "../../raft/types.ts";
 
-/** Messages about the loss of acknowledged entries, which the core detects at a follower or at the leader. */
+/**
+ * Returns the message for a follower whose committed entries conflict with its leader's log. That happens only if other
+ * nodes have lost acknowledged entries.
+ */
 
 export function contradictionText(leader: NodeId): string {
   return (

@@ -66,7 +66,8 @@ export class BlockingQueries {
         throw error;
       }
       this.#counters.started++;
-      // The wait may have ended during `subscribe`.
+      // `subscribe` may have ended the wait at once, before `unsubscribe` was available. The wait has then left the queue,
+      // so unsubscribe now.
       if (wait.position < 0) wait.unsubscribe();
       else signal?.addEventListener("abort", wait.onAbort);
     });

@@ -9,8 +9,8 @@ import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusa
 /** The maximum number of unexpired call ids, in a process and in a Durable Object. Each takes about 300 bytes with its result. */
 export const MAX_CALLS = { process: 500_000, durableObject: 100_000 } as const;
 /**
- * The maximum number of call ids whose expiry time (`until`) is too far ahead. Each client adds only a few, because its
- * first response tells it the log's current timestamp.
+ * The maximum number of call ids whose expiry time (`until`) is too far ahead, because the client's clock is wrong. A small
+ * limit is enough: a client learns the cluster's time from its first response, and computes later expiry times from that.
  */
 const MAX_EARLY_CALLS = 1000;
 
@@ -22,8 +22,8 @@ export interface LogTimes {
 }
 
 /**
- * Returns the error with which to refuse a call that is not applied yet, or null to accept it. This check bounds the memory
- * for call ids, because ids are never evicted to make room.
+ * Returns the error with which to refuse a call that is not applied yet, or null to accept it. Refusing new calls is what
+ * limits the memory for call ids. Evicting an unexpired id instead could let a retry execute twice.
  */
 export function callRefusal(
   { until }: CallId,

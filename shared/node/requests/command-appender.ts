@@ -36,8 +36,9 @@ export class CommandAppender {
   readonly #peers: AppenderPeers;
   readonly #runner: CommandRunner | undefined;
   /**
-   * The index that must be applied before command handlers may run. It is the last entry whose effect the `CommandRunner`
-   * does not know: an entry from before this leadership, a deletion, or a command that was logged unchanged.
+   * The index that must be applied before command handlers may run. A handler needs the state as of the log's end. The
+   * `CommandRunner` knows the effect of the changes that it computed itself, but must wait for any other entry: one from
+   * before this leadership, a deletion, or a command that was logged unchanged.
    */
   #barrier: LogIndex = 0;
   #term: Term = 0;

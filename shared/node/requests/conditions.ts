@@ -24,7 +24,10 @@ export type Blocker =
   /** This node has not received the cluster's data yet. */
   | "no-data";
 
-/** A condition that is only reported. Requests wait for its end, or time out. */
+/**
+ * A condition that appears in the status, in health checks or in error texts, but rejects no request. Requests wait until
+ * the condition ends, or time out.
+ */
 type Symptom =
   | "follower-lost-entries"
   | "no-snapshot-space"
@@ -55,8 +58,9 @@ export interface NodeCondition<Name extends Blocker | Symptom> {
  */
 export const CHECKS = {
   /**
-   * Checked for a new write, linearizable read or renewal. Suspected problems with the local data are not checked, because a
-   * majority must confirm these requests anyway. The next loop turn also checks `pending`.
+   * The conditions that reject a new write, linearizable read or renewal. A suspected log mismatch (`contradicted`,
+   * `diverged`) is not among them, because a majority must confirm these requests anyway. Once accepted, a request is also
+   * subject to the list `pending`.
    */
   request: ["stopping", "quarantined", "unfit-program"],
   /**
@@ -65,14 +69,14 @@ export const CHECKS = {
    */
   wait: ["stopping"],
   /**
-   * Checked for all accepted requests in every loop turn. `stopping` is omitted, because a shutdown drains these requests.
-   * If the local data is suspect, they time out. They also time out while auto-join waits, unless the node becomes a member
-   * in time.
+   * The conditions that reject requests which are already waiting. Checked in every loop turn. `stopping` is omitted,
+   * because a shutdown lets these requests finish. Under other conditions, such as a suspected log mismatch or an unfinished
+   * auto-join, the requests keep waiting until they succeed or time out.
    */
   pending: ["not-a-member", "unfit-program", "program-too-old"],
   /**
-   * Checked for the retry of an applied write. The result is stored, so the retry needs neither the program nor a running
-   * loop.
+   * The conditions that reject the retry of an applied write. The retry only looks up the stored result, which works even on
+   * a node that is stopping or has an outdated program. So only doubts about the local data count.
    */
   repeat: ["quarantined", "contradicted", "diverged"],
   /**
@@ -86,8 +90,8 @@ export const CHECKS = {
    */
   staleBackup: ["no-data"],
   /**
-   * The conditions that the status reports as `problem`. `discovery` includes `not-a-member`. The leader and the lag have
-   * their own status fields.
+   * The conditions that the status reports as `problem`. `not-a-member` is omitted, because `discovery` reports it. A
+   * missing leader and a lag are omitted, because they have their own status fields.
    */
   status: [
     "quarantined",
@@ -112,11 +116,14 @@ export const CHECKS = {
     "no-snapshot-space",
   ],
   /**
-   * Further health checks, skipped in the quiet state. A non-member is reported as `no-leader`, and `catching-up` covers
-   * `no-data`.
+   * Further conditions that make a node unhealthy, unless it is quiet (quiesced). `not-a-member` and `no-data` need not be
+   * listed, because such nodes already fail `no-leader` and `catching-up` respectively.
    */
   awakeHealth: ["no-leader", "contact-lost", "leader-unreachable", "commits-stalled", "catching-up"],
-  /** The cause that is added to a condition of `awakeHealth`. */
+  /**
+   * Possible causes of a failed `awakeHealth` check. The first one that holds is appended to the health message, in
+   * parentheses.
+   */
   healthCause: ["discovery", "leader-unreachable", "rpcs-refused"],
   /**
    * The possible reasons why no leader is known. Problems with the program or the disk space are omitted, because a node can

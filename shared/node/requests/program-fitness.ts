@@ -7,17 +7,17 @@ import type { UndecidedCommands } from "./undecided-commands.ts";
 type FitnessContext = Uses<"applier" | "options" | "raft" | "reporter">;
 
 /**
- * Keeps a node from leading if its program cannot read the object's state. Such a node still applies changes and votes. It
- * may have to win an election, because its log may be the only complete one. So it gets a low election priority, and
- * transfers leadership if it wins.
+ * Keeps a node from leading if its program cannot read the state of its `defineObject` object. Such a node still applies
+ * changes and votes. It cannot be barred from elections, because its log may be the only complete one. Instead it gets a low
+ * election priority, and transfers leadership if it wins.
  */
 export class ProgramFitness {
   readonly #context: FitnessContext;
   readonly #undecided: UndecidedCommands;
   readonly #runner: CommandRunner | undefined;
   /**
-   * The target of a leadership transfer: a member that has forwarded a client's request to this leader. That member's
-   * program can read the state, as far as the member knows.
+   * The member to which to transfer leadership: the last one that forwarded a client's request. It is a good choice, because
+   * a member that knows that its program cannot read the state rejects requests instead of forwarding them.
    */
   #successor: NodeId | null = null;
   #reported: string | null = null;
@@ -40,9 +40,9 @@ export class ProgramFitness {
   }
 
   /**
-   * Lowers this node's priority, which its AppendEntries response reports, so that the leader does not transfer leadership
-   * to it. This also applies while entries from before the restart, or missed entries, are unapplied, because they may
-   * reveal a problem. `poll` restores the priority.
+   * Lowers this node's election priority if its program cannot read the state, or if unapplied entries may yet show that.
+   * Call it before Raft handles an AppendEntries: the response reports the priority, and keeps the leader from transferring
+   * leadership to this node. `poll` restores the priority.
    */
   beforeAppend(leaderCommit: LogIndex, now: number): void {
     const { raft, applier } = this.#context;
@@ -61,7 +61,8 @@ export class ProgramFitness {
     const isUnfit = problem !== null || applier.lacksLevel;
     if (isUnfit !== raft.isDemoted) raft.step({ type: "demote", isDemoted: isUnfit }, now);
     if (!isUnfit || raft.role !== "Leader" || raft.quiet) this.#successor = null;
-    // The core ignores the transfer until the successor has answered a heartbeat.
+    // Request the leadership transfer in every loop turn, because Raft ignores it until the successor has answered a
+    // heartbeat.
     if (this.#successor !== null) raft.step({ type: "transfer", to: this.#successor }, now);
   }
 }

@@ -4,9 +4,9 @@ import type { NodeRecorder } from "../observe/recorder.ts";
 import { noLeaderError, withCause } from "./refusals.ts";
 
 /**
- * Linearizable reads that wait for a read index. All reads of one turn share one attempt. The leader must confirm its
- * leadership after a read arrived (thesis 6.4). So a response, however late, counts for the reads of its own attempt
- * and of all earlier ones, and never for later ones.
+ * Linearizable reads that wait for a read index. All reads of one loop turn share one ReadIndex request (an attempt). The
+ * leader must confirm its leadership after a read arrived (thesis 6.4). So a response, however late, confirms all reads that
+ * arrived before its request was sent, and no later read.
  */
 
 interface QueuedRead {
@@ -24,8 +24,9 @@ interface ReadBatch {
 /** A leader that does not confirm within this time is asked again. */
 const confirmationTimeoutMs = 500;
 /**
- * The retry delay after a refused ReadIndex request. A leader that has stepped down refuses until its followers time out.
- * Without a delay, each refusal would cause a billed RPC, and Durable Objects that share a process would starve its timers.
+ * The retry delay after a refused ReadIndex request. A leader that has stepped down keeps refusing until a follower's
+ * election timer fires. Immediate retries would be a busy loop of billed RPCs. Among Durable Objects in one process, that
+ * loop would even keep the timer from firing.
  */
 const refusalPauseMs = 20;
 
@@ -43,7 +44,10 @@ export class ReadIndexQueue {
 
   readonly #whyNoAnswer: () => string | null;
 
-  /** Read ids start at a multiple of `boot`, so that a late response from before a restart cannot confirm a new read. */
+  /**
+   * Each start of the node (`boot`) has its own range of read ids, so that a late response from before a restart cannot
+   * confirm a new read.
+   */
   constructor(boot: number, whyNoAnswer: () => string | null) {
     this.#nextId = boot * 2 ** 30;
     this.#whyNoAnswer = whyNoAnswer;

@@ -63,7 +63,8 @@ export class Renewals {
     this.#peers = peers;
     this.#conditions = conditions;
     this.#timers = timers;
-    // A late response to an earlier incarnation must not match an RPC of this incarnation.
+    // Start the RPC ids in a new range at each start of the node, so that a late response from before a restart matches no
+    // new RPC.
     this.#last = context.rpcBase * RPCS_PER_START;
   }
 

@@ -3,9 +3,9 @@ import { invariant } from "../../errors.ts";
 const minCapacity = 64;
 /** An empty table up to this size is not shrunk, because more items will follow. */
 const maxKept = 4096;
-/** 2^32 over the golden ratio. */
+/** The multiplier for Fibonacci hashing: about 2^32 divided by the golden ratio. */
 const goldenRatio = 0x9e3779b1;
-/** Marks an empty bucket. Sequences begin at 0. */
+/** Marks an empty bucket. It cannot be mistaken for a key, because sequence numbers are never negative. */
 const free = -1;
 
 /**
@@ -76,8 +76,8 @@ export class SequenceMap<Value> {
   /** The lowest sequence that is here; null when there is none. */
   get lowest(): number | null {
     if (this.#size === 0) return null;
-    // The lowest is nearly always the next number. If one item stayed much longer than its successors, the table is
-    // scanned.
+    // Items mostly leave in order, so the new lowest number is nearly always just above the previous one. Try a few numbers
+    // from there, and scan the whole table only if none is present.
     for (let step = 0; step < minCapacity; step++) {
       if (this.has(this.#floor)) return this.#floor;
       this.#floor++;

@@ -14,7 +14,10 @@ interface FromOneBoot {
 
 /** Commands in the log that are not applied yet, by their origin. */
 export class UnappliedCommands {
-  /** About one element per node. This is an array, because a Map would need a new string key for each lookup. */
+  /**
+   * The unapplied commands, grouped by the sender's node id and boot number. There is about one group per node, so a linear
+   * search is cheap. A Map would need a string key to be built for each lookup.
+   */
   #origins: FromOneBoot[] = [];
   /** The indexes of commands with a call id, in log order. Each call is a separate origin. */
   readonly #calls = new Map<string, LogIndex>();
@@ -38,8 +41,8 @@ export class UnappliedCommands {
   }
 
   /**
-   * Stops tracking commands up to `applied`. A command that was appended before lower sequences of its origin may stay
-   * until those are applied too.
+   * Stops tracking commands up to index `applied`. Each sender's commands are removed in the order of their sequence
+   * numbers. So if command 6 precedes command 5 in the log, it stays until 5 is applied too.
    */
   release(applied: LogIndex): void {
     for (const [call, index] of this.#calls) {
@@ -52,8 +55,8 @@ export class UnappliedCommands {
         indexes.take(lowest);
       }
     }
-    // Remove empty origins, because a node's earlier boots never send commands again. A few empty ones are tolerated,
-    // because running nodes soon send more.
+    // Remove the records of senders without unapplied commands, or each restart of a node would leave one behind. Wait until
+    // there are many records, because a running node soon needs its record again.
     if (this.#origins.length > maxEmpty) {
       this.#origins = this.#origins.filter(({ indexes }) => indexes.size > 0);
     }

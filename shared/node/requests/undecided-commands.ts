@@ -33,7 +33,8 @@ export class UndecidedCommands implements Iterable<LogEntry> {
     const applied = this.#applied();
     if (applied >= this.#last) return true;
     if (this.#tail.ordinalAfter(applied) < this.#tail.ordinalAfter(this.#last)) return false;
-    // Look at the entries themselves, because ordinals do not count session commands, which can change keys too.
+    // The command counts above (ordinals) leave out session commands, which can change keys too. So search the remaining
+    // entries, from the end, for a command of any kind.
     while (this.#last > applied && this.#tail.read(this.#last, this.#last, 1)[0]!.kind !== "command")
       this.#last--;
     return applied === this.#last;

@@ -8,7 +8,7 @@ import { readSnapshot } from "./snapshot.ts";
 
 type BackupsContext = Uses<"applier" | "fail" | "id" | "isOpen" | "log" | "options" | "schedule">;
 
-/** A copy that begins once everything up to `index` is written. */
+/** A requested backup that waits until the entries up to `index` are in storage. */
 interface PendingBackup {
   readonly index: LogIndex;
   readonly term: Term;
@@ -34,7 +34,8 @@ export class Backups {
   /** Whether the next storage write must flush all applied state, because a backup is waiting for it. */
   get needFlush(): boolean {
     const { applier, log } = this.#context;
-    // An open copy blocks flushes. The backup then gets the entries since the last flush instead.
+    // Do not wait for a flush while another backup or snapshot is reading the tables, because that blocks flushes. The new
+    // backup then holds the older flushed state, plus the log entries since.
     return !applier.isFlushHeld && this.#waiting.some(({ index }) => index > log.applied);
   }
 
@@ -77,7 +78,8 @@ export class Backups {
     const copy = applier.copyState();
     if (copy === null) throw noCopyError();
     const frames = readSnapshot({ storage: options.storage, log, copy, withTail, atLeast }, 0);
-    // Start the generator now. Its `finally` block ends the copy, and runs only if the generator has started.
+    // Read the first frame now, to start the generator. Its `finally` block releases the state machine's copy. If the backup
+    // were closed before the generator had started, that block would never run.
     let first = frames.next().value as Uint8Array | null;
     const backup: Backup = {
       next: () => {
@@ -101,7 +103,8 @@ export class Backups {
       const { done, value } = frames.next();
       return done ? null : value;
     } catch (error) {
-      // Fail the node, as after any failed read, unless the error affects only the copy.
+      // A storage read error is fatal for the node, here as elsewhere. Errors that only invalidate this backup
+      // (`endsOnlyCopy`) are not.
       if (!endsOnlyCopy(error)) this.#context.fail(error);
       throw error;
     }

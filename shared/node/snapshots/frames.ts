@@ -18,7 +18,10 @@ export interface SnapshotHead {
   readonly format: number;
   /** The start of the log that the snapshot contains. */
   readonly start: SnapshotStart;
-  /** The applied index when the snapshot began. A state older than this may need entries that the snapshot lacks. */
+  /**
+   * The sender's applied index when the snapshot began. The snapshot's entries must not be combined with a state older than
+   * this, because such a state may need entries that the sender has compacted.
+   */
   readonly applied: LogIndex;
   /** Entries up to this index are omitted, because the receiver has them from an earlier snapshot. */
   readonly after: LogIndex;
@@ -60,7 +63,10 @@ const KINDS = ["head", "rows", "end"] as const;
 /** The frame kind for rows with type tags. Earlier releases reject this kind, so they cannot mistake a tag for part of a value. */
 const TAGGED_ROWS = KINDS.length;
 const FRAME_HEADER_BYTES = 8;
-/** A valid frame is much shorter than this. A longer one is damaged, and must not be waited for. */
+/**
+ * A valid frame is much shorter than this. A greater length must be corrupt, so the reader fails at once instead of
+ * buffering input for that frame.
+ */
 const MAX_FRAME_BYTES = 64 << 20;
 
 export class FrameWriter {

@@ -26,10 +26,16 @@ import { isNamedBy, namedTables } from "../state-machine/table-copies.ts";
 import type { SnapshotEnd } from "./frames.ts";
 
 const PREFIX = `${SCRATCH_PREFIX}incoming_`;
-/** Holds the rows of all of the state machine's own tables (staged-tables.ts). */
+/**
+ * The staging table of an incoming snapshot. The rows of all tables that the user's state machine defines are collected in
+ * this one table until they are installed (staged-tables.ts).
+ */
 const STAGE = "stage";
 const DEFINITION = "SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ?";
-/** This many installation steps run immediately, which is enough to install a small state. */
+/**
+ * A snapshot's state machine tables are filled in steps. This many steps run at once, which is enough for a small state. The
+ * rest run when the state machine is next opened.
+ */
 const FIRST_STEPS = 24;
 
 /**
@@ -44,8 +50,8 @@ export class IncomingTables {
   /** The columns received so far, for each of the state machine's own tables. */
   readonly #staged = new Map<string, Set<string>>();
   /**
-   * Temporary snapshot tables left over from before the restart. They are renamed later, inside a transaction, because
-   * renaming drops the user's triggers and views.
+   * Temporary snapshot tables left over from before the restart. They are renamed for removal only later, inside a
+   * transaction. A rename drops and recreates the user's triggers and views, and a crash in between would lose them.
    */
   readonly #leftovers: string[];
 
@@ -61,7 +67,8 @@ export class IncomingTables {
       .filter((name) => isLegacyScratch(name) && !isNamedBy(stateTables, name))
       // Skip tables that a foreign key refers to: emptying one would change its child tables, or fail.
       .filter((name) => references(sql).every(({ parent }) => parent !== name));
-    // Drop the leftover tables' indexes and triggers, because the state machine's `open` needs their names.
+    // Drop the leftover tables' indexes and triggers now, because the state machine's `open` may create its own under the
+    // same names.
     for (const name of legacy) dropObjects(sql, attachedTo(sql, name));
     this.#leftovers = [...tablesNamed(sql, PREFIX), ...legacy];
   }
@@ -87,8 +94,8 @@ export class IncomingTables {
   }
 
   /**
-   * Throws `snapshot-unknown` for a table or a column that only a newer release has. `mayLack`: the state machine may have tables
-   * that are not here yet.
+   * Throws `snapshot-unknown` if the rows have a table or column that this node lacks, as in a snapshot from a newer
+   * release. With `mayLack`, the state machine's own tables are exempt, because they may not have been created here yet.
    */
   check(rows: TableRows, mayLack = rows.isTagged === true || hasSqlState(this.#sql)): void {
     const { table, columns } = rows;
@@ -121,8 +128,8 @@ export class IncomingTables {
   }
 
   /**
-   * Adds rows that were checked, in the caller's transaction. An entry may be there already, from an earlier sender: entries
-   * never change.
+   * Adds rows that have passed `check`, in the caller's transaction. A log entry may be there already, from an interrupted
+   * snapshot of an earlier leader. That is harmless, because committed entries never change.
    */
   add(rows: TableRows): void {
     const { table, columns } = rows;
@@ -140,7 +147,8 @@ export class IncomingTables {
     this.#begun.add(table);
     if (table === STAGE) createStage(this.#sql, name);
     else {
-      // The pattern also accepts a quoted table name, which the definition has after a snapshot was installed.
+      // Reuse the existing table's CREATE statement with the new name. The old name may be in quotes, because SQLite quotes
+      // it when a table is renamed, as an earlier snapshot's installation does.
       const definition = this.#sql.exec<{ sql: string }>(DEFINITION, table).one().sql;
       this.#sql.exec(definition.replace(/^CREATE TABLE\s+("\w+"|\w+)/, `CREATE TABLE ${name}`));
     }
@@ -148,8 +156,9 @@ export class IncomingTables {
   }
 
   /**
-   * Replaces the node's own tables, in the caller's transaction. Large tables of the state machine are completed when it is
-   * opened next. Without `schema` they keep the definitions that they have here.
+   * Replaces the node's tables with the snapshot's, in the caller's transaction. Large tables of the state machine get their
+   * remaining rows when the state machine is next opened. If the snapshot has no `schema`, its tables keep this node's
+   * definitions.
    */
   replaceOwn(tables: readonly string[], schema?: readonly SchemaObject[]): void {
     const sql = this.#sql;
@@ -187,7 +196,10 @@ export class IncomingTables {
   }
 }
 
-/** Whether the rows belong to a state machine's own table, which may have the same name as a table of the key-value store. */
+/**
+ * Whether the rows belong to a table that the user's state machine defines. The name alone cannot tell, because such a table
+ * may be named like a built-in one. So rows with type tags always count as the user's.
+ */
 function isOwn({ table, isTagged }: TableRows): boolean {
   return isTagged === true || !isBuiltIn(table);
 }

@@ -17,7 +17,10 @@ const TIMEOUT_MS = 30_000;
  */
 const PRESSED_TIMEOUT_MS = 5000;
 const UNREACHABLE_TIMEOUT_MS = 500;
-/** How long a follower may take to start from its snapshot, and to ask for the entries after it. */
+/**
+ * How long a completely sent snapshot is remembered. Meanwhile the leader keeps the entries after it, which the follower
+ * needs once it has installed the snapshot.
+ */
 const START_TIMEOUT_MS = 600_000;
 const MAX_BYTES = 1 << 20;
 

@@ -25,7 +25,7 @@ export interface SnapshotSource {
 }
 
 const ENTRIES = { table: "entries", columns: ENTRY_COLUMNS.split(", ") };
-/** The maximum bytes of bodies that are read together. */
+/** The maximum total size of the log entries that are read from storage for one frame. */
 const TOGETHER_BYTES = 256 << 10;
 
 /**
@@ -52,7 +52,8 @@ export function* readSnapshot(
     const late = copy.late();
     const sessions = SESSION_TABLES.flatMap((table) => [...readTable(sql, table)]);
     const tables = [ENTRIES.table, ...copy.tables, ...SESSION_TABLES.map(({ table }) => table)];
-    // In a cluster that was made from a backup there is nothing to apply before its first entry.
+    // `contained` is the index after which the receiver replays entries. In a cluster restored from a backup, the replay
+    // must not begin before the cluster's first entry.
     const contained = Math.max(copy.contains?.() ?? index, log.firstIndex - 1);
     const end = { index, contained, term: log.termAt(index), clusterId: log.clusterId!, tables };
     const fingerprint = fingerprintAt?.(index);
@@ -60,7 +61,8 @@ export function* readSnapshot(
     const last = withTail ? log.lastIndex : Math.max(index, atLeast);
     const lastTerm = log.termAt(last);
     for (const rows of entryRows(sql, applied, last)) yield frames.write({ kind: "rows", rows });
-    // A leader may have replaced unapplied entries meanwhile.
+    // The node kept running during the `yield`s above. Abort if a leader has overwritten uncommitted entries meanwhile,
+    // because the copy could then mix two logs.
     if (last > log.lastIndex || log.termAt(last) !== lastTerm) throw logChangedError();
     for (const rows of late) yield frames.write({ kind: "rows", rows });
     for (const rows of sessions) yield frames.write({ kind: "rows", rows });

@@ -8,8 +8,8 @@ import { decodeEntries, decodePayload, packEntries, unpackEntries } from "./wire
 
 /**
  * The schema of every message: its fields, in the order of the binary (packed) encoding. JSON decoding, packing and
- * unpacking are derived from it. A packed form never changes, because earlier releases read it. A new field goes after the
- * last field, if that field is always present, or into a new message kind.
+ * unpacking are derived from it. Existing fields never move, because earlier releases read them by position. Add a new field
+ * at the end. If the current last field may be absent, a reader would confuse the two, so use a new message kind instead.
  */
 
 /** A message of any type, while it is read or packed. */
@@ -33,7 +33,10 @@ interface MessagePart {
 
 /** The highest accepted term, well below 2^53, where integers lose precision. Real elections never reach it. */
 const MAX_TERM = 2 ** 48;
-/** The longest accepted heartbeat interval. A longer interval would keep the followers from ever electing another leader. */
+/**
+ * The longest heartbeat interval that a leader may announce. Followers lengthen their election timeout to match the
+ * interval, so a huge value would keep them from ever electing another leader.
+ */
 const MAX_HEARTBEAT_MS = 60_000;
 
 /** A non-negative integer field. `absent` is its default in JSON, or the name of the field that supplies the default. */
@@ -129,7 +132,8 @@ const fingerprint: MessagePart = {
     if (fields.has("fingerprint")) draft.fingerprint = readFingerprint(fields.object("fingerprint"));
   },
   pack: ({ type, pastCommit, fingerprint: given }, writer) => {
-    // Without `pastCommit` the fingerprint is omitted, because a reader would mistake its first number for that field.
+    // Binary fields are identified by position, and the optional `pastCommit` precedes the fingerprint. If `pastCommit` is
+    // absent, omit the fingerprint too, or a reader would take its first number for `pastCommit`.
     if (given === undefined || (type === "AppendEntries" && pastCommit === undefined)) return;
     writer.number(given.index);
     writer.number(given.term);
@@ -272,7 +276,8 @@ const results = listOf<ForwardResult>(
       return { sequence, outcome, index: fields.count("index"), term: fields.count("term") };
     if (outcome === "applied") return { sequence, outcome };
     if (outcome === "refused") return { sequence, outcome, reason: fields.textOr("reason", "not-leader") };
-    // An unknown outcome is ignored and not treated as a rejection, because the command may be in a log.
+    // Ignore an outcome that this release does not know. Treating it as a refusal would claim that the command is in no log,
+    // which may be false.
     return null;
   },
   (result, writer) => {
@@ -414,7 +419,7 @@ function own<Form>(forms: { readonly [type: string]: Form | undefined }, type: s
 export function packMessage(message: NodeMessage, writer: PackedWriter): boolean {
   const form = PACKED_FORMS[message.type];
   if (form === undefined) return false;
-  // The packed form has no field for a command's call id.
+  // A `Forward` message with a call id must be sent as JSON, because the binary form has no field for that id.
   if (message.type === "Forward" && message.commands.some(({ call }) => call !== undefined)) return false;
   writer.byte(form.kind);
   writer.section(() => {

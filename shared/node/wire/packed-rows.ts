@@ -39,7 +39,8 @@ export function readRows(reader: PackedReader, isTagged: boolean): TableRows {
   const columns = reader.list(() => reader.text());
   // Reject a table without columns. Its rows would take no input bytes, so a forged row count could exhaust the memory.
   if (columns.length === 0) throw badMessage("it has a table without columns");
-  // The built-in tables of the node and the store contain no numbers other than non-negative integers.
+  // Validate numbers strictly for the built-in tables of the node and the store, which hold only non-negative integers. A
+  // user's tables may hold any number.
   const hasCounts = !isTagged && isBuiltIn(table);
   const rows = reader.list(() => columns.map(() => readValue(reader, hasCounts)));
   return { table, columns, rows, ...(isTagged && { isTagged }) };

@@ -56,7 +56,7 @@ export class PackedWriter {
   }
 
   text(text: string): void {
-    // A code unit takes three bytes at most.
+    // Reserve for the worst case: four bytes for the length, and three UTF-8 bytes for each UTF-16 code unit.
     this.#reserve(4 + 3 * text.length);
     const { written } = utf8.encodeInto(text, this.#bytes.subarray(this.#at + 4));
     this.#view.setUint32(this.#at, written, true);
@@ -149,7 +149,10 @@ export class PackedReader {
     return decodeUtf8(this.sized());
   }
 
-  /** Reads a length and that many items. Each takes a byte at least, so a false length fails at the message's end. */
+  /**
+   * Reads a count and that many items. A forged huge count cannot exhaust the memory: each item consumes at least one byte,
+   * so reading fails at the message's end.
+   */
   list<Item>(read: () => Item): Item[] {
     const items: Item[] = [];
     for (let left = this.length(); left > 0; left--) items.push(read());

@@ -92,7 +92,7 @@ export class KnownHeads {
     return undefined;
   }
 
-  /** Caches a decoded header. Long headers are skipped, because an unknown sender controls their length. */
+  /** Caches a decoded header. Long headers are not cached, because any sender could otherwise fill the memory with them. */
   add(bytes: Uint8Array, head: Introduction): void {
     if (bytes.length > maxKnownHeadBytes) return;
     if (this.#heads.unshift({ bytes: bytes.slice(), head }) > maxKnownHeads) this.#heads.pop();

@@ -13,8 +13,10 @@ type FingerprintContext = Uses<"log" | "raft" | "tail">;
 const CACHED = 8;
 
 /**
- * Computes the fingerprints of this node's entries. A timestamp alone cannot distinguish two entries, because log timestamps
- * may be ahead of the clock. The command's origin cannot either, because boot numbers are rolled back with the storage.
+ * Computes the fingerprints of this node's entries, which tell apart two entries with the same index and term. A fingerprint
+ * has both a timestamp and a checksum, because after a storage rollback either may repeat. Timestamps repeat if the log's
+ * time is ahead of the clock. A command's origin, which the checksum covers, repeats because the boot number is rolled back
+ * too.
  */
 export class EntryFingerprints {
   readonly #context: FingerprintContext;
@@ -25,7 +27,10 @@ export class EntryFingerprints {
     this.#context = context;
   }
 
-  /** Clears the cache. Must be called before an entry is replaced by another of the same term. */
+  /**
+   * Clears the cache. Call it before an entry is replaced by another of the same term, because the cache is keyed by index
+   * and term and would return the old fingerprint.
+   */
   forget(): void {
     this.#cached.length = 0;
   }

@@ -32,7 +32,8 @@ export class OwnMembership {
 
   setConfiguration(configuration: Configuration | null): void {
     this.#configuration = configuration;
-    // A node becomes a voter only after the entry that added it is committed.
+    // `generation` may be set only once the entry that added this node is committed. Being a voter proves that, even in an
+    // uncommitted configuration, because a node is promoted only after that commit.
     if (configuration && this.#isVoter(configuration))
       this.generation = generationOf(configuration, this.#options.id);
   }
@@ -48,8 +49,8 @@ export class OwnMembership {
   }
 
   /**
-   * Whether this node must repeat its join request. The entry that added it may have been lost in a leader change, after the
-   * node received a part of the log.
+   * Whether this node must repeat its join request, although it has already received a part of the log. That is so if it
+   * hears from no leader before its membership is committed: a leader change may have dropped the entry that added it.
    */
   get mustAskAgain(): boolean {
     const { joins, hasLeader } = this.#options;
@@ -57,7 +58,10 @@ export class OwnMembership {
     return !this.#isVoter(this.#configuration) && hasLeader?.() === false;
   }
 
-  /** This node may reuse an id, and its addition is not committed yet. Peers may still know the earlier member. */
+  /**
+   * Whether this node may be taking over an earlier member's id, and the entry that adds it to the cluster is not committed
+   * yet. Until then, peers may still associate the id with the earlier member.
+   */
   get isReusingId(): boolean {
     const { id, joins } = this.#options;
     return (joins?.replaces === id || joins?.cluster !== undefined) && this.generation === null;

@@ -21,7 +21,9 @@ interface ReadableLog {
 export function findLostEntry(log: LogStore, tail: ReadableLog, resumed: ResumedTerm): LogIndex | null {
   const first = Math.max(resumed.index, log.start.index + 1);
   for (const { index, term, data } of tail.range(first, Math.min(first + 1, tail.lastIndex))) {
-    // The leader's last entry differs from this log's if an earlier restart from the rolled-back storage appended it.
+    // An entry after the leader's last index is lost if it was created before the leader's restart. The entry at that index
+    // is lost if its timestamp differs from the leader's: the leader then wrote another entry there, after an earlier
+    // restart from the rolled-back storage.
     const isLost = index === resumed.index ? data.time !== resumed.time : data.time < resumed.since;
     if (isLost && term === resumed.term) return index;
   }

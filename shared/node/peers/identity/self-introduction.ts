@@ -3,7 +3,10 @@ import type { NodeId } from "../../../raft/types.ts";
 import { RELEASE } from "../../../release.ts";
 import type { Histories, Introduction, JoinOptions } from "../../wire/messages.ts";
 
-/** The maximum number of unidentified senders whose dialled address this node remembers. No peer list is longer than this. */
+/**
+ * A node learns its own address from the address at which peers contact it. It remembers that address for at most this many
+ * senders that it has not identified yet. No peer list is longer.
+ */
 const maxUnknownSenders = 32;
 
 export interface SelfOptions {
@@ -19,7 +22,10 @@ export interface SelfOptions {
   readonly otherAddresses?: (() => readonly string[]) | undefined;
   /** The id of this incarnation. */
   readonly run?: string;
-  /** The rollback detector's announcement; the same object until it changes. */
+  /**
+   * Returns the log positions and incarnations that this node sends to its peers, so that they can detect rolled-back
+   * storage. Returns the same object until they change.
+   */
   readonly histories?: () => Histories;
   /** The version of this node's state machine. Default: 1. */
   readonly stateMachineVersion?: number;
@@ -119,7 +125,10 @@ export class SelfIntroduction {
     return this.#made;
   }
 
-  /** Records that `peer` contacted this node at `address`. The address is used only once that peer is identified. */
+  /**
+   * Learns this node's own address from an RPC that `peer` sent to `address`. An unknown sender is not trusted, so its
+   * `address` is set aside until the sender has been identified.
+   */
   recordDialled(peer: NodeId, address: string, isKnown: () => boolean): void {
     if (this.#learnedAddress !== null || !URL.canParse(address)) return;
     if (isKnown()) this.#learnedAddress = address;

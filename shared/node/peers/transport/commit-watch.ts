@@ -32,7 +32,11 @@ export class CommitWatch {
   #leadsSince: number | null = null;
   /** The time since which uncommitted entries have waited with the commit index at `index`. Null if all entries are committed. */
   #waiting: { readonly since: number; readonly index: LogIndex } | null = null;
-  /** The problem that outgoing RPCs report. It is computed once for each heartbeat, not for each RPC. */
+  /**
+   * The cached explanation of why writes cannot commit, such as "leader A waits for its disk", or null if they can. The
+   * leader attaches it to its RPCs, so that followers can show it. `poll` refreshes it, so that it is not computed for each
+   * RPC.
+   */
   #announced: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
   #lastLeaderRpc: LeaderRpc | null = null;
 

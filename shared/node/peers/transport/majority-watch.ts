@@ -12,8 +12,8 @@ const REPORT_EVERY_MS = 10_000;
 /** The delay before the first report. It leaves time to start the nodes of a cluster one after the other. */
 const FIRST_REPORT_AFTER_MS = 5_000;
 /**
- * The log text for a peer that is reachable while there is no leader. The missing vote is inferred: with enough votes, this
- * node would be the leader.
+ * The log text for a peer that is reachable while there is no leader. Votes are not actually checked: if the reachable
+ * majority had voted for this node, this node would be the leader.
  */
 const NO_VOTE = "answers, but does not vote for this node";
 const NOT_ADDED = "answers, but no leader has added and reached this node";

@@ -7,19 +7,28 @@ import { TransportError } from "../../ports.ts";
 import type { KnownPeers } from "../discovery/known-peers.ts";
 
 /**
- * Tracks which peers are unreachable, and why. An intermediary may pass heartbeats and block RPCs with entries or commands.
- * So a failure of such RPCs ends only when one of them succeeds.
+ * Tracks which peers are unreachable, and why. A proxy may pass small heartbeats and block larger RPCs with entries or
+ * commands. So a successful heartbeat does not clear a failure of those RPCs; only the success of such an RPC does.
  */
 
 type PeerHealthContext = Uses<"clock" | "reporter">;
 
 /** An outage is logged after this time, which is enough to restart a peer or to start a cluster's nodes one by one. */
 const REPORTED_AFTER_MS = 5_000;
-/** The shorter delay before logging an error response that a peer's restart cannot explain. */
+/**
+ * An error response such as status 413 is logged after this time, sooner than other outages. It cannot come from a peer that
+ * is merely restarting, so there is little reason to wait.
+ */
 const REFUSAL_REPORTED_AFTER_MS = 1_000;
-/** Failures further apart than this count as separate outages. A node that is not the leader rarely contacts its peers. */
+/**
+ * Failures further apart than this count as separate outages. A follower rarely contacts other followers, so the peer may
+ * have been up in between.
+ */
 const FORGOTTEN_AFTER_MS = 30_000;
-/** A rejection is no longer shown if it does not recur within this time, because the rejected RPC is no longer retried. */
+/**
+ * An error response to an RPC is reported for this long after it last occurred. A timeout is needed because the RPC may
+ * never be retried, and then no success would clear the report.
+ */
 const REFUSAL_SHOWN_MS = 10_000;
 
 export interface RpcFailure {

@@ -57,14 +57,16 @@ export class PeerRpcs {
     try {
       reply = await this.#parts.post(head, body, timeoutMs, lane);
     } catch (error) {
-      // A timeout does not lead to splitting, because the leader already sends smaller batches after one.
+      // A broken connection may mean that a proxy found the RPC too large, so try splitting later RPCs. After a timeout that
+      // is not needed, because the leader then sends smaller batches anyway.
       await fail(failureOfError(error), error instanceof TransportError && error.failure === "broken");
       throw error;
     }
     const end = this.#read(reply);
     if (end.type === "exchange" || end.type === "refusal")
       this.#health.recordSuccess(address, rpc.hasPayload);
-    // An error from the node itself, other than 413, shows that the RPC was not too large.
+    // Suspect the RPC's size after status 413, or after an error without a node's error code, which must come from a proxy.
+    // Any other error shows that the RPC reached the node.
     else await fail(failureOfReply(reply), reply.status === 413 || errorCodeOf(reply) === null);
     return end;
   }

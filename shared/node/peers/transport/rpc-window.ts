@@ -8,11 +8,14 @@ import { MAX_PIPELINED_RPCS } from "../../ports.ts";
 const FAR_ROUND_TRIP_MS = 4;
 /** Pipelined RPCs are spaced evenly, this many per round trip. So a message waits at most an eighth of a round trip. */
 const RPCS_PER_ROUND_TRIP = 8;
-/** No RPC is pipelined while more payload than this is in flight. On a slow link it would wait for seconds. */
+/**
+ * No further RPC is pipelined while more payload than this is in flight. On a slow link, the new RPC would wait behind that
+ * payload for seconds.
+ */
 export const MAX_BYTES_AHEAD = 256 << 10;
 /**
- * The round-trip time is estimated from the fastest RPC in the current and the previous period of this length. Slower RPCs
- * waited for a disk or a processor.
+ * The round-trip time is estimated from the fastest RPC in the current and the previous period of this length. The fastest
+ * RPC measures the network best, because slower ones include waits for a disk or a processor.
  */
 const ROUND_TRIP_PERIOD_MS = 1000;
 

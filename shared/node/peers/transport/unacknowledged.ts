@@ -3,12 +3,16 @@ import type { NodeMessage } from "../../wire/messages.ts";
 import type { DivergenceDetector } from "../identity/divergence-detector.ts";
 import { payloadBytes } from "./peer-link.ts";
 
-/** Smaller messages are not trimmed: they are cheap, and still deliver their round and the commit index. */
+/**
+ * A message below this size is sent unchanged, even if the follower already has its entries. The repetition costs little,
+ * and the message still serves as a heartbeat and delivers the commit index.
+ */
 const MIN_BYTES = 16 << 10;
 
 /**
  * Removes from a queued message the entries that the follower has acknowledged meanwhile. Returns null if no entry is left.
- * Such duplicates arise on a slow link: when a heartbeat overtakes a probe, the leader resends the probe's entries.
+ * Such duplicates arise on a slow link: a heartbeat overtakes the AppendEntries that probes the follower's log, so the
+ * leader takes that message for lost and queues its entries again.
  */
 export function unacknowledged(
   { raft, view }: Uses<"raft" | "view">,
