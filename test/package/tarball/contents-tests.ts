@@ -49,6 +49,11 @@ export function testContents(project: () => Project): void {
     expect(onDisk).toBeLessThan(16_000_000);
   });
 
+  test("the package keeps doc comments in its type declarations, but not in its JavaScript", () => {
+    expect(read("dist/shared/node/node.d.ts")).toContain("/** ");
+    expect(read("dist/shared/node/node.js")).not.toContain("/** ");
+  });
+
   test("every relative import in the package resolves to a file", () => {
     const compiled = files().filter((file) => /^dist\/.*\.[jt]s$/.test(file));
     const missing = compiled.flatMap((file) =>
