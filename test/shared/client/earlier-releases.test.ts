@@ -136,7 +136,7 @@ test.each([
   [409, { outcome: "none" }, "none"],
   [500, { outcome: "unknown", applied: true }, "applied"],
 ])(
-  "a retried write returns its original error %d, even if another node rejected its idempotency key in between",
+  "a retried write returns its original error %d, even if another node rejected its call id in between",
   async (status, more, outcome) => {
     const result = fromLog(problem(status, "taken", more));
     const { client } = recorded(inTurn(broken, refusesCalls, result), [A, B, C]);

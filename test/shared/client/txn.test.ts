@@ -37,7 +37,7 @@ test("a transaction is atomic and preserves 64-bit flags exactly", async () => {
   });
 });
 
-test("without idempotency keys, a transaction is retried only if it is read-only or was certainly not executed", async () => {
+test("without call ids, a transaction is retried only if it is read-only or was certainly not executed", async () => {
   const { client, get, intercept } = await twoClients(["A"], "earlier");
   const write = () => get(client.txn([{ verb: "set", key: "x", value: "1" }]));
   const answer = (status: number, outcome: string) =>

@@ -276,13 +276,13 @@ describe("identity and the node", () => {
     expect(found).toBe("status-is-true");
   });
 
-  test.each(["turns without end", "deadlines gone by"])("`no-busy-loop` fires on %s", (what) => {
+  test.each(["endless loop turns", "deadlines in the past"])("`no-busy-loop` fires on %s", (what) => {
     let found: InvariantName | undefined;
     const pace = new PaceInvariant("A", (invariant) => {
       found = invariant;
     });
     for (let time = 0; time < 200 && found === undefined; time += 0.05) {
-      if (what === "turns without end") pace.turn(time);
+      if (what === "endless loop turns") pace.turn(time);
       else pace.timer(time - 1, time);
     }
     expect(found).toBe("no-busy-loop");

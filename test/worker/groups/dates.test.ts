@@ -42,7 +42,7 @@ describe.concurrent("a call id supplied by the client", () => {
     stage.ask(`${base}/v1/kv/key?cas=0&timeout=${timeout}`, { method: "PUT", body: "1" });
 
   it.each(["/g/room", "/g/room/B"])(
-    "a write to %s with the client's idempotency key takes effect once, and members get that key in a header",
+    "a write to %s with the client's call id takes effect once, and members get that id in a header",
     async (base) => {
       const stage = new Stage();
       const call = createCallId(Date.now() + 60_000);
@@ -57,7 +57,7 @@ describe.concurrent("a call id supplied by the client", () => {
   );
 
   it.each(["none", "unknown"])(
-    "a write whose client-supplied idempotency key has expired gets no new key, and fails with the outcome %s",
+    "a write whose client-supplied call id has expired gets no new id, and fails with the outcome %s",
     async (outcome) => {
       const stage = new Stage();
       await stage.put("other", "1", "/g/room/B");

@@ -50,7 +50,7 @@ test("a new leader changes no member before an entry of its own term is committe
   expect(node.view.configuration?.learners).toMatchObject([{ id: "D" }]);
 });
 
-test("when a voter is replaced, a node gets its vote before the one that it replaces is removed (promote, then remove)", () => {
+test("when a voter is replaced, the new node is promoted before the old voter is removed", () => {
   const node = leaderOfTwo();
   node.step(join({ replaces: "A" }));
   expect(beat(node, "A", "B", "D")).toEqual(["N A B", "N A B D", "N B D"]);
