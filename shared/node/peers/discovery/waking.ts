@@ -19,19 +19,33 @@ export function wakeForSender(
     context.wake();
 }
 
+/** The initial minimum interval at which members wake a joining node. One attempt to join lasts this long. */
+const FIRST_INTERVAL_MS = 10_000;
+
 /**
  * Wakes this node, if necessary, for an RPC without messages. A sender that can never join must not keep the cluster awake.
  *
- * A node whose join was interrupted wakes to repeat its request, because the sender may be a leader that its log does not name
- * yet. That does not apply to a sender that asks to join too, or the two would wake each other forever.
+ * A node that has given up its join wakes to repeat its request, unless the sender asks to join too: the sender may be a
+ * leader, even if this node's log does not name it. The request wakes the members in turn. So the interval between such
+ * attempts doubles, or a join that keeps failing would keep all nodes awake.
  */
-export function wakeForDiscovery(
-  context: Uses<"raft" | "wake">,
-  directory: PeerDirectory,
-  sender: Introduction,
-): void {
-  const { configuration } = directory.known;
-  if (sender.clusterId !== null && sender.joins === undefined && directory.own.mustAskAgain) context.wake();
-  else if (configuration === null || hasSlotFor(sender.id, configuration))
-    wakeForSender(context, directory, sender);
+export class DiscoveryWaker {
+  #retryAt = Number.NEGATIVE_INFINITY;
+  #retries = 0;
+
+  wakeFor(context: Uses<"raft" | "clock" | "wake">, directory: PeerDirectory, sender: Introduction): void {
+    const { configuration } = directory.known;
+    if (
+      context.raft.hasGivenUp &&
+      sender.joins === undefined &&
+      directory.introduction().joins !== undefined
+    ) {
+      const now = context.clock.now();
+      if (now < this.#retryAt) return;
+      this.#retryAt = now + FIRST_INTERVAL_MS * 2 ** this.#retries++;
+      context.wake();
+    } else if (configuration === null || hasSlotFor(sender.id, configuration)) {
+      wakeForSender(context, directory, sender);
+    }
+  }
 }
