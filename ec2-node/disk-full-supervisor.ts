@@ -67,7 +67,7 @@ export class DiskFullSupervisor {
           onMember: () => {
             // The node is now a member, so drop `replaces` (the `--replace` flag) from the settings for later restarts.
             // Otherwise, if the operator wiped the directory to free space, the restarted node would request the replacement
-            // a second time.
+            // a second time, and could replace the member that it has just become.
             const { replaces: _, ...joins } = this.#settings.joins ?? {};
             this.#settings = { ...this.#settings, joins };
             parts.onMember?.();

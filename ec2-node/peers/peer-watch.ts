@@ -63,8 +63,8 @@ export class PeerWatch {
 }
 
 /**
- * Whether the address leads directly to a node's process, so that a refused connection proves a crash. A Durable Object or a
- * proxy is assumed if the address has a path prefix, or if it is https although this node has no TLS.
+ * Whether the address leads directly to a node's process, so that a refused connection shows that the node is down. A
+ * Durable Object or a proxy is assumed if the address has a path prefix, or if it is https although this node has no TLS.
  */
 function isDirect(address: string, hasTls: boolean): boolean {
   const url = URL.parse(address);

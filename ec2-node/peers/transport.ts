@@ -14,7 +14,10 @@ import { peerNames } from "./name-lookup.ts";
 
 /** The size limit of a reply. It is a little above the limit of a request, because a reply carries its own batch of messages. */
 export const REPLY_LIMIT_BYTES = RAFT_BODY_LIMIT_BYTES + 1_048_576;
-/** The TCP keep-alive delay, chosen so that a silently dropped connection is noticed before the next heartbeat's timeout. */
+/**
+ * How long a connection is idle before TCP keep-alive probes begin. Without them, an idle connection that was silently
+ * dropped would be noticed only when the next RPC on it times out.
+ */
 export const TCP_KEEP_ALIVE_MS = 5_000;
 /**
  * The connect timeout, long enough for two lost packets. A large RPC may not spend its longer timeout on connecting, because

@@ -31,8 +31,8 @@ export class TlsListener {
   readonly #proven = new Set<Socket>();
   readonly #hangUps = new HangUps();
   /**
-   * Passes a handshake error from the TLS socket to the "close" handler of the underlying TCP socket, which runs next. That
-   * handler logs the error, because it knows the remote address, which the TLS socket has already lost.
+   * Tells the "close" handler of the underlying TCP socket, which runs next, that the handshake ended with a TLS error. That
+   * handler reports the failure, because it knows the remote address, which the TLS socket has already lost.
    */
   #hasSslError = false;
   readonly #problems = new WeakMap<Socket, string>();

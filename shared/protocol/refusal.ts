@@ -61,7 +61,7 @@ function hasRefusalFields(result: unknown): result is Refusal {
 /**
  * Converts a state machine's refusal to the error that the client gets. Normally the outcome is `none`: the command is in
  * the log, but has changed nothing. A 5xx means that the state machine failed, perhaps halfway through the command. The
- * outcome is then `unknown`, and `applied` tells the client not to retry.
+ * outcome is then `unknown`, and `applied` tells the client not to retry, unless the refusal itself states the outcome `none`.
  */
 export function refusalError({ refused, message, status, details: own }: Refusal): RaftLiteError {
   const details =

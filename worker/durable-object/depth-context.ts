@@ -1,9 +1,9 @@
 import type { DepthTracker } from "./request-depth.ts";
 
 /**
- * An AsyncLocalStorage that holds the `DepthTracker` of the Durable Object whose code is running. A group's handle needs the
- * tracker to respect Cloudflare's limit on nested requests. The handle cannot store it, because the Worker and all Durable
- * Objects of an isolate share the same handles.
+ * An AsyncLocalStorage that holds the `DepthTracker` of the Durable Object whose `alarm` callback is running. A group's
+ * handle needs the tracker to respect Cloudflare's limit on nested requests. The handle cannot store it, because the Worker
+ * and all Durable Objects of an isolate share the same handles.
  */
 
 interface DepthStorage {

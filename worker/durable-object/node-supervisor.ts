@@ -45,7 +45,7 @@ const failures = new Failures();
 const UNANSWERED_SINCE = "alarm-unanswered-since";
 
 /**
- * How a node starts. After an eviction it may continue as before: quiesced, and in its old term and role. After a stop or a
+ * How a node starts. After an eviction it may continue as before: quiesced, and in its old role. After a stop or a
  * failure both fields are false, and it starts like a new process.
  */
 type NodeStart = Pick<RunningNodeParts<StateMachine>, "quiet" | "resumesTerm">;
