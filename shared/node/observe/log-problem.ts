@@ -4,7 +4,6 @@ import type { NodeId } from "../../raft/types.ts";
  * Returns the message for a follower whose committed entries conflict with its leader's log. That happens only if other
  * nodes have lost acknowledged entries.
  */
-
 export function contradictionText(leader: NodeId): string {
   return (
     `The log of leader ${leader} contradicts entries that are committed here: other nodes have lost data. ` +

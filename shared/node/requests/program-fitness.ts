@@ -40,9 +40,9 @@ export class ProgramFitness {
   }
 
   /**
-   * Lowers this node's election priority if its program cannot read the state, or if unapplied entries may yet show that.
-   * Call it before Raft handles an AppendEntries: the response reports the priority, and keeps the leader from transferring
-   * leadership to this node. `poll` restores the priority.
+   * Lowers this node's election priority if its program cannot read the state, or if entries that it has missed, or has not
+   * applied since its restart, may yet show that. Call it before Raft handles an AppendEntries: the response reports the
+   * priority, and keeps the leader from transferring leadership to this node. `poll` restores the priority.
    */
   beforeAppend(leaderCommit: LogIndex, now: number): void {
     const { raft, applier } = this.#context;

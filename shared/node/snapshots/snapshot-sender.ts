@@ -19,7 +19,7 @@ const PRESSED_TIMEOUT_MS = 5000;
 const UNREACHABLE_TIMEOUT_MS = 500;
 /**
  * How long a completely sent snapshot is remembered. Meanwhile the leader keeps the entries after it, which the follower
- * needs once it has installed the snapshot.
+ * needs once it has installed the snapshot. The limits in compaction/log-retention.ts still apply.
  */
 const START_TIMEOUT_MS = 600_000;
 const MAX_BYTES = 1 << 20;

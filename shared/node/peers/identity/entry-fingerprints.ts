@@ -14,9 +14,9 @@ const CACHED = 8;
 
 /**
  * Computes the fingerprints of this node's entries, which tell apart two entries with the same index and term. A fingerprint
- * has both a timestamp and a checksum, because after a storage rollback either may repeat. Timestamps repeat if the log's
- * time is ahead of the clock. A command's origin, which the checksum covers, repeats because the boot number is rolled back
- * too.
+ * has both a timestamp and a checksum, because after a storage rollback either may repeat. Timestamps can repeat if the
+ * log's time is ahead of the clock. A command's origin, which the checksum covers, can repeat because the boot number is
+ * rolled back too.
  */
 export class EntryFingerprints {
   readonly #context: FingerprintContext;

@@ -34,8 +34,8 @@ export class CommitWatch {
   #waiting: { readonly since: number; readonly index: LogIndex } | null = null;
   /**
    * The cached explanation of why writes cannot commit, such as "leader A waits for its disk", or null if they can. The
-   * leader attaches it to its RPCs, so that followers can show it. `poll` refreshes it, so that it is not computed for each
-   * RPC.
+   * leader attaches it to its RPCs, so that followers can show it. `poll` refreshes it once per heartbeat interval, or in
+   * every loop turn while there is a problem.
    */
   #announced: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
   #lastLeaderRpc: LeaderRpc | null = null;

@@ -65,7 +65,7 @@ export class PeerRpcs {
     const end = this.#read(reply);
     if (end.type === "exchange" || end.type === "refusal")
       this.#health.recordSuccess(address, rpc.hasPayload);
-    // Suspect the RPC's size after status 413, or after an error without a node's error code, which must come from a proxy.
+    // Suspect the RPC's size after status 413, or after an error without a node's error code, which may come from a proxy.
     // Any other error shows that the RPC reached the node.
     else await fail(failureOfReply(reply), reply.status === 413 || errorCodeOf(reply) === null);
     return end;

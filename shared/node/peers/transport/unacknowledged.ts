@@ -11,8 +11,8 @@ const MIN_BYTES = 16 << 10;
 
 /**
  * Removes from a queued message the entries that the follower has acknowledged meanwhile. Returns null if no entry is left.
- * Such duplicates arise on a slow link: a heartbeat overtakes the AppendEntries that probes the follower's log, so the
- * leader takes that message for lost and queues its entries again.
+ * Such duplicates arise on a slow link: a heartbeat overtakes the AppendEntries that probes the follower's log. The
+ * heartbeat's acknowledgement ends the probing, and the leader queues the same entries again.
  */
 export function unacknowledged(
   { raft, view }: Uses<"raft" | "view">,
