@@ -18,8 +18,8 @@ export interface TermLog {
 }
 
 /**
- * Sizes are kept for at least this many of the newest entries. Flow control needs the sizes of the entries in flight, which
- * are normally far fewer.
+ * Sizes are kept for at least this many of the newest entries. Flow control needs the sizes of the entries that are still to
+ * be sent, which are far fewer unless a follower lags.
  */
 const sizesKept = 8192;
 

@@ -6,7 +6,8 @@ import { bodyOf } from "../storage/entry-row.ts";
 /**
  * 32-bit hashes with which the verifier compares the nodes' logs. The log is divided into blocks of `BLOCK_ENTRIES` entries.
  * The hash at an index is a CRC-32C over the entries from the start of its block to that index, including their indexes and
- * terms. The hash starts over in each block, so a restarted node need only read its last block to continue hashing.
+ * terms. Two logs can thus be compared at every index for which both hashes are known. The hash starts over in each block,
+ * so a restarted node need only read its last block to continue hashing.
  */
 
 export const BLOCK_ENTRIES = 64;

@@ -50,8 +50,8 @@ interface Holdings {
   /** Entries that the recording does not cover. */
   readonly unknown: readonly LogRange[];
   /**
-   * The recording has all of the node's acknowledgements for terms below this value. For those terms, an entry's absence
-   * from the recording shows that the node did not hold it.
+   * The recording has all of the node's acknowledgements for terms below this value. So if an entry was committed in such a
+   * term, and is in neither `held` nor `unknown`, the node did not hold it at its commit.
    */
   readonly reachesTerm: Term;
 }

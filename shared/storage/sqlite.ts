@@ -26,9 +26,9 @@ const MAX_BINDINGS = 100;
 const MAX_PREPARED = 500;
 
 /**
- * Matches the statements that `sql.exec` rejects, because they control transactions, locks or files, which this class and
- * its subclasses manage. Durable Objects reject most of them too. The only allowed pragmas describe a table or last for one
- * transaction.
+ * Matches the statements that `sql.exec` rejects, because they control transactions, locks or files, which `SqliteStorage`
+ * and its subclasses manage. Durable Objects reject most of them too. The only allowed pragmas describe a table or last for
+ * one transaction.
  */
 const RESERVED =
   /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|ATTACH|DETACH|VACUUM|PRAGMA(?! defer_foreign_keys = ON$))\b/i;

@@ -81,8 +81,9 @@ function inOwnTables(
 }
 
 /**
- * Persistence for a state machine that lists its tables in `stateTables`, so that the node can copy them. Compaction may
- * remove all applied commands, unless the state machine has its own `neededEntries`.
+ * Persistence for a state machine that lists its tables in `stateTables`, so that the node can copy them. As long as the
+ * tables can be copied, compaction may remove all flushed commands. The state machine's own methods, such as
+ * `neededEntries`, take precedence.
  */
 function inNamedTables(own: Persistence, copies: TableCopies, { cannotCopy }: PersistenceHooks): Persistence {
   let reported: string | null = null;

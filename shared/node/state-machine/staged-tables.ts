@@ -231,8 +231,8 @@ function deferForeignKeys(sql: SqlStorage, tables: readonly string[]): string[] 
 }
 
 /**
- * Sets a table's ON DELETE CASCADE columns to NULL, so that deleting its rows starts no cascade. A long chain of rows, such
- * as a linked list, could exceed SQLite's limit on the depth of a cascade.
+ * Sets a table's ON DELETE CASCADE columns to NULL where possible, so that deletions do not cascade through them. A long
+ * chain of rows, such as a linked list, could exceed SQLite's limit on the depth of a cascade.
  */
 function endCascades(sql: SqlStorage, table: string): void {
   for (const { column, onDelete } of foreignKeys(sql, table)) {

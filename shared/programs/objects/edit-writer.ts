@@ -33,9 +33,9 @@ export class EditWriter {
   readonly #numbers = new Map<object, number>();
 
   /**
-   * `partOf` returns the stored `Part` of a JavaScript object that was already in the state, and undefined for a new object.
-   * With `isLenient`, data that cannot be stored but that release 0.4 accepted, such as a non-enumerable field, is not an
-   * error.
+   * `partOf` returns the stored `Part` of a JavaScript object, if the last traversal of the state reached that part. Any
+   * other object counts as new. With `isLenient`, data that cannot be stored but that release 0.4 accepted, such as a
+   * non-enumerable field, is not an error.
    */
   constructor(partOf: (live: object) => Part | undefined, isLenient = false) {
     this.#isLenient = isLenient;

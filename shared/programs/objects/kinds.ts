@@ -31,7 +31,7 @@ const CHUNK_BYTES = 384;
 
 /**
  * Up to this length, a Uint8Array is checked for extra fields by listing its property names. That creates a string for each
- * index, which would take too much memory for a longer array.
+ * index, which would take too much memory for a longer array, so its values are counted instead.
  */
 const MAX_LISTED_BYTES = 4096;
 
