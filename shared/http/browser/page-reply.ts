@@ -16,9 +16,9 @@ export function pageAskedFor({ method, headers }: HttpRequest, path: string): Pa
 }
 
 /**
- * Replaces `reply` with the web page if it is the node's own 401, 404 or 503 error. Any other reply comes from a program's
- * route at the same path, and is kept. The page contains no data, so it can be served without a token (it prompts for one)
- * and while the node is not running.
+ * Replaces `reply` with the web page if it is the node's own 401, 404 or 503 error. Any other reply is kept, such as one
+ * from a program's route at the same path. The page contains no data, so it can be served without a token (it prompts for
+ * one) and while the node is not running.
  */
 export function pageUnless(reply: Response, host: HttpHost, html: string): Response {
   if (![401, 404, 503].includes(reply.status)) return reply;

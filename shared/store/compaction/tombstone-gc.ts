@@ -50,7 +50,7 @@ export class TombstoneGc {
     const { deletedRows, blocks } = this.#tables;
     if (this.#from.length === 0 && deletedRows < MIN_SHARE * blocks.rows) return true;
     // Keep tombstones newer than the oldest running list read. That read must still show keys that were deleted after it
-    // began, and it finds them only through their rows.
+    // began, and it finds them only through their rows. Future list reads begin after `upTo`.
     this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
     for (let left = Math.min(MAX_ROWS, Math.max(MIN_ROWS, ROWS_PER_CHANGE * changes)); left > 0; ) {
       const { rows, removed, end } = this.#tables.removeDeleted(this.#from, this.upTo);

@@ -5,8 +5,8 @@ import type { RowState } from "../tables/key-row.ts";
 export type FoundKey = KeyRecord | RowState;
 
 /**
- * The number of lookups per call of `step`, which take about a millisecond. A step blocks the thread, and up to three nodes
- * may share that thread.
+ * The number of lookups per call of `step`, which take about a millisecond. A step blocks the thread, so it is kept short:
+ * three nodes may share that thread.
  */
 const LOOKUPS_PER_STEP = 50;
 

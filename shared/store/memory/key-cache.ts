@@ -254,7 +254,7 @@ export class KeyCache {
   }
 
   /**
-   * Stores the checksum of a key's table row in the key's cached record, if there is one. The next write of the row needs
+   * Stores the `rowSum` of a key's table row in the key's cached record, if there is one. The next write of the row needs
    * it, to subtract it from the block's sum. Called for each row at startup, because records replayed from the change log
    * lack it, and with NO_ROW when a row is removed.
    */
