@@ -19,8 +19,8 @@ const ROUTES = ["/plain/", "/v1/kv/"];
 const WARM_UP_PUTS = 1000;
 const PUTS_PER_ROUND = 200;
 /**
- * A wait before the processor time is read. The followers still store and apply a put after the client has its response, and
- * that time must be counted.
+ * A wait before the processor time is read. The followers may still be working on a put after the client has its response,
+ * and that time must be counted.
  */
 const SETTLE_MS = 100;
 

@@ -17,7 +17,7 @@ first acknowledged write, and the memory of its fresh nodes. The two take turns.
 --keep leaves the installed packages in DIR/this and DIR/other. Linux only.`;
 
 const flags = readFlags(USAGE, { with: "HEAD", rounds: 7, keep: "" });
-/** The wait between a cluster's first write and the measurement of its memory, so that the nodes have finished starting. */
+/** The wait between a cluster's first write and the measurement of its memory, so that the nodes can finish their work. */
 const SETTLE_MS = 1000;
 const ASK_EVERY_MS = 10;
 const WRITE_WITHIN_MS = 30_000;

@@ -130,8 +130,8 @@ export async function findIssued(
 }
 
 /**
- * How long before its expiry the nodes' certificate is due for renewal. The margin is a year, because only `ec2 up` renews
- * the certificate, and users may run that rarely.
+ * How long before its expiry the nodes' certificate is due for renewal. The margin is a year, because only `ec2 up` and `ec2
+ * replace` renew the certificate, and users may run them rarely.
  */
 const RENEW_BEFORE_MS = 365 * 24 * 3_600_000;
 

@@ -130,7 +130,7 @@ function planGroup({ record, clientCidrs }: Wanted, found: FoundResources): Depl
 
 /**
  * Whether `node` has been replaced: the cluster's record lacks its id, but has a higher one. An id above all recorded ids
- * belongs to a node that a concurrent run is still adding.
+ * belongs to a node that a concurrent run is adding; that run's update of the record is not visible yet.
  */
 export function isFormerNode(node: NodeName | null, { nodes }: ClusterRecord): node is NodeName {
   if (node === null || nodes.some(({ id }) => id === node)) return false;

@@ -155,8 +155,8 @@ export class LabCluster {
 
   /**
    * Ends the partition, and waits until all nodes converge. `behind` is a node that has missed a write. To test only that it
-   * catches up, its outgoing RPCs stay blocked until it follows a leader, so that it cannot request votes first. A node
-   * without /status is not blocked, because the lab needs its RPCs to infer its role.
+   * catches up, its outgoing RPCs stay blocked until it follows a leader, so that it cannot request votes first; another
+   * scenario tests that case. A node without /status is not blocked, because the lab needs its RPCs to infer its role.
    */
   async heal(behind?: string): Promise<Sample> {
     const { observer, harness, findings } = this;

@@ -141,7 +141,7 @@ export class Observer implements HarnessEvents {
 
   /**
    * Lets one node leave /status unanswered without failing the scenario, until this method is called again. A cut-off leader
-   * with a single-threaded server cannot respond while a write waits for a majority.
+   * with a single-threaded server may be blocked while a write waits for a majority.
    */
   excuse(id: string | null): void {
     const watch = this.#watches.get(this.#excused ?? "");

@@ -8,7 +8,7 @@ export interface Terminal {
 const CLEAR_BELOW = "\r\u001b[J";
 /**
  * Turns off the terminal's line wrapping, so that each table row takes one screen row, as the cursor movement assumes. Wide
- * characters or a resize could otherwise make a row wrap.
+ * characters or a resize can make a row too long; it is then truncated.
  */
 const WRAP_OFF = "\u001b[?7l";
 const WRAP_ON = "\u001b[?7h";

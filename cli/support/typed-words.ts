@@ -1,7 +1,7 @@
 /**
  * Joins the arguments after `--peers`, up to the next flag, into one value. The lab assignment's command has a space after
  * the comma (`--peers h:p, h:p`), so the shell passes two arguments. Joining is safe, because `node` has no positional
- * arguments.
+ * arguments. A mistyped word is reported as an invalid peer.
  */
 export function joinPeerWords(argv: readonly string[]): string[] {
   const joined: string[] = [];

@@ -12,8 +12,8 @@ import { members, stuck } from "./recovery.ts";
  */
 
 /**
- * The cluster must quiesce within this much virtual time. The limit allows twice the longest timer, plus the time after
- * which a member with a slow clock stops looking for a leader and quiesces.
+ * The cluster must quiesce within this much virtual time. The limit covers two waits twice over: for the longest timers to
+ * expire, and for a member with a slow clock to stop looking for a leader.
  */
 const restWithinMs = 60_000;
 /**

@@ -299,8 +299,9 @@ function inOrder(calls: readonly Call<unknown, unknown>[]): CallEvent[] {
 
 /**
  * A set of search states that drops redundant states, to keep the search small. Suppose that two search states have the same
- * model state, but the first has used up fewer unanswered calls and has explained more reads. Every order that works from
- * the second then also works from the first, so the second is dropped.
+ * model state and have applied the same answered writes. The first has used only unanswered writes that the second has used
+ * too, and has explained all of the second's reads. Every order that works from the second then also works from the first,
+ * so the second is dropped.
  */
 class Frontier {
   readonly #calls: readonly Call<unknown, unknown>[];

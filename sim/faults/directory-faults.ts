@@ -16,7 +16,7 @@ const refusedShare = 0.06;
  * refuse. A run has at most one kind, because two kinds together could lose committed data.
  *
  * Returns a function that says whether membership changes are allowed now. They must wait until the refused node has learned
- * of its refusal, because a change could remove the peers that would tell it.
+ * of its refusal, because it depends on its current peers to tell it.
  */
 export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, faults: Faults): () => boolean {
   const lost = new Random(seed, "directory faults");

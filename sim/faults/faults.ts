@@ -59,7 +59,7 @@ export class Faults {
       (name) => cluster.machines.length > 1 || !/partition|storm/.test(name),
     );
     // Each run enables only a random subset of the fault kinds, because one kind can hide the bugs that another would
-    // reveal. For example, frequent crashes reset in-memory state before an error in it shows.
+    // reveal.
     const enabled = possible.filter(() => random.chance(0.55));
     this.#enabled = enabled.length > 0 ? enabled : [random.pick(possible)];
     this.#gapMs = random.between(120, 900) / rate;

@@ -346,7 +346,7 @@ export class MemberChanges {
 
   /**
    * Acts as an operator who repairs a stuck join. If a joining node's `--join` or `--replace` flag names a member that is
-   * gone, restarts the node with corrected flags.
+   * gone, and the node still depends on that member, restarts the node with corrected flags.
    */
   #correct(machine: SimulatedMachine): void {
     const { monitor } = this.#cluster;

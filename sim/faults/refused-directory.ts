@@ -80,8 +80,9 @@ export function refuseDirectory(
   }
 
   /**
-   * Swaps in the copied disk as after a power failure: the leader is cut off, and the followers restart. The followers must
-   * then detect the copy from what they have stored about its member, because their memory is lost.
+   * Swaps in the copied disk as after a power failure: the leader is cut off, unless it gets the copy itself, and the
+   * followers restart. The followers must then detect the copy from what they have stored about its member, because their
+   * memory is lost.
    */
   function replaceWithoutLeader(disk: CrashingStorage): void {
     const leader = machines.find(({ isLeader }) => isLeader)!;

@@ -153,8 +153,8 @@ export class LogInvariants {
     const replica = this.#replica(id);
     replica.leads = term;
     // Check leader completeness: the new leader must have every entry that was committed in an earlier term. Later terms are
-    // exempt, because delayed votes may elect this node after a newer leader has committed more. The written log needs no
-    // check for durability, because it was synced with the node's vote for itself.
+    // exempt, because delayed votes may elect this node after a newer leader has committed more. Checking the written log is
+    // enough: the node's vote for itself is durable, and so is every entry written before that vote.
     if ((this.#committedIn[replica.matched] ?? term) < term) {
       const problem = `${id} leads term ${term} without committed entry ${this.#describe(replica.matched + 1)}`;
       this.#report("leader-completeness", problem);

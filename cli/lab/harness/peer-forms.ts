@@ -31,9 +31,9 @@ const REFUSAL = JSON.stringify({
 
 /**
  * Finds out which peer list format the tested program understands. Starts one node for each format, and counts the peers
- * that each node contacts. Resolves with the trials, best first. Node ids start at D, so that files named after an id do not
- * clash with those of A, B and C. Formats without a host are tried only if the others fail, because a program might mistake
- * a port or id for a host.
+ * that each node contacts. Resolves with the trials, best first. Each node has its own id, from D on, so that the nodes
+ * share no file with each other or with A, B and C. Formats without a host are tried later, and only if no node has
+ * contacted a peer by then, because a program might mistake a port or id for a host.
  */
 export async function tryPeerForms(
   template: string,

@@ -140,7 +140,8 @@ export class Inference {
     const isRefused =
       reply?.isYes === false || (reply?.isYes !== true && ownTerm > (request.term ?? ownTerm));
     if (!isRefused && carried.length > 0) {
-      // The follower has accepted entries, so assume that it has dropped every entry that the sender's log lacks.
+      // The follower has not rejected the entries, so assume that it has stored them, and has dropped every entry that the
+      // sender's log lacks.
       for (const { holders } of this.#commands.values()) if (!holders.has(from)) holders.delete(to);
       for (const { known } of carried) {
         known.holders.add(to);
