@@ -89,8 +89,8 @@ const thorough: Effort = {
 };
 
 /**
- * The retries after a dead end. Each retry backtracks by `back` events of the history, and searches that part again with
- * `effort`.
+ * The retries after a dead end. Each retry backtracks by `back` events of the history, and searches that part again.
+ * `effort` limits how many orders of the operations it tries.
  */
 const attempts: readonly { readonly back: number; readonly effort: Effort }[] = [
   ...[4, 8, 16, 32].map((back) => ({ back, effort: { spare: 1, takesFirst: true, ways: 8 } })),

@@ -44,7 +44,7 @@ export class MemberChanges {
   readonly #added: SimulatedMachine[] = [];
   /** Members whose removal was requested and may still be carried out. */
   readonly #leaving: NodeId[] = [];
-  /** The counters to increment for each new node once its membership change is complete. */
+  /** For each new node, the names of the coverage counters to increment once it has joined, such as "joined as a voter". */
   readonly #kinds = new Map<NodeId, readonly string[]>();
   /** For each new machine, the machine that it was started to replace. */
   readonly #replaced = new Map<NodeId, SimulatedMachine>();

@@ -106,7 +106,10 @@ export async function forwardToMember(
   }
 }
 
-/** Puts the call id into a header, because members of earlier releases refuse it in the parameter `timeout`. */
+/**
+ * Puts the call id into a header. Clients send it as a part of the parameter `timeout`, but members of earlier releases
+ * reject that form.
+ */
 function withCall(request: Request, call: CallId | undefined): Request {
   if (call !== undefined) request.headers.set(CALL_HEADER, `${call.id} ${call.until}`);
   return request;

@@ -46,8 +46,8 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
   const hasTried = (samples: readonly Sample[]) =>
     samples.some(({ term }, at) => (term ?? 0) > (first[at]!.term ?? 0)) ||
     journal.lines.some(({ id, atMs, text }) => id !== null && atMs > sinceMs && /candidate/i.test(text));
-  // Give up sooner if the lab will try other peer list formats next. A slow program loses nothing, because the current
-  // format is then tried again too.
+  // Give up sooner if the lab will try other peer list formats next. That does not fail a program that is merely slow,
+  // because those later attempts include the current format.
   const isEarly = findings.mayTryPeerForms;
   await observer.until(
     (samples) => isReached(samples) || hasTried(samples),

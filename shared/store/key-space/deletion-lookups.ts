@@ -32,7 +32,7 @@ export class DeletionLookups {
     this.#find = find;
   }
 
-  /** Does the next look-ups. Returns whether all are done. */
+  /** Looks up the next batch of prefixes. Returns whether all prefixes have been looked up. */
   step(): boolean {
     const prefixes = this.#prefixes.slice(this.#next, this.#next + LOOKUPS_PER_STEP);
     const found = this.#find(prefixes);

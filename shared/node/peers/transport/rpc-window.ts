@@ -30,7 +30,7 @@ interface LaneState {
   bytes: number;
   /** When the newest RPC began. */
   sentAt: number;
-  /** The newest RPC used a stream that delivers further RPCs in order. */
+  /** The newest RPC was sent on an ordered stream, so later RPCs cannot overtake it. */
   isOrdered: boolean;
   /** An RPC has failed since the newest one began. */
   hasFailed: boolean;

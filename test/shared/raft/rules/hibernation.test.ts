@@ -129,7 +129,7 @@ describe("a leader that starts again", () => {
     expect(node.view).toMatchObject({ role: "Follower", term: 2, leader: null });
   });
 
-  test("a non-hibernating leader has no limit on its round numbers", () => {
+  test("a non-hibernating leader does not step down, however many heartbeat rounds it has sent", () => {
     expect(hasUsedUpRounds({ settings: {} } as Core, { round: roundsPerStart - 1 } as LeaderState)).toBe(
       false,
     );
