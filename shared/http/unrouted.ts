@@ -24,10 +24,10 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
     throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
   const allow = [...new Set(routes.filter(({ pattern }) => pattern.test(path)).map(({ method }) => method))];
   if (allow.length === 0) {
-    if (METHOD_PATH.test(path)) throw notRemoteError();
     // Every GET route also takes HEAD, so listing HEAD would only double the list.
     const listed = routes.filter(({ method }) => method !== "HEAD");
     const details = { routes: listed.map(({ method, path: shown }) => `${method} ${shown}`) };
+    if (METHOD_PATH.test(path)) throw notRemoteError(details);
     const why = OF_CONSUL.test(path) ? `: ${NOT_OF_CONSUL}` : "";
     throw httpError(404, "unknown-route", `there is no such route${why}; see routes`, details);
   }
@@ -37,10 +37,11 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
   throw httpError(405, "method-not-allowed", `this route takes ${allow.join(", ")}`, { allow });
 }
 
-export function notRemoteError(): Error {
+export function notRemoteError(details?: { readonly routes: readonly string[] }): Error {
   return httpError(
     404,
     "unknown-route",
     "/v1/object/METHOD needs an object whose definition has the option `remote: true`",
+    details,
   );
 }
