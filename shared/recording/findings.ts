@@ -1,4 +1,4 @@
-/** The names of the rules, which docs/reference/recording-format.md explains. The simulator uses the same names. */
+/** The names of the rules, which docs/internals/recording-format.md explains. The simulator uses the same names. */
 export type Rule =
   | "recording-chain"
   | "recording-is-consistent"

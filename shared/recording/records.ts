@@ -18,7 +18,7 @@ import {
 } from "./shape.ts";
 
 /**
- * The file format of recordings: one JSON record per line (docs/reference/recording-format.md). Old files must stay
+ * The file format of recordings: one JSON record per line (docs/internals/recording-format.md). Old files must stay
  * readable, so adding an event or changing a field's meaning needs a new version. In every version, a file's first line has
  * `format` and `version`, and each line ends with a checksum.
  */
