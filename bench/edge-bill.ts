@@ -86,7 +86,7 @@ export function monthOf(usage: Usage, seconds: number): Usage {
 }
 
 /**
- * Returns the usage of a month in which a quiet (quiesced) cluster is woken every `everySeconds`. `cycle` is the measured
+ * Returns the usage of a month in which a quiet cluster is woken every `everySeconds`. `cycle` is the measured
  * usage from one wake-up until the cluster is quiet again. Throws if that cycle is longer than `everySeconds`: the cluster
  * would then never quiesce, so the measurement does not apply.
  */

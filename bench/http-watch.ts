@@ -46,7 +46,7 @@ export function watchOverHttp(
     if (headEnd < 0) return;
     const isStream = /\r\ncontent-type: application\/x-ndjson/i.test(first.toString("latin1", 0, headEnd));
     if (asksForStream && !isStream) {
-      // The polls get a new connection, because `?stream` takes one off the fast lane of a release that ignores it.
+      // The polls get a new connection, because `?stream` takes one off the fast path of a release that ignores it.
       end();
       end = watchOverHttp(port, key, false, onAnswer);
       return;

@@ -72,7 +72,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    */
   readonly timings?: Partial<Timings> | undefined;
   /**
-   * While this node leads, the cluster quiesces (stops its heartbeats) after this many milliseconds without proposals and
+   * While this node leads, the cluster stops its heartbeats after this many milliseconds without proposals and
    * reads. The next request wakes it. Default: 0, which means never.
    */
   readonly quiesceAfterMs?: number | undefined;

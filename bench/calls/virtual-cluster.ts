@@ -1,8 +1,8 @@
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { BUSY_COMMANDS } from "../../ec2-node/defaults.ts";
+import { FastPathConnection } from "../../ec2-node/http/fast-path-connection.ts";
 import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
-import { LaneConnection } from "../../ec2-node/http/lane-connection.ts";
 import { UnreadAnswers } from "../../ec2-node/http/unread-answers.ts";
 import { createHandler } from "../../shared/http/handler.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
@@ -59,7 +59,7 @@ export class VirtualCluster {
   }
 
   /**
-   * Opens a connection to the leader's HTTP fast path (the fast lane). Returns a function that sends one request and
+   * Opens a connection to the leader's HTTP fast path. Returns a function that sends one request and
    * resolves with the response.
    */
   connect(): (request: string) => Promise<string> {
@@ -74,7 +74,7 @@ export class VirtualCluster {
     });
     const options = {
       handler: createHandler(node, store, { host: nodeHttpHost }),
-      leave: () => response.reject(new Error("the request has left the fast lane")),
+      leave: () => response.reject(new Error("the request has left the fast path")),
       onUsed: () => undefined,
       firstWithinMs: MAX_VIRTUAL_MS,
       keepAliveMs: MAX_VIRTUAL_MS,
@@ -82,7 +82,7 @@ export class VirtualCluster {
       lingerMs: 0,
       unread: new UnreadAnswers(),
     };
-    new LaneConnection(socket as Socket, options, { isClosing: false, forget: fail, endSoon: fail });
+    new FastPathConnection(socket as Socket, options, { isClosing: false, forget: fail, endSoon: fail });
     return (request) => {
       response = Promise.withResolvers();
       this.#scheduler.after(2 * HOP_MS, () => socket.emit("data", Buffer.from(request)));
@@ -146,14 +146,14 @@ export class VirtualCluster {
     const inFlight: string[] = [];
     return {
       carriesBytes: () => true,
-      pipelines: (address, lane) => inFlight.includes(address + lane),
-      post: async (address, body, _timeoutMs, lane) => {
-        inFlight.push(address + lane);
+      pipelines: (address, queue) => inFlight.includes(address + queue),
+      post: async (address, body, _timeoutMs, queue) => {
+        inFlight.push(address + queue);
         const sent = body.slice();
         await this.#sleep(HOP_MS);
         const reply = await this.#nodes.get(address)!.node.exchange(sent);
         await this.#sleep(HOP_MS);
-        inFlight.splice(inFlight.indexOf(address + lane), 1);
+        inFlight.splice(inFlight.indexOf(address + queue), 1);
         return reply;
       },
     };

@@ -34,7 +34,8 @@ const THROTTLED =
   /^(RequestLimitExceeded|Throttling|ThrottlingException|ThrottledException|EC2ThrottledException|TooManyRequestsException|RequestThrottled|RequestThrottledException|SlowDown|PriorRequestNotComplete|BandwidthLimitExceeded)$/;
 /** Another operation on the same resource is not finished. S3 says so for a while after a bucket was deleted. */
 const BUSY = /^(OperationAborted|TooManyUpdates|ConcurrentModification(Exception)?|ConcurrentTagAccess)$/;
-const FAILING = /^(InternalError|InternalFailure|InternalServerError|ServiceUnavailable|Unavailable)$/;
+const TRANSIENT_AWS_ERRORS =
+  /^(InternalError|InternalFailure|InternalServerError|ServiceUnavailable|Unavailable)$/;
 
 /** Whether AWS is throttling or busy, so that the request should be retried later. */
 export function isThrottled(error: unknown): boolean {
@@ -43,7 +44,7 @@ export function isThrottled(error: unknown): boolean {
 
 /** Whether the error is a server error of AWS, which may be temporary. */
 export function isFailing(error: unknown): boolean {
-  return FAILING.test(awsCode(error)) || httpStatus(error) >= 500;
+  return TRANSIENT_AWS_ERRORS.test(awsCode(error)) || httpStatus(error) >= 500;
 }
 
 /** Whether `explain` has found a missing permission. */

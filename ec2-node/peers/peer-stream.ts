@@ -47,7 +47,7 @@ export interface UpgradedSocket {
 
 /**
  * A persistent connection for RPCs to one peer: an HTTP upgrade, followed by frames. Its RPCs are answered in order, so it
- * serves one RPC queue (`Lane`) at a time. Compared with HTTP, it saves sending and parsing headers for each request and
+ * serves one send queue at a time. Compared with HTTP, it saves sending and parsing headers for each request and
  * reply.
  *
  * An RPC times out if the peer sends nothing for the whole timeout: no progress receipt, and no byte of a reply.

@@ -51,7 +51,7 @@ export interface Health {
   readonly node: string;
   /** Why the node cannot serve; null when it can. */
   readonly reason: string | null;
-  /** True if the cluster is quiet (quiesced): it sends no heartbeats until the next request. */
+  /** True if the cluster is quiet: it sends no heartbeats until the next request. */
   readonly quiet: boolean;
 }
 

@@ -101,7 +101,7 @@ function encode(operation: Operation): object {
     checkKey(put);
     checkValue(value);
     warnOfTtl(operation);
-    // The operation has its own name, so that a node of an earlier release refuses it instead of storing the key for good.
+    // The operation has its own name, so that a node of an earlier release refuses it instead of storing the key permanently.
     if (expiry !== null)
       return { putExpiring: put, ...expiringValue(value), ...expiry, cas, flags: flagDigits(flags) };
     const stored = typeof value === "string" ? { value } : { base64: toBase64(value) };

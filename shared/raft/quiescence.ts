@@ -199,7 +199,7 @@ export function isLateRepetition({ settings, state }: Core, message: AppendEntri
 
 // ---- waking ----
 
-/** Leaves the quiet (quiesced) state. Does nothing if the node is awake. */
+/** Leaves the quiet state. Does nothing if the node is awake. */
 export function wake(core: Core): void {
   const { state, settings } = core;
   if (!state.quiet) return;

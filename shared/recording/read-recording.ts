@@ -3,8 +3,8 @@ import type { Evidence } from "./evidence.ts";
 import type { Where } from "./findings.ts";
 import { whereOf } from "./findings.ts";
 import { placeOf, readLine } from "./record-line.ts";
-import type { FlightRecord, Opener } from "./records.ts";
-import { foreignVersion, isOpener, RECORDING_VERSION, recordProblem } from "./records.ts";
+import type { FileHeader, FlightRecord } from "./records.ts";
+import { foreignVersion, isFileHeader, RECORDING_VERSION, recordProblem } from "./records.ts";
 import type { SegmentLine } from "./segment-lines.ts";
 import { maxLineBytes, segmentLines } from "./segment-lines.ts";
 import type { SegmentName } from "./segment-name.ts";
@@ -87,14 +87,14 @@ export async function readRecording(
    * correct.
    */
   function misplaced(file: RecordingFile, line: number, record: FlightRecord): string | null {
-    if (isOpener(record) !== (line === 1)) return "a file begins with its opener, and has no other";
+    if (isFileHeader(record) !== (line === 1)) return "a file begins with its opener, and has no other";
     if (last !== null && record.seq !== last.seq + 1) {
       return `record ${record.seq} comes after record ${last.seq}`;
     }
-    return isOpener(record) ? misplacedFile(file, record) : null;
+    return isFileHeader(record) ? misplacedFile(file, record) : null;
   }
 
-  function misplacedFile(file: RecordingFile, { node, store, segment, after }: Opener): string | null {
+  function misplacedFile(file: RecordingFile, { node, store, segment, after }: FileHeader): string | null {
     if (node !== file.node || shortStore(store) !== file.store || segment !== file.segment) {
       return `this is file ${segment} of node ${node}, store ${store}, under another name`;
     }

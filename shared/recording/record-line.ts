@@ -18,7 +18,7 @@ const utf8 = new TextEncoder();
 export interface Position {
   /**
    * The number of the newest file, or 0 if there is no file. A new writer starts the next file, because its first record is
-   * a file header (`Opener`).
+   * a file header.
    */
   readonly segment: number;
   readonly seq: number;
@@ -28,7 +28,7 @@ export interface Position {
 
 /** Serialises records as lines, and gives each line a sequence number and a chained checksum. */
 export class LineWriter {
-  /** The number of the current file. Each file header record (`Opener`) increments it. */
+  /** The number of the current file. Each file header record increments it. */
   segment: number;
   #seq: number;
   #crc: string | null;

@@ -2,8 +2,8 @@ import type { NodeId, Term } from "../raft/types.ts";
 import type { Evidence } from "./evidence.ts";
 import type { Where } from "./findings.ts";
 import type { RecordedElectorate } from "./recorded-elections.ts";
-import type { FlightRecord, Opener, RecordedState } from "./records.ts";
-import { isOpener } from "./records.ts";
+import type { FileHeader, FlightRecord, RecordedState } from "./records.ts";
+import { isFileHeader } from "./records.ts";
 import { RecordedNode, ReplicaLog } from "./replica-log.ts";
 import type { RecordingSummary } from "./verdict.ts";
 
@@ -15,7 +15,7 @@ type Election = Pick<Taken<"leader">, "term" | "clusterId" | "voters">;
  * Rules that involve several nodes are checked on the combined `Evidence`.
  */
 export class RecordedReplica implements RecordedElectorate {
-  readonly #first: FlightRecord & Opener;
+  readonly #first: FlightRecord & FileHeader;
   readonly #node: RecordedNode;
   readonly #log: ReplicaLog;
   #records = 0;
@@ -56,7 +56,7 @@ export class RecordedReplica implements RecordedElectorate {
     },
   };
 
-  constructor(first: FlightRecord & Opener, evidence: Evidence) {
+  constructor(first: FlightRecord & FileHeader, evidence: Evidence) {
     this.#first = first;
     this.#node = new RecordedNode(first.node, first.store, evidence);
     this.#log = new ReplicaLog(this.#node);
@@ -112,7 +112,7 @@ export class RecordedReplica implements RecordedElectorate {
     node.where = where;
     this.#records++;
     this.#to = record.wall;
-    if (isOpener(record)) {
+    if (isFileHeader(record)) {
       this.#open(record, before);
       return;
     }
@@ -125,9 +125,9 @@ export class RecordedReplica implements RecordedElectorate {
 
   // ---- node starts, and gaps in the recording ----
 
-  #open(opener: Opener, before: Where): void {
+  #open(fileHeader: FileHeader, before: Where): void {
     const node = this.#node;
-    const { event, boot, state, dropped } = opener;
+    const { event, boot, state, dropped } = fileHeader;
     if (dropped > 0) node.gap("dropped", `could not write ${dropped} records`);
     if (this.#boot > 0 && event === "rotated") {
       if (boot === this.#boot && this.#isIn(state)) return;
@@ -135,8 +135,8 @@ export class RecordedReplica implements RecordedElectorate {
       node.refuse("recording-is-consistent", problem, before);
       return;
     }
-    if (this.#boot === 0) this.#begin(opener);
-    else this.#checkDurableState(opener, before);
+    if (this.#boot === 0) this.#begin(fileHeader);
+    else this.#checkDurableState(fileHeader, before);
     this.#boot = boot;
     this.#ended = null;
     node.term = state.term;
@@ -150,7 +150,7 @@ export class RecordedReplica implements RecordedElectorate {
     }
   }
 
-  #begin({ event, boot, state }: Opener): void {
+  #begin({ event, boot, state }: FileHeader): void {
     if (event === "started" && boot === 1) return;
     this.#unknownTerms.push({ first: 0, last: state.durableTerm - 1 });
     const from = `start ${boot}, term ${state.term} and entry ${state.last}`;
@@ -164,7 +164,7 @@ export class RecordedReplica implements RecordedElectorate {
   }
 
   /** After a restart or a gap, checks that what was durable is still there. */
-  #checkDurableState({ event, boot, state }: Opener, before: Where): void {
+  #checkDurableState({ event, boot, state }: FileHeader, before: Where): void {
     const node = this.#node;
     const { commit } = this.#log.indexes;
     if (boot < this.#boot || (event === "started" && boot === this.#boot)) {

@@ -14,7 +14,7 @@ import type {
   RecordedEvent,
   RecordedState,
   Unnumbered,
-  UnplacedOpener,
+  UnplacedFileHeader,
 } from "./records.ts";
 import { emptyState, RECORDING_FORMAT, RECORDING_VERSION, recordedConfiguration } from "./records.ts";
 import { TermRuns } from "./term-runs.ts";
@@ -110,7 +110,7 @@ export class Recorder implements NodeRecorder {
     this.dropped = 0;
   }
 
-  #open(event: UnplacedOpener["event"]): void {
+  #open(event: UnplacedFileHeader["event"]): void {
     const { id, storeId, boot } = this.identity;
     this.#push({
       event,
@@ -142,7 +142,7 @@ export class Recorder implements NodeRecorder {
     if (progress !== null) this.#push(progress);
   }
 
-  #push(record: UnplacedOpener | ProgressRecord | RecordedEvent): void {
+  #push(record: UnplacedFileHeader | ProgressRecord | RecordedEvent): void {
     if (this.isPaused) {
       this.dropped++;
       return;

@@ -70,7 +70,7 @@ const state = {
 export type RecordedState = Shaped<typeof state>;
 
 /** The first record of every file. */
-const opener = {
+const fileHeader = {
   format: only(RECORDING_FORMAT),
   version: only(RECORDING_VERSION),
   /** The Raft Lite version that wrote the file. */
@@ -86,7 +86,7 @@ const opener = {
   dropped: count,
   state: object(state),
 };
-export interface Opener extends Shaped<typeof opener> {
+export interface FileHeader extends Shaped<typeof fileHeader> {
   /**
    * Why the file was begun. `started`: the node started. `rotated`: the previous file was full. `resumed`: recording resumed
    * after records were lost.
@@ -95,7 +95,7 @@ export interface Opener extends Shaped<typeof opener> {
 }
 
 /** A file's header record, before its file number and the previous file's checksum are filled in. */
-export type UnplacedOpener = Omit<Opener, "segment" | "after">;
+export type UnplacedFileHeader = Omit<FileHeader, "segment" | "after">;
 
 /**
  * A progress record holds the changes since the previous record, and omits unchanged fields. The changes apply in this
@@ -167,21 +167,21 @@ export type RecordedEvent = {
 const stamp = { wall: time, at: time };
 
 /** A record before it is numbered. */
-export type Unnumbered = Shaped<typeof stamp> & (UnplacedOpener | ProgressRecord | RecordedEvent);
+export type Unnumbered = Shaped<typeof stamp> & (UnplacedFileHeader | ProgressRecord | RecordedEvent);
 
 /** A record as it is read. `seq` rises by one from record to record, over all files of a node. */
 export type FlightRecord = Shaped<typeof stamp> & { readonly seq: number } & (
-    | Opener
+    | FileHeader
     | ProgressRecord
     | RecordedEvent
   );
 
-export function isOpener(record: FlightRecord): record is FlightRecord & Opener {
+export function isFileHeader(record: FlightRecord): record is FlightRecord & FileHeader {
   return record.event === "started" || record.event === "rotated" || record.event === "resumed";
 }
 
 const shapes = new Map(
-  Object.entries({ started: opener, rotated: opener, resumed: opener, progress, ...otherEvents }),
+  Object.entries({ started: fileHeader, rotated: fileHeader, resumed: fileHeader, progress, ...otherEvents }),
 );
 
 /**

@@ -6,7 +6,7 @@ import type { NumberedFile, RecordingFile } from "./read-recording.ts";
 import { readRecording } from "./read-recording.ts";
 import type { RecordedCluster } from "./recorded-clusters.ts";
 import { RecordedReplica } from "./recorded-replica.ts";
-import type { FlightRecord, Opener } from "./records.ts";
+import type { FileHeader, FlightRecord } from "./records.ts";
 import { segmentLines } from "./segment-lines.ts";
 import type { ClusterSummary, RecordingSummary, Verdict } from "./verdict.ts";
 
@@ -27,8 +27,8 @@ export async function verifyRecordings(files: readonly RecordingFile[]): Promise
   for (const recording of groupFiles(files)) {
     let replica: RecordedReplica | undefined;
     const isWhole = await readRecording(recording, evidence, (record, where) => {
-      // The cast is safe, because `readRecording` has checked that the first record is a file header (`Opener`).
-      replica ??= new RecordedReplica(record as FlightRecord & Opener, evidence);
+      // The cast is safe, because `readRecording` has checked that the first record is a file header.
+      replica ??= new RecordedReplica(record as FlightRecord & FileHeader, evidence);
       replica.take(record, where);
     });
     if (replica === undefined) continue;

@@ -12,7 +12,7 @@ export interface DiskStatus {
   readonly full?: boolean;
   /**
    * Whether the cluster rejects new values, because the leader or a majority has no disk space. Only the leader reports this
-   * field, and not while it is quiet (quiesced).
+   * field, and not while it is quiet.
    */
   readonly writesRefused?: boolean;
 }

@@ -17,7 +17,7 @@ import { members, stuck } from "./recovery.ts";
  */
 const restWithinMs = 60_000;
 /**
- * How long the cluster must stay quiet (quiesced). The time exceeds the duration of any RPC, so that no RPC is in flight
+ * How long the cluster must stay quiet. The time exceeds the duration of any RPC, so that no RPC is in flight
  * afterwards.
  */
 const staysQuietMs = 1500;

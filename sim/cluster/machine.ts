@@ -164,7 +164,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   // ---- methods for fault injection ----
 
   /**
-   * Starts the node's process. If `quiet` is true, the node starts in the quiet (quiesced) state that it had when it was
+   * Starts the node's process. If `quiet` is true, the node starts in the quiet state that it had when it was
    * evicted.
    */
   start(quiet = false): void {
@@ -316,7 +316,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   }
 
   /**
-   * Evicts a quiet (quiesced) node from memory, and restarts it in the quiet state. Returns false if the node is not quiet,
+   * Evicts a quiet node from memory, and restarts it in the quiet state. Returns false if the node is not quiet,
    * or is paused.
    */
   evict(): boolean {

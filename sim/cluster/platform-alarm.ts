@@ -40,7 +40,7 @@ export class PlatformAlarm {
     clock.onStep = () => this.#schedule();
   }
 
-  /** Whether an alarm is pending, so that a new instance must start awake instead of in the quiet (quiesced) state. */
+  /** Whether an alarm is pending, so that a new instance must start awake instead of in the quiet state. */
   get isPending(): boolean {
     return this.#instance.isPending;
   }

@@ -110,7 +110,7 @@ export class SimulatedDurableObject<
     super.crash(power);
   }
 
-  /** Evicts the Durable Object's instance from memory, whether or not its node is quiet (quiesced). */
+  /** Evicts the Durable Object's instance from memory, whether or not its node is quiet. */
   override evict(): boolean {
     if (this.node === null) return false;
     const { counts, monitor } = this.#world;

@@ -52,8 +52,8 @@ class SimulatedStream {
 }
 
 /**
- * Creates a node's transport over the simulated network. If `pipelines` is true, RPCs with the same address and lane
- * (traffic class) share one ordered connection.
+ * Creates a node's transport over the simulated network. If `pipelines` is true, RPCs with the same address and send queue
+ * share one ordered connection.
  */
 export function createSimulatedTransport(
   machine: Endpoint,
@@ -62,19 +62,19 @@ export function createSimulatedTransport(
   { scheduler, network, observer, counts }: TransportSurroundings,
   pipelines: boolean,
 ): Transport {
-  /** The connections that have RPCs in flight, keyed by lane (traffic class) and address. */
+  /** The connections that have RPCs in flight, keyed by send queue and address. */
   const streams = new Map<string, SimulatedStream>();
 
   function post(
     address: string,
     body: ExchangeBody,
     timeoutMs: number,
-    lane?: string,
+    queue?: string,
   ): Promise<TransportReply> {
     const to = network.at(address);
     if (to !== undefined) observer.leaves(machine.id, to.id, body);
-    const key = `${lane} ${address}`;
-    const isShared = pipelines && lane !== undefined && to !== undefined && to.id !== WITHOUT_PIPELINE;
+    const key = `${queue} ${address}`;
+    const isShared = pipelines && queue !== undefined && to !== undefined && to.id !== WITHOUT_PIPELINE;
     const stream = isShared ? getOrAdd(streams, key, () => new SimulatedStream()) : new SimulatedStream();
     const { rpcs } = stream;
     if (rpcs.length >= MAX_PIPELINED_RPCS) {
@@ -85,7 +85,7 @@ export function createSimulatedTransport(
       });
     }
     if (rpcs.length > 0 && to !== undefined) {
-      if (lane === "entries") counts.add("pipelined calls with entries");
+      if (queue === "entries") counts.add("pipelined calls with entries");
       for (const { type } of readExchange(body, to.id).messages ?? []) {
         if (PIPELINED[type]) counts.add(PIPELINED[type]);
         if (type === "Forward") network.onPipelinedCommands?.(machine.id);
@@ -133,6 +133,6 @@ export function createSimulatedTransport(
     // Half of the nodes receive RPCs in the binary encoding, and the other half in JSON, so that every run tests both
     // encodings.
     carriesBytes: (address) => (network.at(address)?.id.charCodeAt(0) ?? 0) % 2 === 0,
-    ...(pipelines && { pipelines: (address, lane) => streams.has(`${lane} ${address}`) }),
+    ...(pipelines && { pipelines: (address, queue) => streams.has(`${queue} ${address}`) }),
   };
 }

@@ -46,7 +46,7 @@ export class ElectionInvariants {
   }
 
   /**
-   * Checks a node that enters the quiet (quiesced) state. The node must follow the leader of its term. All its entries must
+   * Checks a node that enters the quiet state. The node must follow the leader of its term. All its entries must
    * be committed, because a quiet node gets no heartbeats, and so would not learn of a later commit.
    */
   becomesQuiet(id: NodeId, term: Term, leader: NodeId): void {

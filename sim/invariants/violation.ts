@@ -61,7 +61,7 @@ export const invariantNames = [
    * would be dropped as already applied.
    */
   "floor-is-kept",
-  /** A node enters the quiet (quiesced) state only under the leader of its term, and only if all its entries are committed. */
+  /** A node enters the quiet state only under the leader of its term, and only if all its entries are committed. */
   "silence",
   /**
    * A leader on a Durable Object sends or refers to an entry only once the entry is durable. Such a leader resumes its term
@@ -69,7 +69,7 @@ export const invariantNames = [
    */
   "sent-is-durable",
   /**
-   * The commit index that a Durable Object stores is really committed. In a quiet (quiesced) cluster it is the newest commit
+   * The commit index that a Durable Object stores is really committed. In a quiet cluster it is the newest commit
    * index.
    */
   "stored-commit-is-true",

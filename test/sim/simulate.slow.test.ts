@@ -44,12 +44,9 @@ test("a simulation of Durable Objects covers evictions, replaced instances and a
   expect(await runSeed(4, { objects: true })).toEqual(result);
 });
 
-test.each([0, 1, 3])(
-  "quiet (quiesced) Durable Objects reclaim the space of deleted data: seed %i",
-  async (seed) => {
-    expect((await runSpace(seed, { objects: true })).failure).toBeNull();
-  },
-);
+test.each([0, 1, 3])("quiet Durable Objects reclaim the space of deleted data: seed %i", async (seed) => {
+  expect((await runSpace(seed, { objects: true })).failure).toBeNull();
+});
 
 /** A custom state machine that sums numbers. Each subclass adds one bug. */
 class Counter implements StateMachine {

@@ -62,7 +62,7 @@ export function faultyAppend(cluster: LabCluster): Cause | undefined {
  * Explains why a write was not acknowledged to the client. Applies if the followers have the write, or if their logs are not
  * visible.
  */
-export function unansweredWrite(cluster: LabCluster): Cause | undefined {
+export function causeOfUnansweredWrite(cluster: LabCluster): Cause | undefined {
   const { observer, lastCommand } = cluster;
   if (lastCommand === null) return undefined;
   const { command, exchange } = lastCommand;

@@ -5,7 +5,7 @@ import type { EndedRpc } from "../rpcs/traffic.ts";
 import type { Cause, LabViolation, RuleName } from "../rules.ts";
 import { RULES } from "../rules.ts";
 import type { Program } from "../scenario.ts";
-import { faultyAppend, unansweredWrite } from "./append-causes.ts";
+import { causeOfUnansweredWrite, faultyAppend } from "./append-causes.ts";
 import { failingHandler } from "./handler-causes.ts";
 import { causeInOutput, guessedRequest } from "./side-causes.ts";
 import { appendOfOldTerm, leaderThatStays } from "./term-causes.ts";
@@ -34,7 +34,7 @@ const unsafeAppend: CauseFinder = (cluster) => {
 const FINDERS: Partial<Record<RuleName, readonly CauseFinder[]>> = {
   "one-leader": [doubleVote, voteOfCandidate, voteForOldLog, leaderWithoutVote],
   "elects-leader": [doubleVote, leaderThatStays, failingHandler, splitVote, failedElections],
-  serves: [faultyAppend, unansweredWrite],
+  serves: [faultyAppend, causeOfUnansweredWrite],
   "majority-commits": [unsafeAppend],
   "leader-is-complete": [voteForOldLog],
   "keeps-committed": [appendOfOldTerm, voteForOldLog, unsafeAppend],

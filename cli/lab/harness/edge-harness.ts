@@ -19,7 +19,7 @@ const READY_WITHIN_MS = 60_000;
 const CHAOS_TIMEOUT_MS = 20_000;
 
 /**
- * The wrangler configuration. It is like that of `npm run dev`, but the cluster never becomes quiet (quiesced), and the
+ * The wrangler configuration. It is like that of `npm run dev`, but the cluster never becomes quiet, and the
  * first election waits for an election timeout.
  */
 const CONFIGURATION = {

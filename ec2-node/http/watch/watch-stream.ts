@@ -9,7 +9,7 @@ const BEHIND_CHECKS = 2;
 const LAGGING_CHECKS = 5;
 const STALLED_CHECKS = 120;
 
-/** The body of a response, on the fast lane or in node:http. */
+/** The body of a response, on the fast path or in node:http. */
 export interface LineSink {
   /** True if `write` takes chunks with their framing. */
   readonly takesChunks: boolean;

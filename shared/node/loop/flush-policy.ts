@@ -82,7 +82,7 @@ export class FlushPolicy {
   }
 
   /**
-   * Whether applied state must be flushed now. An active node flushes at its deadline. A quiet (quiesced) node flushes any
+   * Whether applied state must be flushed now. An active node flushes at its deadline. A quiet node flushes any
    * remaining changes at once, unless it defers flushes. Changes remain if it became quiet while a write was in flight.
    */
   isDue(now: number): boolean {

@@ -3,11 +3,11 @@ import type { Uses } from "../context/node-context.ts";
 
 type QuietCachesContext = Uses<"applier" | "options" | "raft" | "schedule" | "tail">;
 
-/** On a quiet (quiesced) node, the caches are kept for this long between drops, so that consecutive stale reads can reuse them. */
+/** On a quiet node, the caches are kept for this long between drops, so that consecutive stale reads can reuse them. */
 const KEPT_FOR_READS_MS = 150;
 
 /**
- * Drops the caches of a quiet (quiesced) node that shares its memory with other nodes (`dropsCachesWhenQuiet`). A stale read
+ * Drops the caches of a quiet node that shares its memory with other nodes (`dropsCachesWhenQuiet`). A stale read
  * refills the caches without waking the node, so they are dropped again afterwards. After a single read that happens at
  * once, because the platform bills the time in which a timer is pending. Only reads in quick succession delay the drop with
  * a timer.

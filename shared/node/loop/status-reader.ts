@@ -110,7 +110,7 @@ export class StatusReader {
     const { view, diskQuota } = this.#context;
     const left = bytesLeft(space);
     const full = diskQuota.isFull || left === 0;
-    // Only an active leader knows whether writes are rejected. A quiet (quiesced) leader gets no reports of its followers'
+    // Only an active leader knows whether writes are rejected. A quiet leader gets no reports of its followers'
     // disk space.
     const decides = view.role === "Leader" && !view.quiet;
     const writes = decides && { writesRefused: full || !this.#peers.majorityHasSpace() };

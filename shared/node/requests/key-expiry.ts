@@ -27,7 +27,7 @@ const IGNORED =
 
 /**
  * Deletes keys whose moment has come. The leader appends the deletions, so they take effect at the same index on all nodes.
- * It goes by its wall clock: the log's time never decreases, so one wrong clock can push it ahead for good.
+ * It goes by its wall clock: the log's time never decreases, so one wrong clock can push it ahead permanently.
  *
  * Unlike `LeaderTimers`, the moments are replicated, so the cluster may become quiet and be evicted until the next one.
  */

@@ -20,8 +20,8 @@ const SPREAD_HIGH = 0x85ebca6b;
  */
 const MAX_SPARSE_VALUES = 200_000;
 const VALUES_PER_SPARSE_ENTRY = 4;
-/** The most values whose locations the first pass remembers, in about a megabyte. */
-const MAX_REMEMBERED_VALUES = 16_384;
+/** The most values whose locations the first pass caches, in about a megabyte. */
+const MAX_CACHED_LOCATIONS = 16_384;
 
 /** A value's location in the log, and the length of its key if known. */
 type Value = Pick<KeyState, "revision" | "extra" | "valueOffset" | "valueLength"> & {
@@ -49,7 +49,7 @@ export interface Trimming {
  * 3. An open list keeps the old state of a key that changes. So the lists are searched last.
  *
  * If some entries are sparse (mostly obsolete), their live values are collected, for trimming. That takes a second pass in the
- * same order only if the old entries hold more values than the first pass remembers.
+ * same order only if the old entries hold more values than the first pass caches.
  */
 export function* findNeededEntries(
   tables: KeyTables,
@@ -78,10 +78,10 @@ export function* findNeededEntries(
   const found = new IndexFilter(tables.blocks.rows + newest.length, salt);
   const live = new EntrySums(tables.blocks.rows + newest.length, salt);
   const values = new EntrySums(tables.blocks.rows + newest.length, salt);
-  const remembered: [entry: number, offset: number, length: number][] = [];
+  const locations: [entry: number, offset: number, length: number][] = [];
   yield* visitValues((entry, { keyLength = 0, valueOffset, valueLength }) => {
-    if (trimming !== null && entry <= trimming.upTo && remembered.length <= MAX_REMEMBERED_VALUES)
-      remembered.push([entry, valueOffset, valueLength]);
+    if (trimming !== null && entry <= trimming.upTo && locations.length <= MAX_CACHED_LOCATIONS)
+      locations.push([entry, valueOffset, valueLength]);
     found.add(entry);
     values.add(entry, 1);
     // Count the key's bytes as live too, because the sum is compared with the whole entry's size. Otherwise an entry with
@@ -105,7 +105,7 @@ export function* findNeededEntries(
   const keep = (entry: number, offset: number, length: number): void => {
     if (length > 0) sparse.get(entry)?.set(offset, length);
   };
-  if (remembered.length <= MAX_REMEMBERED_VALUES) for (const value of remembered) keep(...value);
+  if (locations.length <= MAX_CACHED_LOCATIONS) for (const value of locations) keep(...value);
   else yield* visitValues((entry, { valueOffset, valueLength }) => keep(entry, valueOffset, valueLength));
   return Object.assign(isNeeded, { sparse, hasMoreSparse: left <= 0 });
 }

@@ -65,7 +65,7 @@ function dueDeletions(space: KeySpace, wallTime: number): DeleteOperation[] {
 
 /**
  * Returns a second deletion for each of these keys that an unapplied entry puts again with a moment that has come, as `update`
- * does. Otherwise a client that always has such a put in the log would make every `cas` fail, and keep the key for good.
+ * does. Otherwise a client that always has such a put in the log would make every `cas` fail, and keep the key permanently.
  *
  * The deletion names that entry's index. So it has no effect if the put fails, or if the key is written again.
  */

@@ -48,7 +48,7 @@ export interface KeySpaceLimits {
   readonly trimmedBytes?: number;
   /** The size of the cache of values (entry-values.ts). Default: 8 MiB. */
   readonly cachedBytes?: number;
-  /** When the node becomes quiet (quiesced), the store evicts its key records if it has more than this many. Default: 128. */
+  /** When the node becomes quiet, the store evicts its key records if it has more than this many. Default: 128. */
   readonly quietRecords?: number;
   /**
    * The total memory that list reads may use to read ahead values scattered over many log entries (read-ahead.ts). Default:
@@ -89,7 +89,7 @@ export interface KeyPlaces {
  * The table is written in rounds. A round writes the keys that were dirty when it began, some with each flush. So the table
  * may lag behind the change log, and startup replays the changes since the last complete round began.
  *
- * While the node is quiet (quiesced), all records may be evicted (dropped-keys.ts). A record in memory is then newer than an
+ * While the node is quiet, all records may be evicted (dropped-keys.ts). A record in memory is then newer than an
  * evicted one, and an evicted one is newer than the table.
  */
 export class KeyCache {

@@ -148,7 +148,7 @@ export class ExpiryScenario implements WorkloadScenario {
     this.#isSettling = true;
     alignClocks(cluster);
     await this.#awaitExpiries("after the faults");
-    // A member that is gone for good can keep the level down for longer than a run lasts.
+    // A member that is gone permanently can keep the level down for longer than a run lasts.
     if ((cluster.monitor.logs.committedConfiguration?.level ?? 0) < LEVEL_WITH_EXPIRY) return;
     const expiry = { inMs: this.#random.pick([1000, 3000, MAX_DURATION_MS]) };
     const put = { type: "put", key: "last", value: new Uint8Array(1), flags: 0, cas: null, expiry } as const;

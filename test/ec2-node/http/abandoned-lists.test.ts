@@ -17,7 +17,7 @@ async function connected(ready?: Promise<void>) {
     const list = new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
     return nodeHttpHost.respond(list, { status: 200, headers: {} });
   });
-  const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastLane: true });
+  const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastPath: true });
   onTestFinished(() => server.close(0));
   const socket = connect(server.port, "127.0.0.1");
   const ask = async (count: number) => {

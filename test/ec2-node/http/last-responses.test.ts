@@ -16,9 +16,9 @@ function put(key: string, agent = "curl/8"): string {
 const statuses = (text: string): string[] => text.match(/(?<=HTTP\/1\.1 )\d+/g) ?? [];
 
 describe.each([
-  ["the fast lane", true],
+  ["the fast path", true],
   ["node:http", false],
-])("on %s", (_, hasFastLane) => {
+])("on %s", (_, hasFastPath) => {
   /** A request for a key with the code `held` is answered after `answer`. */
   async function serve() {
     const executed: string[] = [];
@@ -26,7 +26,7 @@ describe.each([
     const server = await listen({
       host: "127.0.0.1",
       port: 0,
-      hasFastLane,
+      hasFastPath,
       async handler(request) {
         const [status = "", code = ""] = request.url.split("/").at(-1)!.split(/-(.*)/);
         executed.push(status);
@@ -66,7 +66,7 @@ describe.each([
   test("requests that are pipelined behind a 503 are answered, although they finish first", async () => {
     const { client, executed, answer } = await serve();
     client.send(put("503-held") + put("200") + put("404"));
-    await expect.poll(() => executed.length).toBe(hasFastLane ? 1 : 3);
+    await expect.poll(() => executed.length).toBe(hasFastPath ? 1 : 3);
     answer();
     expect(statuses(await client.end())).toEqual(["503", "200", "404"]);
   });

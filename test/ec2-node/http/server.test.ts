@@ -27,7 +27,7 @@ async function serve(
     port,
     maxConnections,
     handler: createHandler(node, EMPTY_STORE, { host: nodeHttpHost }),
-    hasFastLane: true,
+    hasFastPath: true,
   });
   servers.push(server);
   return server;

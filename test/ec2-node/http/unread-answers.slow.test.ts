@@ -31,13 +31,13 @@ afterEach(async () => {
   await server.close(0);
 });
 
-async function serve(hasFastLane: boolean, shortTimeoutMs: number): Promise<void> {
+async function serve(hasFastPath: boolean, shortTimeoutMs: number): Promise<void> {
   const unread = new UnreadAnswers({ maxBytes: 20_000_000, shortTimeoutMs });
   const handler = async (request: { readonly url: string }) => {
     const path = new URL(request.url).pathname as keyof typeof FORMS;
     return nodeHttpHost.respond(FORMS[path](), { status: 200, headers: {} });
   };
-  server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastLane, unread });
+  server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastPath, unread });
 }
 
 /** Sends `count` requests and never reads the responses. */
@@ -75,11 +75,11 @@ test("streamed responses pause while clients do not read them, and no new stream
 });
 
 describe.each([
-  ["the fast lane", true],
+  ["the fast path", true],
   ["node:http", false],
-])("unread responses, served by %s", (_name, hasFastLane) => {
+])("unread responses, served by %s", (_name, hasFastPath) => {
   test("while clients leave too many response bytes unread, large responses get 429 and small ones are still sent", async () => {
-    await serve(hasFastLane, 60_000);
+    await serve(hasFastPath, 60_000);
     askAndLeave("/v1/kv/whole", 4);
     await areRefused();
     const refusal = await fetch(`${server.url}/v1/kv/same`);
@@ -93,14 +93,14 @@ describe.each([
   });
 
   test("clients that read nothing are disconnected", async () => {
-    await serve(hasFastLane, 200);
+    await serve(hasFastPath, 200);
     askAndLeave("/v1/kv/whole", 4);
     await areRefused();
     await eventually(() => statusOf("/v1/kv/whole")).toBe(200);
   });
 
   test("a response body that many clients share counts once toward the limit of unread bytes", async () => {
-    await serve(hasFastLane, 60_000);
+    await serve(hasFastPath, 60_000);
     askAndLeave("/v1/kv/same", 8);
     for (let count = 0; count < 10; count++) expect(await statusOf("/v1/kv/same")).toBe(200);
   });

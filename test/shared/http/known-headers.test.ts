@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { LaneHead } from "../../../ec2-node/http/lane-request.ts";
-import { KnownHeaders, readHead } from "../../../ec2-node/http/lane-request.ts";
+import type { FastPathHead } from "../../../ec2-node/http/fast-path-request.ts";
+import { KnownHeaders, readHead } from "../../../ec2-node/http/fast-path-request.ts";
 
 /** A connection caches repeated headers and parses them by a faster path. The result must be the same. */
 
@@ -17,7 +17,7 @@ function knownFrom(headers: string): KnownHeaders {
   return known;
 }
 
-function seen(head: LaneHead) {
+function seen(head: FastPathHead) {
   if (head.type === "other") return head.type;
   const { request, bodyAt, bodyBytes } = head;
   const names = ["host", "content-length", "accept", "Authorization"];

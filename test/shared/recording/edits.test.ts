@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, test } from "vitest";
 import type { RecordingFile } from "../../../shared/recording/read-recording.ts";
 import { LineWriter, placeOf } from "../../../shared/recording/record-line.ts";
-import type { Opener, RecordedConfiguration, Unnumbered } from "../../../shared/recording/records.ts";
+import type { FileHeader, RecordedConfiguration, Unnumbered } from "../../../shared/recording/records.ts";
 import { TermRuns } from "../../../shared/recording/term-runs.ts";
 import { Random } from "../../../sim/random.ts";
 import { brokenRules, MemoryFile, rewritten, simulated, verdictOf } from "./support.ts";
@@ -184,9 +184,15 @@ describe("forgeries with valid checksums", () => {
     const [one] = filled(original, "A") as [MemoryFile];
     const { seq, crc } = placeOf(new TextEncoder().encode(one.lines.at(-1)!))!;
     const late = new LineWriter({ segment: one.segment, seq: seq + 3, crc });
-    const { seq: _seq, segment: _segment, after: _after, crc: _crc, ...opener } = JSON.parse(one.lines[0]!);
-    const content = late.write([{ ...opener, boot: opener.boot + 1 } as Unnumbered]);
-    const two = new MemoryFile("A", opener.store, one.segment + 1, content);
+    const {
+      seq: _seq,
+      segment: _segment,
+      after: _after,
+      crc: _crc,
+      ...fileHeader
+    } = JSON.parse(one.lines[0]!);
+    const content = late.write([{ ...fileHeader, boot: fileHeader.boot + 1 } as Unnumbered]);
+    const two = new MemoryFile("A", fileHeader.store, one.segment + 1, content);
     const verdict = await verdictOf([one, two]);
     expect(verdict.findings[0]).toMatchObject({
       rule: "recording-chain",
@@ -223,10 +229,10 @@ describe("forgeries with valid checksums", () => {
     }
     const last = Math.floor(commit / 2);
     log.truncate(last + 1);
-    const [opener] = segments.at(-1)! as unknown as [Opener];
+    const [fileHeader] = segments.at(-1)! as unknown as [FileHeader];
     const runs = log.newest(64);
     const found = {
-      ...opener.state,
+      ...fileHeader.state,
       configuration,
       last,
       durable: last,
@@ -235,7 +241,7 @@ describe("forgeries with valid checksums", () => {
       hash: null,
       runs,
     };
-    const again = { ...opener, event: "started", boot: opener.boot + 1, state: found } as const;
+    const again = { ...fileHeader, event: "started", boot: fileHeader.boot + 1, state: found } as const;
     return [...segments, [again as unknown as Unnumbered]];
   }
 });
@@ -327,10 +333,12 @@ test.each<[string, object]>([
 ])("`verify` rejects a line with %s, even with a valid checksum", async (_what, changes) => {
   const mine = filled(original, "A").slice(0, 1);
   const forged = rewritten(mine, ([records]) => {
-    const [opener, ...rest] = records!;
-    const { wall, at } = opener!;
-    const isOpener = Object.keys(changes).length === 0;
-    return [[opener!, (isOpener ? { ...opener } : { wall, at, ...changes }) as Unnumbered, ...rest]];
+    const [fileHeader, ...rest] = records!;
+    const { wall, at } = fileHeader!;
+    const isFileHeader = Object.keys(changes).length === 0;
+    return [
+      [fileHeader!, (isFileHeader ? { ...fileHeader } : { wall, at, ...changes }) as Unnumbered, ...rest],
+    ];
   });
   const verdict = await verdictOf(forged);
   expect(brokenRules(verdict)).toEqual(["recording-chain"]);

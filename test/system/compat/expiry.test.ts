@@ -51,7 +51,7 @@ describe.skipIf(firstReleaseMissing !== null)("expiring keys and release 0.5", {
     await expect(client.put("code", "4711", { expireInMs: 1000 })).rejects.toThrow();
     expect(await client.get("code")).toBe(null);
 
-    // The manual warns of this: a released node stores the key for good.
+    // The manual warns of this: a released node stores the key permanently.
     const old = cluster.node("A");
     expect((await ask(old, "kv/stays?expire-in=1s", "")).status).toBe(200);
     await old.replaceBy(PRESENT);

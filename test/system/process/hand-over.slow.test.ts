@@ -107,5 +107,5 @@ test("a follower connects to the other follower again after its certificate is r
     askedStreams().filter(
       ({ caller, port, isOpen }) => isOpen && !earlier.has(caller) && port === cluster.portOf(other),
     );
-  await until("a new stream for each lane", () => newStreams().length >= 2);
+  await until("a new stream for each queue", () => newStreams().length >= 2);
 });

@@ -127,8 +127,8 @@ test.concurrent("with the header `raft-forward: never`, a follower rejects a com
   for (const cmd of ["SET x=5", "GET x"]) {
     const refused = await follower.command(cmd, { headers });
     expect(refused.status).toBe(403);
-    const sandbox = `{"ok":false,"error":"Not leader","leader":"${leader.id}","leaderUrl":"${leader.url}"`;
-    expect(refused.text.slice(0, sandbox.length)).toBe(sandbox);
+    const prefix = `{"ok":false,"error":"Not leader","leader":"${leader.id}","leaderUrl":"${leader.url}"`;
+    expect(refused.text.slice(0, prefix.length)).toBe(prefix);
     expect(JSON.parse(refused.text)).toMatchObject({ code: "not-leader" });
     expect((await leader.command(cmd, { headers })).status).toBe(200);
   }

@@ -52,7 +52,7 @@ test("/metrics times requests on both ports, via the HTTP fast path or node:http
     clientPort: 0,
     dataDir: sandbox.folder("A"),
   });
-  // Use keep-alive, because only such connections take the fast lane (the HTTP path that bypasses node:http).
+  // Use keep-alive, because only such connections take the HTTP fast path.
   const agent = new Agent({ keepAlive: true });
   sandbox.atEnd(() => agent.destroy());
   const startedAt = performance.now();

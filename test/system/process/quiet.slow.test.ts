@@ -6,7 +6,7 @@ import { allQuiet } from "../../support/process/quiet.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 /**
- * Tests that idle nodes go quiet (quiesce) if configured to, without losing anything (docs/internals/consensus.md, "Quiet
+ * Tests that idle nodes go quiet if configured to, without losing anything (docs/internals/consensus.md, "Quiet
  * clusters").
  */
 
@@ -21,7 +21,7 @@ async function messages(cluster: Cluster): Promise<number[]> {
   return await Promise.all(cluster.running.map(count));
 }
 
-test.concurrent("an idle cluster goes quiet (quiesces), and serves the next client request immediately", async ({
+test.concurrent("an idle cluster goes quiet, and serves the next client request immediately", async ({
   sandbox,
 }) => {
   // Use a long election timeout, because a woken follower waits only half of it for its leader.
@@ -51,7 +51,7 @@ test.concurrent("an idle cluster goes quiet (quiesces), and serves the next clie
   }
 });
 
-test.concurrent("a quiet (quiesced) cluster replaces a killed leader, and goes quiet again after that node returns", async ({
+test.concurrent("a quiet cluster replaces a killed leader, and goes quiet again after that node returns", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC", QUIET);
@@ -70,7 +70,7 @@ test.concurrent("a quiet (quiesced) cluster replaces a killed leader, and goes q
   for (const node of cluster.nodes) expect(await node.get("x")).toBe("2");
 });
 
-test.concurrent("a quiet (quiesced) cluster replaces a cleanly stopped leader without any client request", async ({
+test.concurrent("a quiet cluster replaces a cleanly stopped leader without any client request", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC", QUIET);

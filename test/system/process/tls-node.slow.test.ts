@@ -53,7 +53,7 @@ test("both ports serve clients without a certificate, and refuse plain HTTP", as
   for (const port of [node.port, node.clientPort]) {
     const url = `https://127.0.0.1:${port}`;
     const kept = { ...client, agent: new Agent({ keepAlive: true }) };
-    // The long value makes the fast lane (the node's own HTTP parser) pass the request to node:http with its body unread.
+    // The long value makes the HTTP fast path pass the request to node:http with its body unread.
     for (const value of ["short", Array.from({ length: 100_000 }, (_, at) => at).join()]) {
       expect((await ask(`${url}/v1/kv/x`, { ...kept, method: "PUT" }, value)).status).toBe(200);
       expect((await ask(`${url}/v1/kv/x?raw`, kept)).body === value).toBe(true);

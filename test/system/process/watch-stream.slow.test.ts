@@ -76,10 +76,10 @@ test("watchers reach the newest state through a kill, a partition, a frozen node
   for (const fault of faults) {
     for (const role of ["leader", "follower"] as const) {
       const node = await cluster[role]();
-      const mend = await fault(node);
+      const recover = await fault(node);
       await change(cluster.others(node)[0]!);
       await command.line(`put\tx\t${value}`);
-      mend();
+      recover();
       await cluster.converged();
     }
   }

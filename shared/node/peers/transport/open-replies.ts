@@ -2,7 +2,7 @@ import type { NodeId } from "../../../raft/types.ts";
 import type { Clock } from "../../ports.ts";
 import type { NodeMessage } from "../../wire/messages.ts";
 import type { PeerLink, ReplySlot } from "./peer-link.ts";
-import { laneOf } from "./peer-link.ts";
+import { queueOf } from "./peer-link.ts";
 
 /**
  * Replies to peers' RPCs. Each is held until the loop has processed the RPC's messages, and until the writes that its
@@ -25,7 +25,7 @@ export class OpenReplies {
   /** Opens the reply to an RPC from `peer`. `send` is called once, with the responses to `messages`. */
   open(peer: NodeId, link: PeerLink, messages: readonly NodeMessage[], send: ReplySlot["send"]): void {
     const slot: ReplySlot = {
-      lane: messages.some((one) => laneOf(one) === "entries") ? "entries" : "control",
+      queue: messages.some((one) => queueOf(one) === "entries") ? "entries" : "control",
       messages: [],
       waitsFor: 0,
       deadline: this.#clock.now() + this.#holdMs,
@@ -50,9 +50,9 @@ export class OpenReplies {
       }
       const isMine = (message: NodeMessage) => {
         if (message.to !== peer) return false;
-        if (message.type !== "AppendEntriesResponse") return slot.lane === "control";
+        if (message.type !== "AppendEntriesResponse") return slot.queue === "control";
         return (
-          slot.lane === "entries" || !fresh.some((one) => one.peer === peer && one.slot.lane === "entries")
+          slot.queue === "entries" || !fresh.some((one) => one.peer === peer && one.slot.queue === "entries")
         );
       };
       if (waiting.some(isMine)) slot.waitsFor = writeNumber;

@@ -1,5 +1,5 @@
 import type { Uses } from "../../context/node-context.ts";
-import type { ExchangeBody, Lane, TransportReply } from "../../ports.ts";
+import type { ExchangeBody, SendQueue, TransportReply } from "../../ports.ts";
 import { TransportError } from "../../ports.ts";
 import type { ExchangeHead, ExchangeResponse, NodeMessage, RequestHead } from "../../wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
@@ -40,11 +40,11 @@ export class PeerRpcs {
     head: RequestHead,
     messages: readonly NodeMessage[],
     timeoutMs: number,
-    lane?: Lane,
+    queue?: SendQueue,
   ): Promise<RpcEnd> {
     const address = head.to;
     const { transport } = this.#context.options.host;
-    const isPacked = transport.carriesBytes?.(address) || (lane && transport.pipelines?.(address, lane));
+    const isPacked = transport.carriesBytes?.(address) || (queue && transport.pipelines?.(address, queue));
     const body = encode(head, messages, isPacked === true);
     const rpc = { hasPayload: hasPayload(messages), bytes: () => this.#parts.requestBytes(address, body) };
     const fail = async (failure: RpcFailure, mayBeSize: boolean) => {
@@ -55,7 +55,7 @@ export class PeerRpcs {
     };
     let reply: TransportReply;
     try {
-      reply = await this.#parts.post(head, body, timeoutMs, lane);
+      reply = await this.#parts.post(head, body, timeoutMs, queue);
     } catch (error) {
       // A broken connection may mean that a proxy found the RPC too large, so try splitting later RPCs. After a timeout that
       // is not needed, because the leader then sends smaller batches anyway.

@@ -1,4 +1,4 @@
-import type { Lane } from "../../ports.ts";
+import type { SendQueue } from "../../ports.ts";
 import { MAX_PIPELINED_RPCS } from "../../ports.ts";
 
 /**
@@ -20,12 +20,12 @@ export const MAX_BYTES_AHEAD = 256 << 10;
 const ROUND_TRIP_PERIOD_MS = 1000;
 
 export interface RpcInFlight {
-  readonly lane: Lane;
+  readonly queue: SendQueue;
   readonly startedAt: number;
   readonly bytes: number;
 }
 
-interface LaneState {
+interface QueueState {
   rpcs: number;
   bytes: number;
   /** When the newest RPC began. */
@@ -36,26 +36,26 @@ interface LaneState {
   hasFailed: boolean;
 }
 
-/** Tracks the RPCs in flight to one peer, and decides when each send queue (lane) may start another RPC. */
+/** Tracks the RPCs in flight to one peer, and decides when each send queue may start another RPC. */
 export class RpcWindow {
-  readonly #lanes: Record<Lane, LaneState> = { entries: idleLane(), control: idleLane() };
+  readonly #queues: Record<SendQueue, QueueState> = { entries: idleQueue(), control: idleQueue() };
   #quickestMs = Number.POSITIVE_INFINITY;
   #quickestBeforeMs = Number.POSITIVE_INFINITY;
   #periodEndsAt = Number.NEGATIVE_INFINITY;
 
   get isEmpty(): boolean {
-    return this.#lanes.entries.rpcs === 0 && this.#lanes.control.rpcs === 0;
+    return this.#queues.entries.rpcs === 0 && this.#queues.control.rpcs === 0;
   }
 
-  hasRpcs(lane: Lane): boolean {
-    return this.#lanes[lane].rpcs > 0;
+  hasRpcs(queue: SendQueue): boolean {
+    return this.#queues[queue].rpcs > 0;
   }
 
-  /** Returns the earliest time at which this send queue (lane) may start an RPC, or Infinity if an RPC must end first. */
-  opensAt(lane: Lane): number {
-    const { rpcs, bytes } = this.#lanes[lane];
+  /** Returns the earliest time at which this send queue may start an RPC, or Infinity if an RPC must end first. */
+  opensAt(queue: SendQueue): number {
+    const { rpcs, bytes } = this.#queues[queue];
     if (rpcs === 0) return Number.NEGATIVE_INFINITY;
-    const pacedUntil = this.pacedUntil(lane);
+    const pacedUntil = this.pacedUntil(queue);
     const hasRoom = rpcs < MAX_PIPELINED_RPCS && bytes <= MAX_BYTES_AHEAD;
     return hasRoom && Number.isFinite(pacedUntil) ? pacedUntil : Number.POSITIVE_INFINITY;
   }
@@ -64,8 +64,8 @@ export class RpcWindow {
    * The end of the pause between two pipelined RPCs. -Infinity: RPCs go one at a time. Infinity: the round trip is not
    * known, because no RPC has succeeded since the last failure.
    */
-  pacedUntil(lane: Lane): number {
-    const { sentAt, isOrdered } = this.#lanes[lane];
+  pacedUntil(queue: SendQueue): number {
+    const { sentAt, isOrdered } = this.#queues[queue];
     const roundTripMs = Math.min(this.#quickestMs, this.#quickestBeforeMs);
     if (roundTripMs === Number.POSITIVE_INFINITY) return roundTripMs;
     if (!isOrdered || roundTripMs < FAR_ROUND_TRIP_MS) return Number.NEGATIVE_INFINITY;
@@ -73,8 +73,8 @@ export class RpcWindow {
   }
 
   /** Records the start of an RPC. For `isOrdered`, see `Transport.pipelines`. */
-  begin({ lane, startedAt, bytes }: RpcInFlight, isOrdered: boolean): void {
-    const state = this.#lanes[lane];
+  begin({ queue, startedAt, bytes }: RpcInFlight, isOrdered: boolean): void {
+    const state = this.#queues[queue];
     state.rpcs++;
     state.bytes += bytes;
     state.sentAt = startedAt;
@@ -82,13 +82,13 @@ export class RpcWindow {
     state.hasFailed = false;
   }
 
-  /** Whether an RPC of this send queue (lane) has failed since the queue's newest RPC was sent. */
-  hasFailed(lane: Lane): boolean {
-    return this.#lanes[lane].hasFailed;
+  /** Whether an RPC of this send queue has failed since the queue's newest RPC was sent. */
+  hasFailed(queue: SendQueue): boolean {
+    return this.#queues[queue].hasFailed;
   }
 
-  end({ lane, startedAt, bytes }: RpcInFlight, succeeded: boolean, now: number): void {
-    const state = this.#lanes[lane];
+  end({ queue, startedAt, bytes }: RpcInFlight, succeeded: boolean, now: number): void {
+    const state = this.#queues[queue];
     state.rpcs--;
     state.bytes -= bytes;
     if (!succeeded) {
@@ -106,6 +106,6 @@ export class RpcWindow {
   }
 }
 
-function idleLane(): LaneState {
+function idleQueue(): QueueState {
   return { rpcs: 0, bytes: 0, sentAt: Number.NEGATIVE_INFINITY, isOrdered: false, hasFailed: false };
 }

@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
 import { connect } from "node:net";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { LaneRequest } from "../../../../ec2-node/http/lane-request.ts";
+import { FastPathRequest } from "../../../../ec2-node/http/fast-path-request.ts";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import { del } from "../../../shared/store/support.ts";
 import type { Setup } from "./support.ts";
@@ -20,16 +20,16 @@ function fakeChecks(): (count: number) => void {
 const turn = () => new Promise(setImmediate);
 
 describe.each([
-  ["the fast lane", true],
+  ["the fast path", true],
   ["node:http", false],
-])("a watch stream served by %s", (_name, hasFastLane) => {
-  const open = (setup: Setup = {}) => serve({ hasFastLane, ...setup });
+])("a watch stream served by %s", (_name, hasFastPath) => {
+  const open = (setup: Setup = {}) => serve({ hasFastPath, ...setup });
 
   test("has a line for the present state, and one for each later state", async () => {
     const { solo, server, ask, set, requests } = await open();
     const reader = ask("%C3%A4?stream");
     await reader.reaches(2);
-    expect(requests[0] instanceof LaneRequest).toBe(hasFastLane);
+    expect(requests[0] instanceof FastPathRequest).toBe(hasFastPath);
     expect(reader.head).toMatch(/^http\/1\.1 200 .*content-type: application\/x-ndjson\r\n/s);
     for (const header of ["cache-control: no-store", "x-accel-buffering: no", "x-consul-index: 2"])
       expect(reader.head).toContain(header);

@@ -45,7 +45,7 @@ export async function serve({ handlerOptions, maxWaits, ignoresStream, ...option
     requests.push(request);
     return answer(request);
   };
-  const server = await listen({ host: "127.0.0.1", port: 0, hasFastLane: true, handler, ...options });
+  const server = await listen({ host: "127.0.0.1", port: 0, hasFastPath: true, handler, ...options });
   onTestFinished(() => server.close(0));
   return {
     solo,

@@ -91,7 +91,7 @@ function tableOf(store: typeof EMPTY_STORE | null) {
   return routeTable({ ...context, onPeerRequest: unreachable, accessOf: () => FULL_ACCESS }, store, OPTIONS);
 }
 
-// Run against both HTTP front ends: one uses itty-router, and the other uses the fast lane and routing shortcuts if it can.
+// Run against both HTTP front ends: one uses itty-router, and the other uses the fast path and routing shortcuts if it can.
 describe.each(FACES)("route permissions over %s", (_, open) => {
   test.each([
     ["the key-value store", STORE],

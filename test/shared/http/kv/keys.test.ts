@@ -110,7 +110,7 @@ describe("keys from a client that does not use the URL class", () => {
   beforeEach(async () => {
     solo = new SoloNode();
     const handler = createHandler(solo.api, solo.bench.store, { host: nodeHttpHost });
-    server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastLane: true });
+    server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastPath: true });
   });
   afterEach(() => server.close(0));
 

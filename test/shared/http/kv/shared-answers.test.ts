@@ -115,7 +115,7 @@ describe("watchers of one prefix share one scan", () => {
       const large = new Uint8Array(50_000);
       for (const prefix of prefixes) bench.operations([..."abcd"].map((name) => put(prefix + name, large)));
       const unread = new UnreadAnswers({ maxBytes: 1 << 20 });
-      const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastLane: true, unread });
+      const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastPath: true, unread });
       onTestFinished(() => server.close(0));
       const replies = Array.from({ length: 40 }, async (_, at) => {
         const reply = await fetch(`${server.url}/v1/kv/${prefixes[at % lists]}?recurse&index=${bench.last}`);

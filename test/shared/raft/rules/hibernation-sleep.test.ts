@@ -193,7 +193,7 @@ describe("a member without a leader", () => {
     ["wakes for a candidate with a shorter log", {}, 1, false],
     ["wakes if it knows a leader", { leader: { id: "B", starts: 1 } }, 2, false],
     ["wakes in a cluster that does not hibernate", { settings: {} }, 2, false],
-  ])("on a pre-vote request, a quiet (quiesced) member %s", (_what, options, lastIndex, quiet) => {
+  ])("on a pre-vote request, a quiet member %s", (_what, options, lastIndex, quiet) => {
     const node = leaderless({ quiet: true, ...options });
     const work = node.receive(requestVote("A", 2, [lastIndex, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toHaveLength(1);
@@ -232,7 +232,7 @@ describe("a member without a leader", () => {
   });
 });
 
-describe("a quiet (quiesced) follower", () => {
+describe("a quiet follower", () => {
   const follower = (options: SoloOptions = {}) =>
     new Solo({
       log: [1, 2, 2],
@@ -244,7 +244,7 @@ describe("a quiet (quiesced) follower", () => {
     });
   const repeated = append("A", 2, [1, 1], entriesOf([2], 2));
 
-  test("a quiet (quiesced) follower acknowledges duplicate entries without waking", () => {
+  test("a quiet follower acknowledges duplicate entries without waking", () => {
     const node = follower();
     expect(node.receive(repeated).send).toMatchObject([{ success: true, matchIndex: 3 }]);
     expect(node.core.quiet).toBe(true);
@@ -256,7 +256,7 @@ describe("a quiet (quiesced) follower", () => {
     ["entries that it does not know to be committed", repeated, { commit: 1 }],
     ["repeated entries of a later term", { ...repeated, term: 3 }, {}],
     ["repeated entries in a cluster that does not hibernate", repeated, { settings: {} }],
-  ])("a quiet (quiesced) follower wakes for %s", (_what, message, options) => {
+  ])("a quiet follower wakes for %s", (_what, message, options) => {
     const node = follower(options);
     node.receive(message);
     expect(node.core.quiet).toBe(false);

@@ -160,7 +160,7 @@ describe("entries that are not durable at the leader", () => {
     expect(node.view.commitIndex).toBe(3);
   });
 
-  test("a quiet (quiesced) leader wakes its followers with the new entries once durable, without a heartbeat first", () => {
+  test("a quiet leader wakes its followers with the new entries once durable, without a heartbeat first", () => {
     const node = restarted({ quiet: true });
     node.sleep(5000);
     expect(node.propose().send).toEqual([]);

@@ -237,7 +237,7 @@ describe("a follower enters the quiet state", () => {
     expect(sent(second, "RequestVoteResponse")).toMatchObject([{ voteGranted: true }]);
   });
 
-  test("a quiet (quiesced) follower grants a pre-vote at once if its own leader requests it", () => {
+  test("a quiet follower grants a pre-vote at once if its own leader requests it", () => {
     const node = follower();
     node.receive(request(2, 1));
     const work = node.receive(requestVote("A", 3, [2, 1], { preVote: true }));
@@ -246,7 +246,7 @@ describe("a follower enters the quiet state", () => {
   });
 });
 
-describe("a quiet (quiesced) leader", () => {
+describe("a quiet leader", () => {
   function quietLeader(): Solo {
     const node = idleLeader();
     agree(node, node.timeout(), "A", "B");
@@ -254,7 +254,7 @@ describe("a quiet (quiesced) leader", () => {
     return node;
   }
 
-  test("a quiet (quiesced) leader confirms its leadership before it serves a read", () => {
+  test("a quiet leader confirms its leadership before it serves a read", () => {
     const node = quietLeader();
     const work = node.step({ type: "read", readId: 5 });
     expect(work.reads).toEqual([]);
@@ -274,19 +274,19 @@ describe("a quiet (quiesced) leader", () => {
     expect(node.now - since).toBe(500);
   });
 
-  test("a duplicate acknowledgement does not wake a quiet (quiesced) leader", () => {
+  test("a duplicate acknowledgement does not wake a quiet leader", () => {
     const node = quietLeader();
     node.receive(ack("A", node.view.term, node.view.lastIndex, { round: 3 }));
     expect(node.view.quiet).toBe(true);
   });
 
-  test("a quiet (quiesced) leader wakes if a follower rejects entries that it had acknowledged", () => {
+  test("a quiet leader wakes if a follower rejects entries that it had acknowledged", () => {
     const node = quietLeader();
     const refusal = ack("A", node.view.term, 0, { success: false, prevLogIndex: 2 });
     expect(node.receive(refusal).deadline).toBeLessThan(Number.POSITIVE_INFINITY);
   });
 
-  test("a quiet (quiesced) leader rejects a pre-vote, and sends heartbeats", () => {
+  test("a quiet leader rejects a pre-vote, and sends heartbeats", () => {
     const node = quietLeader();
     const work = node.receive(requestVote("A", node.view.term + 1, [2, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: false }]);

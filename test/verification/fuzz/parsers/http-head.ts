@@ -2,8 +2,8 @@ import { deepEqual, equal, ok } from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
 import { createServer } from "node:http";
 import { Duplex } from "node:stream";
-import type { LaneHead } from "../../../../ec2-node/http/lane-request.ts";
-import { KnownHeaders, readHead } from "../../../../ec2-node/http/lane-request.ts";
+import type { FastPathHead } from "../../../../ec2-node/http/fast-path-request.ts";
+import { KnownHeaders, readHead } from "../../../../ec2-node/http/fast-path-request.ts";
 import type { Random } from "../../../../sim/random.ts";
 import { disorder, mutate } from "./mutate.ts";
 
@@ -36,7 +36,7 @@ const WORDS = [
 const server = createServer();
 
 /**
- * Checks the fast lane's parser. It may pass any request to node:http, but must parse a request that it handles as node:http
+ * Checks the fast path's parser. It may pass any request to node:http, but must parse a request that it handles as node:http
  * does.
  */
 export async function httpHead(random: Random): Promise<boolean> {
@@ -59,7 +59,10 @@ export async function httpHead(random: Random): Promise<boolean> {
   return true;
 }
 
-async function compare({ request, bodyBytes }: LaneHead & { type: "request" }, bytes: Buffer): Promise<void> {
+async function compare(
+  { request, bodyBytes }: FastPathHead & { type: "request" },
+  bytes: Buffer,
+): Promise<void> {
   const shown = JSON.stringify(bytes.toString("latin1"));
   const theirs = await readByNode(Buffer.concat([bytes, Buffer.alloc(bodyBytes)]));
   ok(theirs?.complete, `node:http does not take ${shown}`);

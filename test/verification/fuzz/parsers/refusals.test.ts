@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { inspectBackup } from "../../../../cli/backup/backup-file.ts";
-import { KnownHeaders, readHead } from "../../../../ec2-node/http/lane-request.ts";
+import { KnownHeaders, readHead } from "../../../../ec2-node/http/fast-path-request.ts";
 import type { Frame } from "../../../../shared/node/snapshots/frames.ts";
 import { FrameWriter } from "../../../../shared/node/snapshots/frames.ts";
 import {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { ReplySlot } from "../../../../../shared/node/peers/transport/peer-link.ts";
 import { PeerLink } from "../../../../../shared/node/peers/transport/peer-link.ts";
-import type { Lane } from "../../../../../shared/node/ports.ts";
+import type { SendQueue } from "../../../../../shared/node/ports.ts";
 import type { Forward, NodeMessage } from "../../../../../shared/node/wire/messages.ts";
 import type { AppendEntries, AppendEntriesResponse, RequestVote } from "../../../../../shared/raft/types.ts";
 import { ack, append, requestVote, voteReply } from "../../../raft/support/messages.ts";
@@ -31,7 +31,7 @@ function link(...messages: readonly NodeMessage[]): PeerLink {
   return made;
 }
 
-describe("the two send queues (lanes) of a peer link", () => {
+describe("the two send queues of a peer link", () => {
   test("log entries go into the `entries` send queue, and other messages go into the `control` send queue", () => {
     const made = link(heartbeat(), entries(6, 2), vote(2), forward(1, 10), {
       ...heartbeat(),
@@ -46,9 +46,9 @@ describe("the two send queues (lanes) of a peer link", () => {
     ]);
   });
 
-  test("an in-flight RPC blocks only its own send queue (lane), not the other queue", () => {
+  test("an in-flight RPC blocks only its own send queue, not the other queue", () => {
     const made = link(entries(7, 1), heartbeat());
-    const rpc = { lane: "entries", startedAt: 0, bytes: 100 } as const;
+    const rpc = { queue: "entries", startedAt: 0, bytes: 100 } as const;
     made.window.begin(rpc, false);
     expect(made.rpcAt("entries")).toBe(Number.POSITIVE_INFINITY);
     expect(made.rpcAt("control")).toBeLessThan(0);
@@ -58,7 +58,7 @@ describe("the two send queues (lanes) of a peer link", () => {
 
   test("a link is empty when it has no queued message and no RPC in flight", () => {
     const made = link(heartbeat());
-    const rpc = { lane: "control", startedAt: 0, bytes: 0 } as const;
+    const rpc = { queue: "control", startedAt: 0, bytes: 0 } as const;
     expect(made.isEmpty).toBe(false);
     made.take("control");
     made.window.begin(rpc, false);
@@ -73,18 +73,18 @@ describe("the two send queues (lanes) of a peer link", () => {
     expect(made.take("entries")).toHaveLength(4);
   });
 
-  test.each<[string, NodeMessage[], Lane]>([
+  test.each<[string, NodeMessage[], SendQueue]>([
     ["entries", Array.from({ length: 5 }, (_, i) => entries(6 + i, 1, 700_000)), "entries"],
     ["Forward messages", Array.from({ length: 5 }, (_, i) => forward(i, 700_000)), "entries"],
-  ])("one RPC carries as many %s as fit, but at least one", (_what, messages, lane) => {
+  ])("one RPC carries as many %s as fit, but at least one", (_what, messages, queue) => {
     const made = link(...messages);
     const taken = [];
-    for (let batch = made.take(lane); batch.length > 0; batch = made.take(lane)) {
+    for (let batch = made.take(queue); batch.length > 0; batch = made.take(queue)) {
       taken.push(batch.length);
     }
     expect(taken).toEqual([2, 2, 1]);
-    const large = link(lane === "entries" ? entries(6, 1, 9 << 20) : forward(1, 9 << 20));
-    expect(large.take(lane)).toHaveLength(1);
+    const large = link(queue === "entries" ? entries(6, 1, 9 << 20) : forward(1, 9 << 20));
+    expect(large.take(queue)).toHaveLength(1);
   });
 });
 
@@ -127,10 +127,10 @@ describe("the reply to a peer's RPC", () => {
     readonly sent: (readonly NodeMessage[])[];
   }
 
-  function open(made: PeerLink, lane: Lane): Open {
+  function open(made: PeerLink, queue: SendQueue): Open {
     const sent: (readonly NodeMessage[])[] = [];
     const slot: ReplySlot = {
-      lane,
+      queue,
       messages: [],
       waitsFor: 0,
       deadline: 100,
@@ -212,7 +212,7 @@ describe("the reply to a peer's RPC", () => {
 
 test("a ReadIndex request is never sent in an RPC's reply, because the reply may reach a replaced leader", () => {
   const made = new PeerLink();
-  const slot: ReplySlot = { lane: "control", messages: [], waitsFor: 0, deadline: 0, send: () => undefined };
+  const slot: ReplySlot = { queue: "control", messages: [], waitsFor: 0, deadline: 0, send: () => undefined };
   made.open(slot);
   made.add({ type: "ReadIndex", from: "N", to: "A", term: 1, readId: 1 }, false);
   expect([slot.messages.length, made.take("control").length]).toEqual([0, 1]);

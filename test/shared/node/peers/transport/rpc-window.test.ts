@@ -5,7 +5,7 @@ import { MAX_PIPELINED_RPCS } from "../../../../../shared/node/ports.ts";
 const NEVER = Number.POSITIVE_INFINITY;
 
 function begin(window: RpcWindow, startedAt: number, { bytes = 0, isOrdered = true } = {}) {
-  const rpc = { lane: "entries", startedAt, bytes } as const;
+  const rpc = { queue: "entries", startedAt, bytes } as const;
   window.begin(rpc, isOrdered);
   return rpc;
 }

@@ -7,10 +7,10 @@ import { isUnmarkedBrowser } from "../../shared/http/browser/browser-request.ts"
  */
 
 /** A request line and its headers, parsed from the first bytes that a connection has received. */
-export type LaneHead =
+export type FastPathHead =
   | {
       readonly type: "request";
-      readonly request: LaneRequest;
+      readonly request: FastPathRequest;
       readonly bodyAt: number;
       readonly bodyBytes: number;
     }
@@ -21,7 +21,7 @@ export type LaneHead =
 export class KnownHeaders {
   text = "";
   /** The parsed headers, or null if the HTTP fast path does not support them. */
-  headers: LaneHeaders | null = null;
+  headers: FastPathHeaders | null = null;
   /**
    * The raw bytes of the cached headers, including the empty line after them. They let a request be matched against the
    * cache without decoding it. Set only once the same headers have arrived twice in a row.
@@ -29,14 +29,14 @@ export class KnownHeaders {
   bytes: Buffer | null = null;
 }
 
-const OTHER: LaneHead = { type: "other" };
+const OTHER: FastPathHead = { type: "other" };
 
 /** The size limit of the request line and headers. Longer ones are rare, and are left to node:http. */
 const MAX_HEAD_BYTES = 4096;
 const MAX_BODY_BYTES = 1_048_576;
 
 /**
- * The characters that the fast lane accepts in a URL. It excludes those that the URL class and clients interpret
+ * The characters that the fast path accepts in a URL. It excludes those that the URL class and clients interpret
  * differently. Dot segments (`..`, `%2e%2e`) are excluded too, because they change the path.
  */
 const CHARACTER = '[!"$-.0-;=@-[\\]-~]';
@@ -78,7 +78,7 @@ const UNUSUAL = new Set([
 ]);
 
 /** The part of fetch's `Headers` that routes use. */
-export class LaneHeaders {
+export class FastPathHeaders {
   readonly #values: ReadonlyMap<string, string>;
   /** The Content-Length in bytes, or null if the header is missing. */
   readonly contentLength: number | null;
@@ -99,11 +99,11 @@ export class LaneHeaders {
 }
 
 /** The subset of fetch's `Request` that is used by the routes on the HTTP fast path. */
-export class LaneRequest {
+export class FastPathRequest {
   readonly method: string;
   /** Path and query as they were sent. */
   readonly target: string;
-  readonly headers: LaneHeaders;
+  readonly headers: FastPathHeaders;
   /** Set when the whole body has arrived. */
   body: Uint8Array = NO_BODY;
   /**
@@ -114,7 +114,7 @@ export class LaneRequest {
   /** Aborted when the client disconnects. Set only if `isLongRead`. */
   signal: AbortSignal | undefined;
 
-  constructor(method: string, target: string, headers: LaneHeaders) {
+  constructor(method: string, target: string, headers: FastPathHeaders) {
     this.method = method;
     this.target = target;
     this.headers = headers;
@@ -149,7 +149,7 @@ export class LaneRequest {
 const NO_BODY = new Uint8Array(0);
 
 /** Parses a request line and its headers. `known` is the connection's header cache. */
-export function readHead(bytes: Buffer, known: KnownHeaders): LaneHead {
+export function readHead(bytes: Buffer, known: KnownHeaders): FastPathHead {
   const lineEnd = bytes.indexOf("\r\n");
   if (lineEnd < 0 || lineEnd > MAX_HEAD_BYTES) return OTHER;
   const [, method, target] = REQUEST_LINE.exec(bytes.toString("latin1", 0, lineEnd)) ?? [];
@@ -168,7 +168,12 @@ export function readHead(bytes: Buffer, known: KnownHeaders): LaneHead {
   return headOf(method, target, headers, end + 4);
 }
 
-function headOf(method: string, target: string, headers: LaneHeaders | null, bodyAt: number): LaneHead {
+function headOf(
+  method: string,
+  target: string,
+  headers: FastPathHeaders | null,
+  bodyAt: number,
+): FastPathHead {
   if (headers === null) return OTHER;
   // Other methods on these paths are left to node:http, because they may belong to custom routes of the embedding program.
   if ((method !== "PUT" && ONLY_PUT.test(target)) || (method !== "GET" && ONLY_GET.test(target)))
@@ -179,11 +184,11 @@ function headOf(method: string, target: string, headers: LaneHeaders | null, bod
   if (carries !== (contentLength !== null)) return OTHER;
   const bodyBytes = contentLength ?? 0;
   if (bodyBytes > MAX_BODY_BYTES) return OTHER;
-  return { type: "request", request: new LaneRequest(method, target, headers), bodyAt, bodyBytes };
+  return { type: "request", request: new FastPathRequest(method, target, headers), bodyAt, bodyBytes };
 }
 
-/** Parses header lines, each ending in CRLF. Returns null if the fast lane does not support them. */
-function readHeaders(text: string, known: KnownHeaders): LaneHeaders | null {
+/** Parses header lines, each ending in CRLF. Returns null if the fast path does not support them. */
+function readHeaders(text: string, known: KnownHeaders): FastPathHeaders | null {
   if (text !== known.text) {
     known.text = text;
     known.headers = parseHeaders(text);
@@ -202,7 +207,7 @@ function ownBytes(text: string): Buffer {
   return bytes;
 }
 
-function parseHeaders(text: string): LaneHeaders | null {
+function parseHeaders(text: string): FastPathHeaders | null {
   const values = new Map<string, string>();
   for (const line of text.split("\r\n").slice(0, -1)) {
     const [, name, value] = HEADER.exec(line) ?? [];
@@ -217,7 +222,7 @@ function parseHeaders(text: string): LaneHeaders | null {
   const connection = values.get("connection")?.toLowerCase() ?? "keep-alive";
   const length = values.get("content-length") ?? "0";
   if (connection !== "keep-alive" || !LENGTH.test(length) || !isHost(values.get("host"))) return null;
-  const headers = new LaneHeaders(values);
+  const headers = new FastPathHeaders(values);
   return values.has("accept-language") && isUnmarkedBrowser(headers) ? null : headers;
 }
 

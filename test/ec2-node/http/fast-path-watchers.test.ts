@@ -1,9 +1,9 @@
 import { getEventListeners } from "node:events";
 import type { Socket } from "node:net";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { FastLane } from "../../../ec2-node/http/fast-lane.ts";
+import { FastPath } from "../../../ec2-node/http/fast-path.ts";
+import { FastPathRequest } from "../../../ec2-node/http/fast-path-request.ts";
 import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
-import { LaneRequest } from "../../../ec2-node/http/lane-request.ts";
 import type { ListenOptions } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 import { UnreadAnswers } from "../../../ec2-node/http/unread-answers.ts";
@@ -14,7 +14,7 @@ import { SoloNode } from "../../shared/http/kv/support.ts";
 import { put as putOperation } from "../../shared/store/support.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** Blocking reads, lists and transactions behave in the fast lane as they do in node:http. */
+/** Blocking reads, lists and transactions behave in the fast path as they do in node:http. */
 
 const get = (target: string) => `GET /v1/kv/${target} HTTP/1.1\r\nhost: n\r\n\r\n`;
 const put = (path: string, body: string) =>
@@ -54,19 +54,19 @@ const HANG_UPS = [
 ] as const;
 
 describe.each([
-  ["the fast lane", true],
+  ["the fast path", true],
   ["node:http", false],
-])("blocking reads served by %s", (_name, hasFastLane) => {
+])("blocking reads served by %s", (_name, hasFastPath) => {
   describe.each(HANG_UPS)("a client that %s its connection during a blocking read", (_how, hangUp) => {
     test.each([
       ["with nothing pipelined", ""],
       ["with a request pipelined behind it", get("x")],
       ["with large writes pipelined behind it", put("/v1/kv/y", "v".repeat(700_000)).repeat(2)],
     ])("a blocking read (%s) stops waiting when its client disconnects", async (_what, behind) => {
-      const { ask, waiting, requests } = await serve({ hasFastLane });
+      const { ask, waiting, requests } = await serve({ hasFastPath });
       const client = ask(WATCH);
       await waiting(1);
-      expect(requests[0] instanceof LaneRequest).toBe(hasFastLane);
+      expect(requests[0] instanceof FastPathRequest).toBe(hasFastPath);
       await new Promise((resolve) => client.socket.write(behind, resolve));
       hangUp(client.socket);
       await waiting(0);
@@ -75,7 +75,7 @@ describe.each([
   });
 
   test("a blocking read whose client has already disconnected does not count toward the watcher limit", async () => {
-    const { solo, ask, requests } = await serve({ hasFastLane });
+    const { solo, ask, requests } = await serve({ hasFastPath });
     const read = Promise.withResolvers<void>();
     solo.beforeRead = () => read.promise;
     const client = ask(WATCH);
@@ -88,7 +88,7 @@ describe.each([
   });
 
   test("a blocking read beyond the watcher limit is rejected, and its connection stays open", async () => {
-    const { solo, ask, waiting } = await serve({ hasFastLane });
+    const { solo, ask, waiting } = await serve({ hasFastPath });
     ask(WATCH);
     ask(WATCH);
     await waiting(2);
@@ -100,7 +100,7 @@ describe.each([
   });
 
   test("a blocking read counts toward the connection limit until its client disconnects", async () => {
-    const { ask, waiting } = await serve({ hasFastLane, maxConnections: 1 });
+    const { ask, waiting } = await serve({ hasFastPath, maxConnections: 1 });
     const first = ask(WATCH);
     await waiting(1);
     expect(await ask(WATCH).end()).toMatch(/^HTTP\/1\.1 503 .*too-many-connections/s);
@@ -111,7 +111,7 @@ describe.each([
   test("the idle timeout does not end a blocking read", async () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     onTestFinished(() => void vi.useRealTimers());
-    const { solo, ask, waiting } = await serve({ hasFastLane });
+    const { solo, ask, waiting } = await serve({ hasFastPath });
     const client = ask(WATCH);
     await waiting(1);
     vi.advanceTimersByTime(600_000);
@@ -120,7 +120,7 @@ describe.each([
   });
 
   test("a closing server answers blocking reads that complete in time, and drops the rest", async () => {
-    const { solo, server, ask, waiting } = await serve({ hasFastLane });
+    const { solo, server, ask, waiting } = await serve({ hasFastPath });
     const [answered, dropped] = [ask(WATCH), ask(get("y?index=2"))];
     await waiting(2);
     const closed = server.close(100);
@@ -134,7 +134,7 @@ describe.each([
   test.each([true, false])(
     "requests pipelined behind a blocking read execute immediately (sent together: %s)",
     async (isOne) => {
-      const { solo, ask, waiting } = await serve({ hasFastLane });
+      const { solo, ask, waiting } = await serve({ hasFastPath });
       const behind = put("/v1/kv/x", "2") + get("absent");
       const client = ask(isOne ? WATCH + behind : WATCH);
       if (!isOne) {
@@ -149,7 +149,7 @@ describe.each([
   );
 
   test("a request pipelined behind a blocking read does not extend its timeout", async () => {
-    const { solo, ask, waiting, requests } = await serve({ hasFastLane });
+    const { solo, ask, waiting, requests } = await serve({ hasFastPath });
     const client = ask(WATCH);
     await waiting(1);
     solo.pass(299_999);
@@ -160,7 +160,7 @@ describe.each([
   });
 
   test("invalid bytes sent after a blocking read close the connection once the read is answered", async () => {
-    const { solo, ask, waiting } = await serve({ hasFastLane });
+    const { solo, ask, waiting } = await serve({ hasFastPath });
     const client = ask(`${WATCH}\u0001`);
     await waiting(1);
     solo.bench.command("SET x=2");
@@ -170,7 +170,7 @@ describe.each([
   test("a blocking read returns no value if its token is revoked while it waits", async () => {
     const [first, second] = ["a".repeat(32), "b".repeat(32)];
     let tokens = `app ${first} read:x\n`;
-    const { solo, ask, waiting } = await serve({ hasFastLane }, { token: () => tokens });
+    const { solo, ask, waiting } = await serve({ hasFastPath }, { token: () => tokens });
     const client = ask(WATCH.replace("host:", `x-consul-token: ${first}\r\nhost:`));
     await waiting(1);
     tokens = `app ${second} read:x\n`;
@@ -182,7 +182,7 @@ describe.each([
   });
 
   test("a blocking read of a long list is sent chunked, and the connection stays usable", async () => {
-    const { solo, ask, waiting } = await serve({ hasFastLane });
+    const { solo, ask, waiting } = await serve({ hasFastPath });
     const client = ask(get("a/?index=2&recurse="));
     await waiting(1);
     solo.bench.operations([1, 2, 3].map((at) => putOperation(`a/${at}`, "v".repeat(100_000))));
@@ -203,12 +203,12 @@ test.each([
   "x?index=2&index=2",
   "x?index=&wait=",
   "x?index=2&keys&separator=%ff",
-])("the response to %s is the same from the HTTP fast lane and from node:http", async (target) => {
-  const answer = async (hasFastLane: boolean) => {
-    const { solo, ask, requests } = await serve({ hasFastLane });
+])("the response to %s is the same from the HTTP fast path and from node:http", async (target) => {
+  const answer = async (hasFastPath: boolean) => {
+    const { solo, ask, requests } = await serve({ hasFastPath });
     const client = ask(get(target));
     await eventually(() => solo.waits.count > 0 || client.received !== "").toBe(true);
-    expect(requests[0] instanceof LaneRequest).toBe(hasFastLane);
+    expect(requests[0] instanceof FastPathRequest).toBe(hasFastPath);
     solo.bench.command("SET x=2");
     solo.pass(600_000);
     const [head = "", body] = (await client.receive(/\r\n\r\n./)).split("\r\n\r\n");
@@ -218,10 +218,10 @@ test.each([
   expect(await answer(true)).toEqual(await answer(false));
 });
 
-test("repeated blocking reads keep a connection in the fast lane and leak no listener", async () => {
+test("repeated blocking reads keep a connection in the fast path and leak no listener", async () => {
   const unread = new UnreadAnswers();
   const admit = vi.spyOn(unread, "admit");
-  const { solo, ask, waiting, requests } = await serve({ hasFastLane: true, unread });
+  const { solo, ask, waiting, requests } = await serve({ hasFastPath: true, unread });
   const client = ask("");
   const counts = new Set<number>();
   for (let index = 2; index < 20; index++) {
@@ -234,7 +234,7 @@ test("repeated blocking reads keep a connection in the fast lane and leak no lis
     expect(getEventListeners(requests.at(-1)!.signal!, "abort")).toEqual([]);
   }
   expect(counts.size).toBe(1);
-  expect(requests.every((request) => request instanceof LaneRequest)).toBe(true);
+  expect(requests.every((request) => request instanceof FastPathRequest)).toBe(true);
 });
 
 describe("a transaction's long answer", () => {
@@ -252,10 +252,10 @@ describe("a transaction's long answer", () => {
       return nodeHttpHost.respond(body, { status: 200, headers: { "raft-outcome": "applied" } });
     });
     const unread = new UnreadAnswers({ timeoutMs: 200 });
-    const { ask } = await serve({ hasFastLane: true, handler, unread });
+    const { ask } = await serve({ hasFastPath: true, handler, unread });
     const client = ask(TRANSACTION);
     client.socket.pause();
-    await eventually(() => handler.mock.calls[0]?.[0]).toBeInstanceOf(LaneRequest);
+    await eventually(() => handler.mock.calls[0]?.[0]).toBeInstanceOf(FastPathRequest);
     return { client, handler, pull, cancel };
   }
 
@@ -283,9 +283,9 @@ describe("a transaction's long answer", () => {
 test("the idle timeout closes a watcher's connection whose graceful close is stuck", async () => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   onTestFinished(() => void vi.useRealTimers());
-  const stuck = vi.spyOn(FastLane.prototype, "endSoon").mockReturnValue();
+  const stuck = vi.spyOn(FastPath.prototype, "endSoon").mockReturnValue();
   onTestFinished(() => stuck.mockRestore());
-  const { ask, waiting } = await serve({ hasFastLane: true });
+  const { ask, waiting } = await serve({ hasFastPath: true });
   const client = ask(WATCH);
   await waiting(1);
   client.socket.end();

@@ -1,14 +1,14 @@
 import type { Socket } from "node:net";
 import type { HttpRequest } from "../../shared/http/request.ts";
-import type { LaneRequest } from "./lane-request.ts";
-import { KnownHeaders, mayBeRequest, readHead } from "./lane-request.ts";
-import { LAST_CHUNK, writeChunkedHead, writeResponse } from "./lane-response.ts";
+import type { FastPathRequest } from "./fast-path-request.ts";
+import { KnownHeaders, mayBeRequest, readHead } from "./fast-path-request.ts";
+import { LAST_CHUNK, writeChunkedHead, writeResponse } from "./fast-path-response.ts";
 import { isUnavailable } from "./last-responses.ts";
 import { discard, isStreamed, PlainResponse } from "./plain-response.ts";
 import type { UnreadAnswers } from "./unread-answers.ts";
 import type { WatchStream } from "./watch/watch-stream.ts";
 
-export interface FastLaneOptions {
+export interface FastPathOptions {
   /** Answers one request. Never rejects. */
   readonly handler: (request: HttpRequest) => Promise<Response>;
   /**
@@ -32,29 +32,29 @@ export interface FastLaneOptions {
   readonly unread: UnreadAnswers;
 }
 
-/** The part of `FastLane` that its connections use. */
+/** The part of `FastPath` that its connections use. */
 interface ConnectionOwner {
   readonly isClosing: boolean;
-  forget(connection: LaneConnection): void;
+  forget(connection: FastPathConnection): void;
   endSoon(socket: Socket): void;
 }
 
 /** How many bytes are buffered while an earlier request is unanswered. Then the client has to wait. */
 const MAX_AHEAD_BYTES = 1 << 20;
 
-/** One connection on the HTTP fast path (`FastLane`). Reads its requests, and answers them one after the other. */
-export class LaneConnection {
+/** One connection on the HTTP fast path. Reads its requests, and answers them one after the other. */
+export class FastPathConnection {
   readonly socket: Socket;
-  readonly #options: FastLaneOptions;
-  readonly #lane: ConnectionOwner;
+  readonly #options: FastPathOptions;
+  readonly #owner: ConnectionOwner;
   readonly #known = new KnownHeaders();
   /** Received bytes that are not used yet; `#readKept` joins the pieces. */
   #pieces: Buffer[] = [];
   #keptBytes = 0;
   /** The request that waits for its body, and the body's position in the buffered bytes. */
-  #begun: { readonly request: LaneRequest; readonly bodyAt: number; readonly end: number } | null = null;
+  #begun: { readonly request: FastPathRequest; readonly bodyAt: number; readonly end: number } | null = null;
   /** The request that is being answered. */
-  #request: LaneRequest | null = null;
+  #request: FastPathRequest | null = null;
   /** After a 503: how many bytes of pipelined requests are still to be answered before the connection ends. */
   #owedBytes = Number.POSITIVE_INFINITY;
   #bodyTimer: NodeJS.Timeout | undefined;
@@ -76,9 +76,9 @@ export class LaneConnection {
   #hangUp: AbortController | undefined;
   isBusy = false;
 
-  constructor(accepted: Socket, options: FastLaneOptions, lane: ConnectionOwner) {
+  constructor(accepted: Socket, options: FastPathOptions, owner: ConnectionOwner) {
     this.#options = options;
-    this.#lane = lane;
+    this.#owner = owner;
     this.socket = accepted;
     accepted.on("data", this.#onBytes);
     accepted.on("end", this.#onEnd).on("timeout", this.#onError);
@@ -123,7 +123,7 @@ export class LaneConnection {
     // Mark the connection as idle, so that the idle check closes it if necessary: a graceful close never completes if the
     // client has stopped reading.
     this.isBusy = false;
-    this.#lane.endSoon(this.socket);
+    this.#owner.endSoon(this.socket);
   };
 
   readonly #onError = (): void => {
@@ -134,7 +134,7 @@ export class LaneConnection {
     clearTimeout(this.#bodyTimer);
     this.#watch?.close();
     this.#hangUp?.abort(HUNG_UP);
-    this.#lane.forget(this);
+    this.#owner.forget(this);
   };
 
   #readKept(): void {
@@ -180,7 +180,7 @@ export class LaneConnection {
     this.#pieces = bytes.length === 0 ? [] : [bytes];
   }
 
-  #answer(request: LaneRequest): void {
+  #answer(request: FastPathRequest): void {
     this.isBusy = true;
     this.#request = request;
     if (request.isLongRead) {
@@ -224,7 +224,7 @@ export class LaneConnection {
       end: (isLast) => {
         this.#watch = null;
         socket.write(LAST_CHUNK);
-        if (isLast || this.#owedBytes <= 0 || this.#lane.isClosing || !mayBeRequest(this.#pieces))
+        if (isLast || this.#owedBytes <= 0 || this.#owner.isClosing || !mayBeRequest(this.#pieces))
           this.#finish();
         else this.#next();
       },
@@ -252,7 +252,7 @@ export class LaneConnection {
     this.#request = null;
     // If bytes beyond Content-Length do not start a valid request, this response is the last on the connection.
     const isLast =
-      this.#owedBytes <= 0 || this.#lane.isClosing || this.#hasEnded || !mayBeRequest(this.#pieces);
+      this.#owedBytes <= 0 || this.#owner.isClosing || this.#hasEnded || !mayBeRequest(this.#pieces);
     const isTaken = writeResponse(socket, status, fields, body, isLast ? 0 : this.#options.keepAliveMs);
     if (isLast) this.#finish();
     else if (isTaken) this.#next();
@@ -302,7 +302,7 @@ export class LaneConnection {
     socket.off("end", this.#onEnd).off("timeout", this.#onError);
     socket.off("error", this.#onError).off("close", this.#onClose);
     this.#keep(NOTHING);
-    this.#lane.forget(this);
+    this.#owner.forget(this);
     if (bytes.length > 0) socket.unshift(bytes);
     this.#options.leave(socket, response);
   }

@@ -1,8 +1,8 @@
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import { FastLane } from "../../../ec2-node/http/fast-lane.ts";
+import { FastPath } from "../../../ec2-node/http/fast-path.ts";
+import { KnownHeaders, readHead } from "../../../ec2-node/http/fast-path-request.ts";
 import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
-import { KnownHeaders, readHead } from "../../../ec2-node/http/lane-request.ts";
 import type { HttpServer } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 import { createHandler } from "../../../shared/http/handler.ts";
@@ -11,7 +11,7 @@ import { EMPTY_STORE, fakeNode } from "../../shared/http/support.ts";
 import { RawClient } from "./raw-client.ts";
 
 /**
- * Tests the fast lane, which serves simple requests without node:http. Every route test (support.ts) also checks that it
+ * Tests the fast path, which serves simple requests without node:http. Every route test (support.ts) also checks that it
  * responds as node:http does.
  */
 
@@ -22,9 +22,9 @@ afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => server.close(0)));
 });
 
-async function serve(node: NodeApi = fakeNode(), hasFastLane = true): Promise<HttpServer> {
+async function serve(node: NodeApi = fakeNode(), hasFastPath = true): Promise<HttpServer> {
   const handler = createHandler(node, EMPTY_STORE, { host: nodeHttpHost });
-  const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastLane });
+  const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastPath });
   servers.push(server);
   return server;
 }
@@ -58,7 +58,7 @@ function slowNode() {
   return { node, asked };
 }
 
-describe("which requests use the fast lane, the HTTP parser that bypasses node:http", () => {
+describe("which requests use the fast path, the HTTP parser that bypasses node:http", () => {
   const head = (text: string) => readHead(Buffer.from(text, "latin1"), new KnownHeaders()).type;
   const get = (path: string, ...headers: string[]) =>
     [`GET ${path} HTTP/1.1`, "host: n", ...headers, "", ""].join("\r\n");
@@ -94,7 +94,7 @@ describe("which requests use the fast lane, the HTTP parser that bypasses node:h
     ],
     ["Node's fetch", get("/v1/kv/x", "accept-language: *", "sec-fetch-mode: cors")],
     ["an IPv6 address as Host", get("/v1/kv/x").replace("host: n", "host: [::1]:8000")],
-  ])("the HTTP fast lane handles this request without node:http: %s", (_what, text) =>
+  ])("the HTTP fast path handles this request without node:http: %s", (_what, text) =>
     expect(head(text)).toBe("request"),
   );
 
@@ -144,12 +144,12 @@ describe("which requests use the fast lane, the HTTP parser that bypasses node:h
     ["control characters", get("/v1/kv/x", "a: \u0000")],
     ["incomplete headers", "GET /v1/kv/x HTTP/1.1\r\nhost: n\r\n"],
     ["oversized headers", get("/v1/kv/x", `a: ${"b".repeat(5000)}`)],
-  ])("the HTTP fast lane passes this request to node:http: %s", (_what, text) =>
+  ])("the HTTP fast path passes this request to node:http: %s", (_what, text) =>
     expect(head(text)).toBe("other"),
   );
 });
 
-test("the fast lane and node:http send the same response", async () => {
+test("the fast path and node:http send the same response", async () => {
   const fields = async (server: HttpServer) => {
     const raw = dial(server);
     raw.send(command("SET x=1"));
@@ -161,7 +161,7 @@ test("the fast lane and node:http send the same response", async () => {
   expect(await fields(await serve())).toEqual(await fields(await serve(fakeNode(), false)));
 });
 
-test("the fast lane serves pipelined requests one at a time, in order", async () => {
+test("the fast path serves pipelined requests one at a time, in order", async () => {
   const { node, asked } = slowNode();
   const raw = dial(await serve(node));
   raw.send(command("SET x=1") + command("SET x=2"), command("SET x=3"));
@@ -172,7 +172,7 @@ test("the fast lane serves pipelined requests one at a time, in order", async ()
   }
 });
 
-test("the fast lane reads a body that arrives in several chunks", async () => {
+test("the fast path reads a body that arrives in several chunks", async () => {
   const { node, asked } = slowNode();
   const raw = dial(await serve(node));
   const request = command("SET x=1");
@@ -186,7 +186,7 @@ test("the fast lane reads a body that arrives in several chunks", async () => {
   await raw.receive(/"result":"SET x=1"\}$/);
 });
 
-test("the fast lane hands a connection to node:http at the first unsupported request, and loses no bytes", async () => {
+test("the fast path hands a connection to node:http at the first unsupported request, and loses no bytes", async () => {
   const raw = dial(await serve());
   raw.send(command("SET x=1"));
   await raw.receive(/\}$/);
@@ -197,13 +197,13 @@ test("the fast lane hands a connection to node:http at the first unsupported req
   await raw.receive(/"node":"A"\}HTTP\/1\.1 200 [\s\S]*\}$/);
 });
 
-test("a request that the HTTP fast lane cannot handle is still served when pipelined behind one that it can", async () => {
+test("a request that the HTTP fast path cannot handle is still served when pipelined behind one that it can", async () => {
   const raw = dial(await serve());
   raw.send(`${command("SET x=1")}GET /health?other HTTP/1.1\r\nhost: n\r\n\r\n`);
   await raw.receive(/"node":"A"\}$/);
 });
 
-test("the fast lane rejects input that is not HTTP with 400, as node:http does", async () => {
+test("the fast path rejects input that is not HTTP with 400, as node:http does", async () => {
   const raw = dial(await serve());
   raw.send("\u0016\u0003\u0001 not HTTP\r\n\r\n");
   expect(await raw.end()).toMatch(/^HTTP\/1\.1 400 /);
@@ -292,7 +292,7 @@ test("an application's own routes receive a complete fetch Request", async () =>
   const own = async (request: Request) =>
     new Response(`${request.headers.get("x-from")} ${await request.text()} ${request.signal.aborted}`);
   const handler = createHandler(fakeNode(), EMPTY_STORE, { host: nodeHttpHost, fetch: own });
-  const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastLane: true });
+  const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastPath: true });
   const client = new RawClient(server.port);
   client.send("PUT /command HTTP/1.1\r\nhost: x\r\nx-from: me\r\ncontent-length: 5\r\n\r\nhello");
   expect(await client.receive(/me hello false$/)).toMatch(/^HTTP\/1\.1 200 /);
@@ -300,12 +300,12 @@ test("an application's own routes receive a complete fetch Request", async () =>
   await server.close(0);
 });
 
-test("the fast lane closes at most 100 connections per turn of the event loop", () => {
+test("the fast path closes at most 100 connections per turn of the event loop", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const lane = new FastLane({ firstWithinMs: 1000, keepAliveMs: 1000 } as never);
+  const fastPath = new FastPath({ firstWithinMs: 1000, keepAliveMs: 1000 } as never);
   const end = vi.fn();
-  for (let at = 0; at < 250; at++) lane.endSoon({ end } as unknown as Socket);
+  for (let at = 0; at < 250; at++) fastPath.endSoon({ end } as unknown as Socket);
   for (const ended of [100, 200, 250]) {
     vi.advanceTimersToNextTimer();
     expect(end).toHaveBeenCalledTimes(ended);

@@ -2,15 +2,15 @@ import type { Server, Socket } from "node:net";
 import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { FastLane } from "../../../ec2-node/http/fast-lane.ts";
-import type { FastLaneOptions } from "../../../ec2-node/http/lane-connection.ts";
-import type { LaneRequest } from "../../../ec2-node/http/lane-request.ts";
-import { KnownHeaders, readHead } from "../../../ec2-node/http/lane-request.ts";
+import { FastPath } from "../../../ec2-node/http/fast-path.ts";
+import type { FastPathOptions } from "../../../ec2-node/http/fast-path-connection.ts";
+import type { FastPathRequest } from "../../../ec2-node/http/fast-path-request.ts";
+import { KnownHeaders, readHead } from "../../../ec2-node/http/fast-path-request.ts";
 import { PlainResponse } from "../../../ec2-node/http/plain-response.ts";
 import { UnreadAnswers } from "../../../ec2-node/http/unread-answers.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** Tests the lifetime and resource use of an HTTP fast lane connection under various client behaviours. */
+/** Tests the lifetime and resource use of an HTTP fast path connection under various client behaviours. */
 
 const GET = "GET /v1/kv/x HTTP/1.1\r\nhost: n\r\n\r\n";
 const LONG_MS = 60_000;
@@ -25,11 +25,11 @@ afterEach(() => {
 });
 
 /**
- * Starts a server with only the fast lane. `open` holds the open connections, and `sockets` the fast lane's socket for every
+ * Starts a server with only the fast path. `open` holds the open connections, and `sockets` the fast path's socket for every
  * connection so far.
  */
-async function serve(options: Partial<FastLaneOptions> = {}, answer = "5") {
-  const lane = new FastLane({
+async function serve(options: Partial<FastPathOptions> = {}, answer = "5") {
+  const fastPath = new FastPath({
     handler: async () => new PlainResponse(answer, { status: 200, headers: {} }) as unknown as Response,
     leave: (socket) => socket.destroy(),
     onUsed: () => undefined,
@@ -44,7 +44,7 @@ async function serve(options: Partial<FastLaneOptions> = {}, answer = "5") {
   const sockets: Socket[] = [];
   // Allow half-open sockets, as node:http does.
   const server = createServer({ allowHalfOpen: true }, (accepted) => {
-    lane.take(accepted);
+    fastPath.take(accepted);
     const socket = accepted;
     sockets.push(socket);
     open.add(socket);
@@ -63,7 +63,7 @@ async function serve(options: Partial<FastLaneOptions> = {}, answer = "5") {
 
 const gone = (open: ReadonlySet<Socket>) => expect.poll(() => open.size, { timeout: 20_000 }).toBe(0);
 
-describe("closing fast lane connections", () => {
+describe("closing fast path connections", () => {
   test("a connection that never sends anything is closed", async () => {
     const { open, dial } = await serve({ firstWithinMs: 50 });
     await dial().end();
@@ -210,14 +210,14 @@ test("an empty line after a body does not end the connection", async () => {
 });
 
 test("a pending request's body is not overwritten by data that arrives on other connections", async () => {
-  const asked: LaneRequest[] = [];
+  const asked: FastPathRequest[] = [];
   let answer = (): void => undefined;
   const mayAnswer = new Promise<void>((resolve) => {
     answer = resolve;
   });
   const { dial } = await serve({
     handler: async (request) => {
-      asked.push(request as unknown as LaneRequest);
+      asked.push(request as unknown as FastPathRequest);
       await mayAnswer;
       return new PlainResponse("", { status: 200, headers: {} }) as unknown as Response;
     },

@@ -1,40 +1,40 @@
 import type { Socket } from "node:net";
-import type { FastLaneOptions } from "./lane-connection.ts";
-import { LaneConnection } from "./lane-connection.ts";
+import type { FastPathOptions } from "./fast-path-connection.ts";
+import { FastPathConnection } from "./fast-path-connection.ts";
 
 /**
  * The fast path for the most frequent requests: reads, blocking reads, writes, transactions and sessions over keep-alive
  * connections. It parses them from the socket and writes the responses to it, which takes little more than half the
  * processor time of node:http.
  *
- * Every connection begins here. With the first request that is not of the plainest form (lane-request.ts) it moves
+ * Every connection begins here. With the first request that is not of the plainest form (fast-path-request.ts) it moves
  * to node:http permanently, with all of that request still unread. So long, odd, malformed and slow requests meet
  * node:http's own limits and timeouts.
  *
- * The lane sends whole responses, one at a time. So a connection also moves, with its response under way, if that response
+ * The fast path sends whole responses, one at a time. So a connection also moves, with its response under way, if that response
  * is a long list, or if further requests arrive behind a long read. Only watch streams stay, because their lines are
  * written to thousands of sockets.
  */
-export class FastLane {
-  readonly #options: FastLaneOptions;
-  readonly #open = new Set<LaneConnection>();
+export class FastPath {
+  readonly #options: FastPathOptions;
+  readonly #open = new Set<FastPathConnection>();
   readonly #ended: Socket[] = [];
   readonly #idleCheckMs: number;
   #idleTimer: NodeJS.Timeout | undefined;
   /** While this is true, each connection closes after its current response. */
   isClosing = false;
 
-  constructor(options: FastLaneOptions) {
+  constructor(options: FastPathOptions) {
     this.#options = options;
     this.#idleCheckMs = Math.min(MAX_IDLE_CHECK_MS, options.firstWithinMs / 4, options.keepAliveMs / 4);
   }
 
   take(accepted: Socket): void {
-    this.#open.add(new LaneConnection(accepted, this.#options, this));
+    this.#open.add(new FastPathConnection(accepted, this.#options, this));
     this.#idleTimer ??= setInterval(() => this.#checkIdle(), this.#idleCheckMs).unref();
   }
 
-  forget(connection: LaneConnection): void {
+  forget(connection: FastPathConnection): void {
     this.#open.delete(connection);
     if (this.#open.size > 0) return;
     clearInterval(this.#idleTimer);
