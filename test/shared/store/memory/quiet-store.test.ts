@@ -1,34 +1,8 @@
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { describe, expect, test, vi } from "vitest";
 import { Random } from "../../../../sim/random.ts";
 import { Bench, del, put, text } from "../support.ts";
-
-/** The store limits that a member of a Raft group uses. */
-const LIMITS = { dirtySegments: 128, cachedBytes: 256 << 10 };
-
-setFlagsFromString("--expose-gc");
-const collectGarbage = runInNewContext("gc") as () => void;
-
-function liveBytes(): number {
-  collectGarbage();
-  collectGarbage();
-  const { heapUsed, arrayBuffers } = process.memoryUsage();
-  return heapUsed + arrayBuffers;
-}
-
-/** Returns the key for a number. Consecutive numbers give keys in pseudo-random order. */
-const keyOf = (number: number) =>
-  `users/${(Math.imul(number, 0x9e3779b1) >>> 0).toString(16).padEnd(36, "-")}`;
-
-function filled(keys: number, limits = {}): Bench {
-  const bench = new Bench({ ...LIMITS, ...limits });
-  for (let first = 0; first < keys; first += 100) {
-    bench.operations(Array.from({ length: 100 }, (_, at) => put(keyOf(first + at), `${first + at}`)));
-    if (bench.store.isFlushDue) bench.flush();
-  }
-  return bench;
-}
+import { filled, keyOf } from "./filled-store.ts";
+import { measure } from "./measure.ts";
 
 /** The statements that `work` runs, and that contain `part`. */
 function statementsOf({ storage }: Bench, part: string, work: () => unknown): unknown[][] {
@@ -46,23 +20,8 @@ describe("a store that has dropped its caches", () => {
   ] as const)(
     "after `dropCaches`, a store uses only a few bytes of memory per key %s, even after a list",
     ([, limits]) => {
-      const bench = filled(8000, limits);
-      bench.flush();
-      const stores = Array.from({ length: 15 }, () => {
-        bench.crash();
-        bench.store.list("");
-        bench.store.dropCaches();
-        return bench.store;
-      });
-      let before = liveBytes();
-      const freed = stores.map((store) => {
-        store.close();
-        const after = liveBytes();
-        const bytes = before - after;
-        before = after;
-        return bytes;
-      });
-      // Use the median of many stores, because a collection may also free unused code, or what earlier tests have left.
+      const freed = measure("bytesFreedByClosing", limits);
+      // Use the median of many stores, because a collection may also free unused code.
       const median = freed.toSorted((a, b) => a - b)[7];
       const samples = `bytes freed by each store: ${freed.join(", ")}`;
       expect(median, samples).toBeGreaterThan(8000);

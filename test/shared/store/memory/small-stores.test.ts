@@ -1,29 +1,11 @@
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { expect, test, vi } from "vitest";
 import { Bench } from "../support.ts";
+import { measure } from "./measure.ts";
 
 /** Tests the memory use of small stores. With Raft groups, thousands of stores share one isolate. */
 
-setFlagsFromString("--expose-gc");
-const collectGarbage = runInNewContext("gc") as () => void;
-
-function bufferBytes(): number {
-  // Collect twice: buffers are freed in the background, and the second collection waits for that.
-  collectGarbage();
-  collectGarbage();
-  return process.memoryUsage().arrayBuffers;
-}
-
 test("a store with one key allocates less than 8 kB of buffers", () => {
-  const before = bufferBytes();
-  const benches = Array.from({ length: 100 }, () => {
-    const bench = new Bench();
-    bench.command("SET key=value");
-    bench.flush();
-    return bench;
-  });
-  expect((bufferBytes() - before) / benches.length).toBeLessThan(8000);
+  expect(measure("bufferBytesPerStore")).toBeLessThan(8000);
 });
 
 test("the cache of values keeps to its limit, and is empty after dropCaches", () => {
