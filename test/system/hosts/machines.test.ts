@@ -88,7 +88,7 @@ test.skipIf(whyNoHosts() !== null)(
 
     const upgrading = new Manual(["upgrading"]);
     expect(upgrading.text).toContain(`\`${TRUST}\``);
-    const restart = `${TRUST}\n${upgrading.script("Restart in turn").replaceAll("http://", "https://")}`;
+    const restart = `${TRUST}\n${upgrading.script("Rolling restart").replaceAll("http://", "https://")}`;
     for (const at of IDS.keys()) await type(restart, at);
     const read = `${TRUST}; curl -fsS -H "authorization: Bearer $(cat /etc/raft-lite/token)" 'https://10.0.0.2:8000/v1/kv/greeting?raw'`;
     expect(await type(read, 1)).toBe("hello");

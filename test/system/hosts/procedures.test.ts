@@ -49,9 +49,9 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
   expect(await site.follow(manual.steps("Grow"))).toMatch(threeVoters);
   await expectSoundUnderAnyLeader(site, "ABC");
 
-  const restart = manual.script("Restart in turn");
+  const restart = manual.script("Rolling restart");
   for (const machine of site.machines) await site.type(restart, machine);
-  await site.type(manual.script("Restart in turn"), first);
+  await site.type(manual.script("Rolling restart"), first);
   await site.expectSound("ABC");
 
   await second!.loseDisk();

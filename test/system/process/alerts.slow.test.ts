@@ -14,10 +14,10 @@ import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
 import { until } from "../../support/process/until.ts";
 
-/** promtool evaluates the documented rules over samples of real nodes. Each scrape counts as a minute. */
+/** promtool evaluates the shipped rules over samples of real nodes. Each scrape counts as a minute. */
 
 const MANUAL = readFileSync(join(CHECKOUT, "docs/operating/monitoring.md"), "utf8");
-const RULES = /```yaml\n(groups:.*?)```/s.exec(MANUAL)![1]!;
+const RULES = readFileSync(join(CHECKOUT, "docs/operating/alerts.yml"), "utf8");
 /** Longer than the `for` duration of every alert rule. */
 const MINUTES = 14;
 /** Short timings for single nodes that get no writes, because even a single node waits for an election timeout before it leads. */
@@ -208,7 +208,7 @@ describe.skipIf(!has("promtool"))("promtool", () => {
     const input = await cluster.metricsText(await cluster.leader());
     const { status, stderr } = spawnSync("promtool", ["check", "metrics"], { input, encoding: "utf8" });
     expect([status, stderr]).toEqual([0, ""]);
-    const firstColumn = /### Metrics.*?###/s
+    const firstColumn = /### Metrics.*?\n##/s
       .exec(MANUAL)![0]
       .match(/^\|[^|]*/gm)!
       .join("");
