@@ -11,7 +11,7 @@ export interface HandlerOptions {
   readonly secret?: string | (() => string) | undefined;
   /**
    * The token that client routes require, if set. These are all routes except the Raft routes, /health and /metrics. May be
-   * a list of tokens with rights (docs/operating/security.md).
+   * a list of tokens with permissions (docs/operating/security.md).
    */
   readonly token?: string | (() => string) | undefined;
   /** Called when a token lacks the rights for a request, with the token's name and a one-line message. */

@@ -29,6 +29,7 @@ export function testContents(project: () => Project): void {
       ".json",
       ".md",
       ".service",
+      ".yml",
       "LICENSE",
       "LICENSES",
       "boot",

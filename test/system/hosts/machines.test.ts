@@ -40,7 +40,7 @@ function forNode(script: string, at: number): string {
 }
 
 test.skipIf(whyNoHosts() !== null)(
-  "following the manual, three machines are set up with TLS, recover from a lost disk, and restart in turn",
+  "following the manual, three machines are set up with TLS, recover from a lost disk, and do a rolling restart",
   { timeout: 200_000 },
   async ({ sandbox }) => {
     const manual = new Manual(["machines"]);
