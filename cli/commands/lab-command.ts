@@ -27,7 +27,7 @@ Examples:
   Test only its election and its replication:
     raft-lite lab --scenarios 1,2 --cmd "${EXAMPLE_TEMPLATE}"
 
-  Grade a class that has a folder for each student (the script is in docs/start/class.md):
+  Grade a class that has a folder for each student (docs/start/class.md explains the script):
     raft-lite lab --each submissions --cmd "node examples/start-submission.mjs {submission} {dir} {id} {port} {peers}"`;
 
 /** `raft-lite lab`: tests a Raft implementation with the scenarios of a course's lab assignment. */

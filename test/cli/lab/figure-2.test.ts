@@ -10,15 +10,16 @@ const ALL_HELD = SCENARIO_NAMES.map((name) => ({ name, result: "held" as const }
 const ALL_EVIDENCE = new Set(RULES.flatMap(({ needs }) => needs ?? []));
 const NEVER_CHECKED = uncheckedRules(ALL_HELD, ALL_EVIDENCE);
 
-test("the lab guide lists each Raft rule with its scenario, or as unchecked", () => {
-  const guide = readFileSync(new URL("../../../docs/start/lab.md", import.meta.url), "utf8");
+test("a run with all evidence checks every rule that has a scenario, and no other", () => {
+  expect(NEVER_CHECKED).toEqual(RULES.flatMap(({ text, scenario }) => (scenario ? [] : text)));
+});
+
+test("the guide counts the rules that the lab can check, and its examples are never checked", () => {
+  const guide = readFileSync(new URL("../../../docs/start/test-your-raft.md", import.meta.url), "utf8");
   const section = guide.split(/^#+ /m).find((text) => text.startsWith("What a pass does not show"))!;
-  expect(section.match(/(?<=^- ).*/gm)).toEqual(NEVER_CHECKED);
-  expect(section.match(/(?<=^\| ).* \| \d+/gm)).toEqual(
-    RULES.flatMap(({ text, scenario }) =>
-      scenario ? `${text} | ${SCENARIO_NAMES.indexOf(scenario) + 1}` : [],
-    ),
-  );
+  expect(section).toContain(`${RULES.length} rules, and can check ${RULES.length - NEVER_CHECKED.length} of`);
+  const examples = section.match(/(?<=^- ).*/gm)!;
+  expect(examples.filter((text) => !NEVER_CHECKED.includes(text))).toEqual([]);
 });
 
 test("the rules of a skipped or unselected scenario are reported as unchecked", () => {

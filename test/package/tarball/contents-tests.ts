@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import type { Import } from "../../../scripts/imports.ts";
 import { importsOf } from "../../../scripts/imports.ts";
 import { getOrAdd } from "../../../shared/util/get-or-add.ts";
+import { START_SCRIPT_PATH } from "../../support/class-guide.ts";
 import type { Project } from "./project.ts";
 
 /** The tests of the installed files. */
@@ -18,9 +19,17 @@ export function testContents(project: () => Project): void {
       .map((file) => file.split(sep).join("/"))
       .filter((file) => statSync(join(installed(), file)).isFile());
 
-  test("the package contains only runtime files, types and documentation", () => {
+  test("the package contains only runtime files, types, documentation and the start script for a class", () => {
     const places = new Set(files().map((file) => file.replace(/\/.*/, "/")));
-    expect([...places].sort()).toEqual(["LICENSE", "README.md", "bin/", "dist/", "docs/", "package.json"]);
+    expect([...places].sort()).toEqual([
+      "LICENSE",
+      "README.md",
+      "bin/",
+      "dist/",
+      "docs/",
+      "examples/",
+      "package.json",
+    ]);
     const kinds = new Set(files().map((file) => /(\.d\.ts|\.[a-z]+|[A-Z]+|[a-z]+)$/.exec(file)?.[0]));
     expect([...kinds].sort()).toEqual([
       ".d.ts",
@@ -28,6 +37,7 @@ export function testContents(project: () => Project): void {
       ".js",
       ".json",
       ".md",
+      ".mjs",
       ".service",
       ".yml",
       "LICENSE",
@@ -35,7 +45,9 @@ export function testContents(project: () => Project): void {
       "boot",
       "fetch",
     ]);
-    expect(files().filter((file) => /(^|\/)(test|bench|scripts|examples)\//.test(file))).toEqual([]);
+    expect(files().filter((file) => /(^|\/)(test|bench|scripts|examples)\//.test(file))).toEqual([
+      START_SCRIPT_PATH,
+    ]);
   });
 
   test("the package stays within its size limits", () => {

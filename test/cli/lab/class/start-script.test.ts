@@ -28,8 +28,8 @@ function start(sandbox: Sandbox, files: Files) {
   return { code: run.status, lines: (run.stdout + run.stderr).replaceAll("\\", "/").trim().split(/\r?\n/) };
 }
 
-test("the start script in the repository and the example in `lab --help` match the lab guide", () => {
-  expect(readFileSync(join(CHECKOUT, START_SCRIPT_PATH), "utf8")).toBe(START_SCRIPT);
+test("the package ships the start script, and `lab --help` shows the command of the guide for a class", () => {
+  expect(JSON.parse(readFileSync(join(CHECKOUT, "package.json"), "utf8")).files).toContain(START_SCRIPT_PATH);
   const help: string[] = [];
   labCommand()
     .configureOutput({ writeOut: (text) => help.push(text) })
