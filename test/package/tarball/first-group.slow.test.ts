@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { expect } from "vitest";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
@@ -6,15 +6,15 @@ import { blocksOf } from "./blocks-of.ts";
 import { pack, run } from "./project.ts";
 
 /**
- * Follows "Your first group" word for word, in an empty folder, as a reader who has only the README's oldest Node. Then
- * continues in that folder with "Know who calls".
+ * Follows the Workers tutorial word for word, in an empty folder, as a reader who has only the README's oldest Node. Then
+ * continues in that folder with the guide to remote calls.
  */
 
-const GUIDE = "docs/guides/groups.md";
+const TUTORIAL = "docs/start/first-object.md";
 const CALLING = "docs/guides/calling-objects.md";
 const OLDEST_NODE = "20.20.2";
 
-test("under Node 20, the guide leads from an empty folder to the README's object, and on to signed-in users", {
+test("under Node 20, the tutorial leads from an empty folder to signed-in users, and on to remote calls", {
   timeout: 600_000,
 }, async ({ sandbox }) => {
   const [tools, project] = [sandbox.folder("tools"), sandbox.folder("project")];
@@ -46,53 +46,87 @@ test("under Node 20, the guide leads from an empty folder to the README's object
   const shell = (lines: string) => run("sh", ["-ec", lines], project, env);
   expect(shell("node --version")).toBe(`v${OLDEST_NODE}\n`);
 
-  pack(tools);
-  const [installTools, requests] = blocksOf(GUIDE, "sh") as [string, string];
-  shell(blocksOf("docs/guides/embedding.md", "sh")[0]!.replace("PATH", `"${tools}"`));
-  shell(installTools);
-  mkdirSync(join(project, "src"));
-  writeFileSync(join(project, "src/index.ts"), blocksOf("README.md", "ts")[0]!);
-  writeFileSync(join(project, "wrangler.jsonc"), blocksOf(GUIDE, "jsonc")[0]!);
-  writeFileSync(join(project, "tsconfig.json"), blocksOf(GUIDE, "json")[0]!);
-  shell("npx wrangler types && npx tsc");
-
+  const write = (file: string, text: string) => writeFileSync(join(project, file), text);
   const [port] = await sandbox.ports(1);
   const host = `127.0.0.1:${port}`;
-  const words = ["wrangler", "dev", "--ip", "127.0.0.1", "--port", String(port), "--inspector-port", "0"];
-  const serve = () => sandbox.run("wrangler dev", "npx", words, { cwd: project, env });
-  const first = serve();
-  await first.line(/Ready on /, 120_000);
 
-  // A GET books nothing, so the guide's first POST still gets the first seat.
+  /** Runs a block's curl lines after its other lines, and compares each response with the line's comment. */
+  const expectResponses = (block: string, statuses: string[]) => {
+    const steps = [...block.matchAll(/^(curl .*?) +# (\{.*\})(?:, with status (\d+))?$/gm)];
+    expect(steps.map(([, , , status = "200"]) => status)).toEqual(statuses);
+    const curls = steps.map(
+      ([, curl]) => `${curl!.replace("localhost:8787", host)} -s -w ' %{http_code}\\n'`,
+    );
+    expect(shell([block.replace(/^curl .*$/gm, ""), ...curls].join("\n"))).toBe(
+      steps.map(([, , body, status = "200"]) => `${body} ${status}\n`).join(""),
+    );
+  };
+
+  const [, install, start, asAnn, makeKey, asBob, deploy, deployed] = blocksOf(TUTORIAL, "sh");
+  const [worker, users, usersImport, signIn, tokenScript] = blocksOf(TUTORIAL, "ts");
+  /** Runs the two lines of step 4. Resolves with a function that stops the Worker as CTRL+C would. */
+  const serve = async (...more: string[]) => {
+    const [checkTypes, dev] = start!.split("\n");
+    shell(checkTypes!);
+    const [npx, ...words] = dev!.split(" ");
+    words.push("--ip", "127.0.0.1", "--port", String(port), "--inspector-port", "0", ...more);
+    const running = sandbox.run("wrangler dev", npx!, words, { cwd: project, env });
+    await running.line(/Ready on /, 120_000);
+    return async () => {
+      running.signalGroup("SIGINT");
+      await running.ended();
+    };
+  };
+
+  pack(tools);
+  shell(install!.replace("PATH", `"${tools}"`));
+  write("wrangler.jsonc", blocksOf(TUTORIAL, "jsonc")[0]!);
+  write("tsconfig.json", blocksOf(TUTORIAL, "json")[0]!);
+  write("src/index.ts", worker!);
+  let stop = await serve();
+  // A GET books nothing, so the tutorial's first POST still gets the first seat.
   expect(shell(`curl -s http://${host}/1A`)).toBe('{"holder":null}');
-  const steps = [...requests.matchAll(/^(curl .*?) +# (\{.*\})(?:, with status (\d+))?$/gm)];
-  expect(steps.map(([, , , status = "200"]) => status)).toEqual(["200", "409", "200"]);
-  for (const [, curl, body, status = "200"] of steps)
-    expect(shell(`${curl!.replace("localhost:8787", host)} -s -w ' %{http_code}'`)).toBe(`${body} ${status}`);
-  first.signalGroup("SIGINT");
-  await first.ended();
+  expectResponses(asAnn!, ["200", "409", "200"]);
+  await stop();
 
-  const blocks = blocksOf(CALLING, "ts");
-  const blockWith = (text: string) => blocks.find((block) => block.includes(text))!;
-  const verifyToken = `async function verifyToken(token: string) {
-    if (!token.startsWith("signed-")) throw new Error("forged");
-    return token.slice("signed-".length);
-  }`;
-  const worker = blockWith("extends shows.Member").replace(/^const shows .*$/m, blockWith("verifyToken"));
-  const imports = blockWith("import { connect")
-    .match(/^import .*$/gm)!
-    .join("\n");
-  const session = 'const session = { freshToken: () => "signed-ann" };';
-  const page = blockWith('watch(friday, "mine"').replace("localhost:8787", host);
-  writeFileSync(join(project, "src/show.ts"), blockWith("defineObject("));
-  writeFileSync(join(project, "src/index.ts"), `${worker}\n${verifyToken}`);
-  writeFileSync(join(project, "src/page.ts"), [imports, session, page].join("\n"));
+  shell(makeKey!);
+  write("src/users.ts", users!);
+  write("src/index.ts", usersImport! + worker!.replace('const who = "ann";', signIn!));
+  write("token.ts", tokenScript!);
+  stop = await serve();
+  expectResponses(asBob!, ["401", "200", "200"]);
+  await stop();
+
+  // Nothing here may reach Cloudflare, so the login is left out and the deployment is a dry run.
+  const [makeProductionKey, , upload] = deploy!.split("\n");
+  shell(makeProductionKey!);
+  expect(shell(`${upload} --dry-run`)).toContain("env.SHOWS (Show)");
+
+  const tokenOf = (user: string, keyFile = ".dev.vars") =>
+    shell(`npx node --env-file=${keyFile} token.ts ${user}`).trim();
+  const [ann, bob, otherKey] = [tokenOf("ann"), tokenOf("bob"), tokenOf("ann", ".production.vars")];
+  const statusOf = (path: string, token: string, body = "") =>
+    shell(
+      `curl -s -o /dev/null -w '%{http_code}' http://${host}${path} -H 'authorization: Bearer ${token}' -d '${body}'`,
+    );
+
+  // A local Worker with the production key and no data stands in for the deployed one.
+  stop = await serve("--env-file", ".production.vars", "--persist-to", sandbox.folder("production"));
+  expect(statusOf("/1A", ann)).toBe("401");
+  expectResponses(deployed!.replace("URL", host), ["200"]);
+  await stop();
+
+  const [show, remoteWorker, caller] = blocksOf(CALLING, "ts");
   shell(/`(npm install .*?)`/.exec(readFileSync(join(CHECKOUT, CALLING), "utf8"))![1]!);
-  shell("npx tsc");
-  await serve().line(/Ready on /, 120_000);
+  write("src/show.ts", show!);
+  write("src/index.ts", remoteWorker!);
+  write("src/call.ts", caller!.replace("localhost:8787", host).replace("TOKEN", ann));
+  await serve();
+  await sandbox.run("caller", "npx", ["node", "src/call.ts"], { cwd: project, env }).line(/^ann$/, 60_000);
+  expectResponses(blocksOf(CALLING, "sh")[0]!, ["200"]);
 
-  await sandbox.run("page", "npx", ["node", "src/page.ts"], { cwd: project, env }).line(/'1A', '1B'/, 60_000);
-  const mine = `curl -s -o /dev/null -w '%{http_code}' http://${host}/g/friday/v1/object/mine -d '{"who":"ann"}'`;
-  const statusWith = (token: string) => shell(`${mine} -H 'authorization: Bearer ${token}'`);
-  expect(["signed-ann", "signed-bob", "ann"].map(statusWith)).toEqual(["200", "403", "403"]);
+  const bookWith = (token: string) =>
+    statusOf("/g/friday/v1/object/book", token, '{"seat":"4A","who":"ann"}');
+  expect([bob, otherKey, "ann", ann].map(bookWith)).toEqual(["403", "403", "403", "200"]);
+  expect(statusOf("/g/friday/command", ann)).toBe("403");
 });

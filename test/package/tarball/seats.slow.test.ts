@@ -12,9 +12,10 @@ import { pack, run } from "./project.ts";
 
 /** Runs examples/seats and the guides to groups as a new user would: outside the checkout, with the example's own tools. */
 
-const GUIDE = "docs/guides/groups.md";
-const [firstWorker, storesWorker, onNode] = blocksOf(GUIDE, "ts") as [string, string, string];
-const [settings] = blocksOf(GUIDE, "toml") as [string];
+const TUTORIAL = "docs/start/first-object.md";
+const [firstWorker] = blocksOf(TUTORIAL, "ts") as [string];
+const [settings] = blocksOf(TUTORIAL, "jsonc") as [string];
+const [, storesWorker, onNode] = blocksOf("docs/guides/groups.md", "ts") as [string, string, string];
 const TOKEN = "the-admins-token";
 
 const home = mkdtempSync(join(tmpdir(), "raft-lite-seats-"));
@@ -62,13 +63,13 @@ function bookAs(url: string, who: string, seat: string): string {
 }
 
 /** Writes one of the guide's Workers into a project folder, and type-checks it against the output of `wrangler types`. */
-function guideProject(name: string, files: Record<string, string>, toml: string): string {
+function guideProject(name: string, files: Record<string, string>, config: string): string {
   const folder = join(project, name);
   for (const [file, source] of Object.entries(files)) {
     mkdirSync(dirname(join(folder, file)), { recursive: true });
     writeFileSync(join(folder, file), source);
   }
-  writeFileSync(join(folder, "wrangler.toml"), toml);
+  writeFileSync(join(folder, "wrangler.jsonc"), config);
   writeFileSync(
     join(folder, "tsconfig.json"),
     JSON.stringify({ extends: "../tsconfig.json", include: ["**/*.ts"] }),
@@ -145,16 +146,16 @@ test.skipIf(CHROMIUM === null)(
   },
 );
 
-test("the guide's first Worker accepts a booking, and the seats example then migrates that Worker's data", async ({
+test("the tutorial's first Worker accepts a booking, and the seats example then migrates that Worker's data", async ({
   sandbox,
 }) => {
   const [port] = await sandbox.ports(1);
   const url = `http://127.0.0.1:${port}`;
   // Use the example's Worker name, because the name decides which Durable Objects a Worker gets.
-  const toml = settings.replace('name = "shows"', 'name = "seats"');
+  const config = settings.replace('"name": "shows"', '"name": "seats"');
   const stopFirst = await wranglerDev(
     sandbox,
-    guideProject("first", { "src/index.ts": firstWorker }, toml),
+    guideProject("first", { "src/index.ts": firstWorker }, config),
     port!,
   );
   expect(shell(`curl -s -X POST ${url}/2A ${url}/2B`)).toBe('{"booked":1}{"booked":2}');
@@ -273,10 +274,10 @@ describe("the `defineObject` guide", () => {
 
 test("the guide's key-value group can be moved from a Worker to Node", async ({ sandbox }) => {
   const [port, nodePort] = await sandbox.ports(2);
-  const toml = settings.replace('"SHOWS"', '"RAFT_GROUPS"').replaceAll("Show", "Store");
+  const config = settings.replace('"SHOWS"', '"RAFT_GROUPS"').replaceAll("Show", "Store");
   const stop = await wranglerDev(
     sandbox,
-    guideProject("stores", { "src/index.ts": storesWorker }, toml),
+    guideProject("stores", { "src/index.ts": storesWorker }, config),
     port!,
   );
   const group = `http://127.0.0.1:${port}/g/acme`;
