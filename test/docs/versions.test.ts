@@ -24,7 +24,8 @@ const installs = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT }).flatMap(
 );
 
 test("the manual's lines that install tools are found", () => {
-  expect(installs.length).toBeGreaterThanOrEqual(4);
+  expect(installs.length).toBeGreaterThanOrEqual(3);
+  expect(installs.map(({ file }) => file)).toContain(join("docs", "start", "first-object.md"));
 });
 
 test.for(installs)("$file installs a Node, and the versions that the repository pins", ({ words }) => {

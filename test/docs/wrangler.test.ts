@@ -58,29 +58,33 @@ test("the expected number of wrangler settings is found in the docs", () => {
 test.for([...guides, ...examples])(
   "the wrangler configuration in $file has the settings that the docs recommend",
   ({ settings }) => {
-    for (const row of advice) expect(settings).toMatchObject(parse("toml", row.replace("CLASS", classOf(settings))));
+    for (const row of advice)
+      expect(settings).toMatchObject(parse("toml", row.replace("CLASS", classOf(settings))));
   },
 );
 
 // test/package/tarball runs the guides' Workers and the examples. Here an empty class is enough.
-test.concurrent.for([...guides, ...variants])("wrangler loads $file without a warning", async ({ settings }) => {
-  const cwd = mkdtempSync(join(tmpdir(), "raft-lite-"));
-  try {
-    writeFileSync(join(cwd, "wrangler.jsonc"), JSON.stringify(settings));
-    writeFileSync(join(cwd, "empty.js"), `export class ${classOf(settings)} {}\nexport default {};`);
-    const env = {
-      ...process.env,
-      NO_COLOR: "1",
-      WRANGLER_SEND_METRICS: "false",
-      WRANGLER_HIDE_BANNER: "true",
-      WRANGLER_LOG_PATH: join(cwd, "logs"),
-    };
-    const words = [join(ROOT, "node_modules/wrangler/bin/wrangler.js"), "deploy", "empty.js", "--dry-run"];
-    const { stdout, stderr } = await promisify(execFile)(process.execPath, words, { cwd, env });
-    // Look only for warnings about wrangler.jsonc, because a proxy variable in the environment causes an unrelated warning.
-    expect(stderr).not.toContain("wrangler.jsonc");
-    expect(stdout).toContain(`(${classOf(settings)})`);
-  } finally {
-    rmSync(cwd, { recursive: true, force: true });
-  }
-});
+test.concurrent.for([...guides, ...variants])(
+  "wrangler loads $file without a warning",
+  async ({ settings }) => {
+    const cwd = mkdtempSync(join(tmpdir(), "raft-lite-"));
+    try {
+      writeFileSync(join(cwd, "wrangler.jsonc"), JSON.stringify(settings));
+      writeFileSync(join(cwd, "empty.js"), `export class ${classOf(settings)} {}\nexport default {};`);
+      const env = {
+        ...process.env,
+        NO_COLOR: "1",
+        WRANGLER_SEND_METRICS: "false",
+        WRANGLER_HIDE_BANNER: "true",
+        WRANGLER_LOG_PATH: join(cwd, "logs"),
+      };
+      const words = [join(ROOT, "node_modules/wrangler/bin/wrangler.js"), "deploy", "empty.js", "--dry-run"];
+      const { stdout, stderr } = await promisify(execFile)(process.execPath, words, { cwd, env });
+      // Look only for warnings about wrangler.jsonc, because a proxy variable in the environment causes an unrelated warning.
+      expect(stderr).not.toContain("wrangler.jsonc");
+      expect(stdout).toContain(`(${classOf(settings)})`);
+    } finally {
+      rmSync(cwd, { recursive: true, force: true });
+    }
+  },
+);

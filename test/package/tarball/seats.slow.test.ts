@@ -179,7 +179,8 @@ describe("the `defineObject` guide", () => {
 
   beforeAll(() => {
     folder = guideProject("objects", files, settings);
-    cpSync(join(project, "vitest.config.ts"), join(folder, "vitest.config.ts"));
+    const config = readFileSync(join(project, "vitest.config.ts"), "utf8");
+    writeFileSync(join(folder, "vitest.config.ts"), config.replace("wrangler.toml", "wrangler.jsonc"));
   });
 
   // Delete the folder, because the example's test run would otherwise pick up the guide's tests.
