@@ -33,6 +33,7 @@ export class TestReporter implements Reporter {
         const { state } = test.result();
         if (state === "passed") counts.passed++;
         else if (state === "failed") counts.failed++;
+        else if (belongsToOtherScript(test)) continue;
         else if (module.state() !== "failed" || test.options.mode === "skip")
           counts[reportSkip(file, test)]++;
       }
@@ -44,6 +45,12 @@ export class TestReporter implements Reporter {
     if (counts.failed > 0) process.exitCode = 1;
     console.log(`tests: ${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`);
   }
+}
+
+/** `npm test` and `npm run test:long` divide their tests by a tag. Vitest reports those of the other script as skipped. */
+function belongsToOtherScript(test: TestCase): boolean {
+  const filters = test.project.vitest.config.tagsFilter ?? [];
+  return filters.includes(test.tags.includes("long") ? "!long" : "long");
 }
 
 /** Returns the shell prefix that sets the seed. On Windows there are two: for cmd.exe and for PowerShell. */

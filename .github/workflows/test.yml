@@ -13,7 +13,7 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  # The whole gate, .ci/run, needs root on Debian. This job runs what a contributor runs before a commit.
+  # The whole gate, .ci/run, needs root on Debian. This job runs the part of it that needs only Node.
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -28,4 +28,5 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm ci && npm test
+      - run: npm run test:long
       - run: npm run check
