@@ -131,7 +131,11 @@ export class StreamReads {
    */
   async #firstAnswer(stream: LineStream, read: WatchRead): Promise<Exchanged | undefined> {
     const { url, request, path, nodeTimeoutMs, timeout, onProgress } = read;
-    const ordinary = Promise.withResolvers<Exchanged | undefined>();
+    // Not `Promise.withResolvers`, because the client also runs on Node 20.
+    let compete: (read: Promise<Exchanged | undefined>) => void;
+    const ordinary = new Promise<Exchanged | undefined>((resolve) => {
+      compete = resolve;
+    });
     let limit: Limit | undefined;
     const timer = setTimeout(() => {
       // Any other response is an ordinary read's, and may take as long.
@@ -141,9 +145,9 @@ export class StreamReads {
       if (stream.head !== null) timeout.restart();
       limit = new Limit(MAX_TIMER_MS, timeout);
       const target = `${path}?timeout=${nodeTimeoutMs}`;
-      ordinary.resolve(this.#direct(url, { ...request, target }, limit, onProgress));
+      compete(this.#direct(url, { ...request, target }, limit, onProgress));
     }, nodeTimeoutMs + ERROR_ON_THE_WAY_MS);
-    const first = await Promise.race([this.#next(stream, read), ordinary.promise]);
+    const first = await Promise.race([this.#next(stream, read), ordinary]);
     clearTimeout(timer);
     if (limit !== undefined) {
       limit.abort();
