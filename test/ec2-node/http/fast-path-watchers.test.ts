@@ -1,7 +1,6 @@
 import { getEventListeners } from "node:events";
 import type { Socket } from "node:net";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { FastPath } from "../../../ec2-node/http/fast-path.ts";
 import { FastPathRequest } from "../../../ec2-node/http/fast-path-request.ts";
 import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import type { ListenOptions } from "../../../ec2-node/http/server.ts";
@@ -12,6 +11,7 @@ import type { HandlerOptions } from "../../../shared/http/handler-options.ts";
 import type { HttpRequest } from "../../../shared/http/request.ts";
 import { SoloNode } from "../../shared/http/kv/support.ts";
 import { put as putOperation } from "../../shared/store/support.ts";
+import { acceptedSockets } from "../../support/process/accepted-sockets.ts";
 import { RawClient } from "./raw-client.ts";
 
 /** Blocking reads, lists and transactions behave in the fast path as they do in node:http. */
@@ -283,15 +283,17 @@ describe("a transaction's long answer", () => {
 test("the idle timeout closes a watcher's connection whose graceful close is stuck", async () => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   onTestFinished(() => void vi.useRealTimers());
-  const stuck = vi.spyOn(FastPath.prototype, "endSoon").mockReturnValue();
-  onTestFinished(() => stuck.mockRestore());
-  const { ask, waiting } = await serve({ hasFastPath: true });
+  const { server, ask, waiting } = await serve({ hasFastPath: true });
+  const accepted = acceptedSockets(server.port);
   const client = ask(WATCH);
   await waiting(1);
+  const socket = accepted[0]!;
+  const stuck = vi.spyOn(socket, "end").mockReturnValue(socket);
   client.socket.end();
-  await waiting(0);
+  await eventually(() => stuck.mock.calls.length).toBe(1);
+  expect(socket.destroyed).toBe(false);
   vi.advanceTimersByTime(600_000);
-  expect(stuck.mock.calls[0]?.[0].destroyed).toBe(true);
+  expect(socket.destroyed).toBe(true);
 });
 
 test("responding to 500 blocking reads at once yields to the event loop without using a timer", async () => {

@@ -17,6 +17,7 @@ import type { ExchangeReply } from "../../../shared/node/api.ts";
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { MAX_PIPELINED_RPCS } from "../../../shared/node/ports.ts";
 import { EMPTY_STORE, fakeNode } from "../../shared/http/support.ts";
+import { acceptedSockets } from "../../support/process/accepted-sockets.ts";
 import { RawClient } from "../http/raw-client.ts";
 import type { TransportHarness } from "./transport-conformance.ts";
 import { testTransport } from "./transport-conformance.ts";
@@ -152,18 +153,18 @@ describe("a peer stream", () => {
   });
 
   test("`connect()` opens two streams in advance, one for log entries and one for control messages", async () => {
-    const { url } = await harness.node(echo);
+    const { url, port } = await harness.node(echo);
     const transport = harness.transport();
-    const taken = vi.spyOn(PeerStreamsIn.prototype, "take");
+    const accepted = acceptedSockets(port);
     await Promise.all([url, url, url].map((address) => transport.connect(address)));
-    expect(taken).toHaveBeenCalledTimes(2);
+    expect(accepted).toHaveLength(2);
     await Promise.all([
       transport.post(url, "", LONG_MS, "entries"),
       transport.post(url, "", LONG_MS, "control"),
     ]);
     await transport.connect(url);
-    expect(taken).toHaveBeenCalledTimes(2);
-    taken.mockRestore();
+    expect(accepted).toHaveLength(2);
+    expect(harness.heard).toEqual(["stream", "stream"]);
   });
 
   test("`connect()` does not throw if no stream can be opened", async () => {

@@ -14,7 +14,6 @@ import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { TlsTransport } from "../../../ec2-node/tls/tls-transport.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { MemberStatus } from "../../../shared/node/api.ts";
-import { BlockingQueries } from "../../../shared/node/requests/blocking-queries.ts";
 import { ask, writeSet } from "../../ec2-node/tls/support.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -80,17 +79,19 @@ test("over TLS, a blocking read returns the new value even with a request pipeli
 }) => {
   const node = await start(sandbox, "A", { tls: (await writeSet(sandbox.directory, own)).files });
   await node.execute("SET x=0");
-  const waits = vi.spyOn(BlockingQueries.prototype, "add");
-  sandbox.atEnd(() => waits.mockRestore());
+  const waiting = (count: number) =>
+    until(`${count} blocking reads`, async () => {
+      const { body } = await ask(`${node.url}/metrics`, client);
+      return Number(/^raft_lite_waiting_for_change\S* (\d+)$/m.exec(body)?.[1]) === count;
+    });
   const socket = connect({ ...client, host: "127.0.0.1", port: node.port });
   let received = "";
   socket.on("data", (bytes) => (received += bytes));
   const get = (target: string) => socket.write(`GET /v1/kv/${target} HTTP/1.1\r\nhost: localhost\r\n\r\n`);
   const watch = async () => {
     const [{ ModifyIndex }] = JSON.parse((await ask(`${node.url}/v1/kv/x`, client)).body);
-    waits.mockClear();
     get(`x?raw&index=${ModifyIndex}`);
-    await until("the wait", () => waits.mock.calls.length === 1);
+    await waiting(1);
   };
   await watch();
   await node.execute("SET x=first");
@@ -102,12 +103,11 @@ test("over TLS, a blocking read returns the new value even with a request pipeli
   socket.destroy();
 
   const { body } = await ask(`${node.url}/v1/kv/x`, client);
-  waits.mockClear();
   const leaving = connect({ ...client, host: "127.0.0.1", port: node.port });
   leaving.write(`GET /v1/kv/x?index=${JSON.parse(body)[0].ModifyIndex} HTTP/1.1\r\nhost: localhost\r\n\r\n`);
-  await until("the wait", () => waits.mock.calls.length === 1);
+  await waiting(1);
   leaving.end();
-  expect(await waits.mock.results[0]?.value).toBe("aborted");
+  await waiting(0);
   leaving.destroy();
 });
 

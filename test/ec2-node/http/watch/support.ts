@@ -24,18 +24,19 @@ export interface Line {
 export interface Setup extends Partial<ListenOptions> {
   readonly handlerOptions?: HandlerOptions;
   readonly maxWaits?: number;
+  readonly unsent?: UnsentLines;
   /** Serves the routes of a released node or a Durable Object. */
   readonly ignoresStream?: boolean;
 }
 
 /** Serves a store whose key `x` has the value 1 and the index 2. */
-export async function serve({ handlerOptions, maxWaits, ignoresStream, ...options }: Setup = {}) {
+export async function serve({ handlerOptions, maxWaits, ignoresStream, unsent, ...options }: Setup = {}) {
   const solo = new SoloNode({}, maxWaits);
   const { store } = solo.bench;
   solo.bench.command("SET x=1");
   const answer = createHandlerWith(
     (context, table) =>
-      ignoresStream ? table : withWatchStreams({ ...context, store }, table, new UnsentLines()),
+      ignoresStream ? table : withWatchStreams({ ...context, store }, table, unsent ?? new UnsentLines()),
     solo.api,
     store,
     { ...handlerOptions, host: nodeHttpHost },

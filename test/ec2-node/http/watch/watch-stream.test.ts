@@ -101,16 +101,16 @@ test("a shared line counts once, and only lagging readers make room for another"
 test("without memory a new stream is refused, and an open one gets its line later", async () => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   onTestFinished(() => void vi.useRealTimers());
-  const { ask, set, waiting } = await serve();
+  const unsent = new UnsentLines(150_000);
+  const { ask, set, waiting } = await serve({ unsent });
   const reader = ask("x?stream");
   await reader.reaches(2);
-  const hold = vi.spyOn(UnsentLines.prototype, "hold").mockReturnValue(false);
-  onTestFinished(() => hold.mockRestore());
-  set("x", "2");
+  const other = stalled(lineAt(1), unsent);
+  set("x", "2".repeat(75_000));
   expect(await ask("x?stream").status()).toBe(429);
   await waiting(1);
   expect(reader.values).toEqual(["1"]);
-  hold.mockRestore();
+  other.read();
   vi.advanceTimersByTime(1_000);
   await reader.reaches(3);
 });

@@ -1,7 +1,7 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { connect } from "node:net";
-import { expect, test, vi } from "vitest";
-import { FastPathHeaders } from "../../../../ec2-node/http/fast-path-request.ts";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { startNode } from "../../../../ec2-node/start-node.ts";
 import { followed, parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
 import { VERBS } from "../../../../shared/store/commands/transaction.ts";
@@ -198,16 +198,17 @@ test("requests on one connection are each authorised by their own token, also in
       secret: secretOf("nodes"),
     });
     await node.execute("SET private=1");
-    const onFastPath = vi.spyOn(FastPathHeaders.prototype, "get");
+    const onNodeHttp = vi.fn();
+    subscribe("http.server.request.start", onNodeHttp);
+    onTestFinished(() => void unsubscribe("http.server.request.start", onNodeHttp));
     const socket = connect(Number(new URL(node.url).port), "127.0.0.1");
     const status = async (name: string, request: string, body = "") => {
-      onFastPath.mockClear();
       const length = body && `content-length: ${body.length}\r\n`;
       socket.write(
         `${request} HTTP/1.1\r\nhost: localhost\r\nx-consul-token: ${secretOf(name)}\r\n${length}\r\n${body}`,
       );
       const reply = String(await once(socket, "data"));
-      expect(onFastPath).toHaveBeenCalled();
+      expect(onNodeHttp.mock.calls.length, request).toBe(0);
       return Number(reply.split(" ")[1]);
     };
     for (const [request, body] of [
