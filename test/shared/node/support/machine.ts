@@ -97,6 +97,8 @@ export class Machine {
   #stopped: { arrived: (() => void)[]; due: (() => void)[] } | null = null;
   /** Called when the node closes its idle connections to an address. */
   onCloseIdle: ((address: string) => void) | undefined;
+  /** The open connections of clients. Each function is called when the current process ends. */
+  readonly connections = new Set<() => void>();
 
   constructor(
     world: Surroundings,
@@ -147,6 +149,7 @@ export class Machine {
   /** Starts the node. With `quiet`, it starts like a node that was evicted while quiet. */
   async start({ quiet = false } = {}): Promise<void> {
     const boot = ++this.#boot;
+    this.#breakConnections();
     this.#opening = true;
     this.#store = new KeyValueStore();
     this.#node = await RaftNode.open({
@@ -190,7 +193,13 @@ export class Machine {
     this.#boot++;
     this.#node = null;
     this.#stopped = null;
+    this.#breakConnections();
     this.storage = wipe ? this.#emptyStorage() : this.storage.crash(() => 0, "none");
+  }
+
+  #breakConnections(): void {
+    for (const onBreak of this.connections) this.#world.scheduler.after(1, onBreak);
+    this.connections.clear();
   }
 
   /** Simulates SIGSTOP: incoming events are queued. */
