@@ -22,5 +22,4 @@ await seen.shows("gave no OK");
 await seen.leader(old);
 await seen.page.locator(".letter").first().waitFor({ state: "detached" });
 await write("SET z=20");
-await seen.shows("20", "Keys and values");
 await seen.page.screenshot({ path: join(import.meta.dirname, "../docs/page.png") });

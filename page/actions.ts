@@ -7,7 +7,7 @@ import type { PageResponse } from "./requests.ts";
 import { get, post, sleep, upload } from "./requests.ts";
 import type { SeenNode } from "./seen-node.ts";
 import type { Watcher } from "./watcher.ts";
-import { shortened } from "./words.ts";
+import { capitalized, shortened } from "./words.ts";
 
 /**
  * The actions that a user can trigger on the page. Their promises never reject: each resolves with a message to show, or
@@ -39,12 +39,12 @@ const MAX_BATCH_VALUE_BYTES = 128 * 1024;
 export async function sendCommand(node: SeenNode | undefined, cmd: string, timeout = "5s"): Promise<string> {
   if (node === undefined) return NO_NODE;
   const answer = await post<CommandReply>(`${node.url}/command?timeout=${timeout}`, { cmd });
-  const receiver = node.isRelayed ? "The cluster" : node.id;
+  const receiver = node.isRelayed ? "The cluster" : `Node ${node.id}`;
   if (!answer.ok) return `${receiver} gave no OK for ${shortened(cmd, 40)}. ${failureText(answer)}`;
   const { index, term, leader, result } = answer.body;
   const shown = shortened(result === "OK" ? result : (JSON.stringify(result) ?? "OK"), 500);
   if (/^\s*GET\s/i.test(cmd)) return result === null ? "There is no such key." : `The value is ${shown}.`;
-  return `${shown}: ${leader} committed ${shortened(cmd, 40)} at index ${index}, in term ${term}.`;
+  return `${shown}: node ${leader} committed ${shortened(cmd, 40)} at index ${index}, in term ${term}.`;
 }
 
 /**
@@ -137,9 +137,9 @@ function failureText({ status, problem }: Extract<PageResponse<unknown>, { ok: f
   const lacksMajority = problem.code === "timeout" || problem.code === "no-leader";
   const cause = lacksMajority
     ? "No majority answered in time."
-    : `${printable(problem.detail ?? "no answer came").replace(/^./, (first) => first.toUpperCase())}.`;
+    : `${capitalized(printable(problem.detail ?? "no answer came"))}.`;
   const isCertain = problem.outcome === "none" || (status >= 400 && status < 500);
   return isCertain
-    ? `${cause} It was not carried out, so it is safe to send again.`
-    : `${cause} It may still be committed, or be dropped: look at the logs before you send it again.`;
+    ? `${cause} The request was not carried out, so you can safely send it again.`
+    : `${cause} The outcome is unknown: check the logs before you retry.`;
 }

@@ -1,11 +1,29 @@
-/** Sentence endings that explain why a node became a candidate. */
+import { majorityOf, nodesNamed } from "./words.ts";
 
+/** The sentences that the web UI and the simulator share. */
+
+export const NO_LEADER = {
+  title: "No leader.",
+  text: "The followers hear no heartbeat. The first whose election timeout runs out asks for votes.",
+} as const;
+
+export function candidateText(term: number, voters: number): string {
+  return `The leader of term ${term} needs ${majorityOf(voters)} of ${voters} votes. A candidate votes for itself.`;
+}
+
+/** `others` are the nodes that voted for the leader, if they are known. */
+export function leaderText(id: string, term: number, others: readonly string[]): string {
+  const votes = others.length === 0 ? "a majority" : nodesNamed([id, ...others].sort());
+  return `The votes of ${votes} decided the election of term ${term}. Every write goes through the leader.`;
+}
+
+/** Why a node became a candidate. */
 export const CANDIDACIES = {
   timeout: "its election timeout ran out without a heartbeat.",
-  "peer-lost": "the leader's port refuses connections, so it does not wait for its election timeout.",
-  transfer: "the leader hands over to it.",
+  "peer-lost": "the leader's port refuses connections, so there is no need to wait for a timeout.",
+  transfer: "the leader transfers its leadership.",
   wake: "it found no leader after the quiet time.",
-  founding: "all nodes of the new cluster have answered, so it does not wait for its election timeout.",
+  founding: "all nodes of the new cluster have answered, so there is no need to wait for a timeout.",
 } as const;
 
 export const STEPS_DOWN = {

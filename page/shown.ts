@@ -44,7 +44,7 @@ export interface TimelineEvent {
   /** 0 if the event belongs to no term. */
   readonly term: number;
   readonly sentence: Sentence;
-  /** The node's id, which is shown as a badge if the sentence begins with it. */
+  /** The sentence's subject, if that is a node. It is shown before the sentence, as in `Node A`. */
   readonly node?: string | undefined;
 }
 

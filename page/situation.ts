@@ -1,9 +1,10 @@
 import type { DiskNotice } from "../shared/text/disk-notice.ts";
 import { diskNotice } from "../shared/text/disk-notice.ts";
+import { candidateText, leaderText, NO_LEADER } from "./event-words.ts";
 import type { LiveNode, SeenNode } from "./seen-node.ts";
 import { byKnowledge, isCutOff, isLive, logEnd, roleOf, votersOf } from "./seen-node.ts";
 import type { ShownNode } from "./shown.ts";
-import { listed, majorityOf } from "./words.ts";
+import { capitalized, majorityOf, nodesNamed } from "./words.ts";
 
 /** The cluster's state, derived from the responses of all nodes. */
 export interface Situation {
@@ -79,38 +80,25 @@ function headline(
     return { title: "No majority.", text };
   }
   if (live[0]?.report.raft.quiet) {
-    const text =
-      "It is idle, so it sends no heartbeats. A command or a fault wakes it. Looking at this page does not.";
+    const text = "An idle cluster sends no heartbeats. A command or a fault wakes it, but watching does not.";
     return leader
       ? { node: leader, title: "leads a sleeping cluster.", text }
       : { title: "The cluster sleeps.", text };
   }
   if (leader) return { node: leader, title: "leads.", text: whyLeader(leader, voters, live) };
   const node = live.find((one) => one.report.state === "Candidate" && !isCutOff(one));
-  if (node) {
-    const text = `To lead term ${node.report.term} it needs ${majority} of ${voters} votes, its own among them.`;
-    return { node, title: "asks for votes.", text };
-  }
-  return {
-    title: "No leader.",
-    text: "The followers hear no heartbeat. The first whose election timeout runs out asks for votes.",
-  };
+  return node ? { node, title: "asks for votes.", text: candidateText(node.report.term, voters) } : NO_LEADER;
 }
 
 function whyLeader({ id, report }: LiveNode, voters: number, live: readonly LiveNode[]): string {
   const old = live.find((node) => node.id !== id && !node.isLate && node.report.state === "Leader");
   if (old)
-    return `${old.id} still takes itself for the leader of term ${old.report.term}, but without a majority it commits nothing.`;
-  if (voters === 1) return "It is the only voter, so its own disk is the majority.";
+    return `Node ${old.id} still acts as the leader of term ${old.report.term}, but commits nothing without a majority.`;
+  if (voters === 1) return "The leader is the only voter, so its own disk is the majority.";
   const cut = live.filter(isCutOff).map((node) => node.id);
   if (cut.length > 0)
-    return `Its side of the partition is a majority, and goes on. ${listed(cut)} can neither be elected nor commit, so the sides never commit different writes.`;
-  const votes = report.observed?.votes ?? [];
-  const elected =
-    votes.length === 0
-      ? `It was elected for term ${report.term}.`
-      : `${listed(votes)} voted for it in term ${report.term}: with its own vote, a majority.`;
-  return `${elected} Every write goes through it.`;
+    return `The leader's side of the partition is a majority, and goes on. ${capitalized(nodesNamed(cut))} can neither be elected nor commit, so the sides never commit different writes.`;
+  return leaderText(id, report.term, report.observed?.votes ?? []);
 }
 
 function margin(
@@ -118,7 +106,7 @@ function margin(
   missing: readonly SeenNode[],
   isQuiet: boolean,
 ): Headline {
-  const reasons = missing.map((node) => `${node.id} ${absence(node)}.`);
+  const reasons = missing.map((node) => `Node ${node.id} ${absence(node)}.`);
   const text = [
     ...reasons,
     `Writes need ${majority} of ${voters} nodes, and ${working} ${working === 1 ? "takes" : "take"} part.`,
@@ -149,7 +137,7 @@ function waitsFor(node: SeenNode): string {
   if (state === "Candidate") return "waits for votes";
   if (state === "Leader")
     return logEnd(node.report) > commitIndex + 1 ? "waits for a majority" : "waits for commands";
-  return leader === null ? "waits for a majority" : `waits for ${leader}'s heartbeat`;
+  return leader === null ? "waits for a majority" : "waits for a heartbeat";
 }
 
 export function shownNode(node: SeenNode): ShownNode {

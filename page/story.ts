@@ -5,7 +5,7 @@ import { printable } from "../shared/text/printable.ts";
 import { CANDIDACIES, REFUSALS, STEPS_DOWN } from "./event-words.ts";
 import { linesOf, logEnd, votersOf } from "./seen-node.ts";
 import type { Sentence, TimelineEvent } from "./shown.ts";
-import { duration, listed, majorityOf, shortened } from "./words.ts";
+import { duration, listed, majorityOf, nodesNamed, shortened } from "./words.ts";
 
 const MAX_TIMELINE_EVENTS = 300;
 /** Writes that are less than this time apart are merged into one sentence of the timeline. */
@@ -51,7 +51,7 @@ export class Story {
       this.#addEvent(
         corrected(first, skew),
         0,
-        [`${report.node} starts again`, "with the log, the term and the vote on its disk."],
+        ["starts again", "with the log, the term and the vote on its disk."],
         report.node,
       );
     }
@@ -60,8 +60,9 @@ export class Story {
       if (event.type === "links" && event.isCutOff && before?.state === "Leader")
         this.#loss = { term: before.term, time };
       const sentence = sentenceOf(event, before, report);
+      const subject = CLUSTER_EVENTS.includes(event.type) ? undefined : report.node;
       if (sentence !== null)
-        this.#addEvent(time, "term" in event ? event.term : 0, sentence, report.node, stepOf(event, report));
+        this.#addEvent(time, "term" in event ? event.term : 0, sentence, subject, stepOf(event, report));
       if (event.type === "leader") this.#election = { key: this.#count, term: event.term, time };
       this.#timeChange();
     }
@@ -70,13 +71,13 @@ export class Story {
         ? linesOf(report, Math.max(logEnd(before), report.commitIndex + 1))
         : [];
     if (stranded.length > 0 && (report.state === "Leader" || before?.state === "Leader")) {
-      const why = "but cannot copy it to a majority. So it is not committed, and the client gets no OK.";
+      const why = "but cannot reach a majority. Nothing is committed, and the client gets no OK.";
       // The node accepted these commands as leader, so date them before it stepped down.
       const end = report.observed?.events.find(({ type }) => type === "stepped-down");
       this.#addEvent(
-        end ? corrected(end.time, skew) - 1 : now,
+        corrected(end ? end.time - 1 : now - skew, skew),
         report.term,
-        [`${report.node} takes ${named(stranded)}`, why],
+        [`takes ${named(stranded)}`, why],
         report.node,
       );
     }
@@ -92,10 +93,8 @@ export class Story {
     const time = corrected(sentAt, answeredAt - sentAt);
     const led = last.state === "Leader";
     if (led) this.#loss = { term: last.term, time };
-    const why = led
-      ? "It was the leader, so the others have to elect a new one."
-      : "It gets what it misses when it is back.";
-    this.#addEvent(time, 0, [`${last.node} ${isCrashed ? "crashes" : "stops answering"}.`, why], last.node);
+    const why = led ? "The other nodes have to elect a new leader." : "It will catch up after its return.";
+    this.#addEvent(time, 0, [isCrashed ? "crashes." : "stops answering.", why], last.node);
     this.#timeChange();
   }
 
@@ -103,7 +102,7 @@ export class Story {
     this.#addEvent(
       now,
       0,
-      [`${node} answers again.`, "It was paused or out of reach, and has kept its memory."],
+      ["answers again.", "It was paused or out of reach, and has kept its memory."],
       node,
     );
   }
@@ -117,7 +116,7 @@ export class Story {
     const [loss, election] = [this.#loss, this.#election];
     if (loss === null || election === null || election.term <= loss.term || election.time <= loss.time)
       return;
-    const took = `The change took ${duration(election.time - loss.time)} at most.`;
+    const took = `The failover took ${duration(election.time - loss.time)} at most.`;
     this.timeline = this.timeline.map((one) =>
       one.key === election.key ? { ...one, sentence: [one.sentence[0], `${one.sentence[1]} ${took}`] } : one,
     );
@@ -137,7 +136,7 @@ export class Story {
     const lines = linesOf(report, report.commitIndex + 1 - count, report.commitIndex + 1);
     const voters = votersOf(report);
     const what = `${named(lines, count)} ${count === 1 ? "is" : "are"} committed:`;
-    const why = `on the disks of at least ${majorityOf(voters)} of ${voters} nodes, for good.`;
+    const why = `stored permanently, on at least ${majorityOf(voters)} of ${voters} nodes.`;
     this.#addEvent(now, report.term, [what, why], undefined, { kind: "effect", candidate: report.leader });
     this.#writes = { key: this.#count, count };
   }
@@ -203,6 +202,9 @@ const UNTOLD: readonly NumberedEvent["type"][] = [
   "awake",
 ];
 
+/** The sentences of these events are about the whole cluster. All others have the reporting node as their subject. */
+const CLUSTER_EVENTS: readonly NumberedEvent["type"][] = ["quiet", "configuration"];
+
 function sentenceOf(
   event: NumberedEvent,
   before: ObserveReply | null,
@@ -211,48 +213,44 @@ function sentenceOf(
   const { node } = report;
   switch (event.type) {
     case "candidate":
-      return [`${node} asks for votes`, `for term ${event.term}: ${CANDIDACIES[event.cause]}`];
+      return ["asks for votes", `for term ${event.term}: ${CANDIDACIES[event.cause]}`];
     case "leader": {
       const votes = votersIn(event.term, report);
-      const why =
-        votes.length === 0
-          ? "It has the votes of a majority."
-          : `It has its own vote and that of ${listed(votes)}: a majority.`;
-      return [`${node} leads term ${event.term}.`, why];
+      const voters = votes.length === 0 ? "a majority" : nodesNamed([node, ...votes].sort());
+      return [`leads term ${event.term},`, `with the votes of ${voters}.`];
     }
     case "vote-granted":
       return [
-        `${node} votes for ${event.to}`,
-        `in term ${event.term}: ${event.to} asked first, and its log is not behind ${node}'s.`,
+        `votes for node ${event.to}`,
+        `in term ${event.term}: that candidate asked first, and its log is not behind.`,
       ];
     case "vote-refused":
-      return [`${node} does not vote for ${event.to}`, `in term ${event.term}: ${REFUSALS[event.reason]}`];
+      return [`does not vote for node ${event.to}`, `in term ${event.term}: ${REFUSALS[event.reason]}`];
     case "stepped-down":
-      return [`${node} steps down.`, STEPS_DOWN[event.cause]];
+      return ["steps down.", STEPS_DOWN[event.cause]];
     case "follows":
       // After an election every node follows the new leader. That is worth a sentence only for a node that comes back.
       return before?.leader === null && before.term > 0
-        ? [`${node} follows ${event.leader}`, "and gets any entries that it lacks."]
+        ? [`follows node ${event.leader}`, "and gets any entries that it lacks."]
         : null;
     case "links":
       return event.isCutOff
-        ? [
-            `${node} is cut off.`,
-            "That is a partition: it runs, but it and the other nodes do not hear each other.",
-          ]
-        : [`${node} is connected again.`, ""];
+        ? ["is cut off.", "That is a partition: the node runs, but no message passes to or from the others."]
+        : ["is connected again.", ""];
     case "truncated":
       return dropped(before, report);
     case "quiet":
       return event.leader === node ? ["The cluster goes to sleep:", "it has had no work for a while."] : null;
     case "configuration": {
       const ids = event.configuration.slots.map(({ id, address }) => id ?? address).sort();
-      return before?.state === "Leader" ? ["The members change.", `The voters are ${listed(ids)}.`] : null;
+      return before?.state === "Leader"
+        ? ["The members change.", `The voters are ${nodesNamed(ids)}.`]
+        : null;
     }
     default:
       return UNTOLD.includes(event.type)
         ? null
-        : [`${node}:`, printable(event.text.replace(/^\[.*?\] /, ""))];
+        : ["reports:", printable(event.text.replace(/^\[.*?\] /, ""))];
   }
 }
 
@@ -260,6 +258,7 @@ function dropped(before: ObserveReply | null, report: ObserveReply): Sentence {
   const first = Math.max(before?.logStart ?? 0, report.logStart);
   const now = linesOf(report, first);
   const gone = before === null ? [] : linesOf(before, first).filter(({ term }, at) => now[at]?.term !== term);
-  const why = "and takes the leader's log instead. It was never committed, so no client had been told OK.";
-  return [`${report.node} drops ${gone.length === 0 ? "the end of its log" : named(gone)}`, why];
+  const why =
+    "and takes the leader's log instead. Nothing committed is lost, and no client had been told OK.";
+  return [`drops ${gone.length === 0 ? "the end of its log" : named(gone)}`, why];
 }

@@ -5,6 +5,15 @@ export function listed(names: readonly string[]): string {
   return new Intl.ListFormat("en-GB").format(names);
 }
 
+/** Formats ids as `node A` or `nodes A and B`. A bare `A` would read as an article. */
+export function nodesNamed(ids: readonly string[]): string {
+  return `${ids.length === 1 ? "node" : "nodes"} ${listed(ids)}`;
+}
+
+export function capitalized(text: string): string {
+  return text.replace(/^./, (first) => first.toUpperCase());
+}
+
 export function duration(ms: number): string {
   return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(1)} s`;
 }

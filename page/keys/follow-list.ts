@@ -6,7 +6,7 @@ import type { Watcher } from "../watcher.ts";
 
 /** A route below /v1/observe, and its parameters. */
 export interface ListQuery {
-  readonly route: "keys" | "list" | "key" | "locks" | "sessions";
+  readonly route: "list" | "key" | "locks" | "sessions";
   readonly parameters: Readonly<Record<string, string>>;
 }
 
@@ -114,7 +114,7 @@ export function followList<Item>(
   }
 }
 
-/** Whether the node has all list routes. Nodes before 0.4 have only the route `keys`. */
+/** Whether the node has the list routes, which came with release 0.4. */
 export function hasListRoutes({ report }: LiveNode): boolean {
   return report.sessionsIndex !== undefined;
 }
@@ -128,9 +128,7 @@ function sourceOf(
   route: ListQuery["route"],
   hasTimes: boolean,
 ): { readonly node: LiveNode; readonly url: string } | null {
-  const direct = watcher.reached.find((node) =>
-    route === "keys" ? node.report.keysIndex !== undefined : hasListRoutes(node),
-  );
+  const direct = watcher.reached.find(hasListRoutes);
   if (direct === undefined) return null;
   const leader = hasTimes ? situationOf(watcher.nodes)?.leader : undefined;
   const node = leader && hasListRoutes(leader) && !leader.isLate ? leader : direct;

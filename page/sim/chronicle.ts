@@ -47,8 +47,7 @@ export class Chronicle {
   }
 
   faulted({ id }: SimNode, fault: FaultName): void {
-    const [what, why] = FAULTS[fault];
-    this.#add(0, [`${id} ${what}`, why], id);
+    this.#add(0, FAULTS[fault], id);
   }
 
   tampered(how: keyof typeof TAMPERINGS, packet: Packet): void {
@@ -78,7 +77,7 @@ export class Chronicle {
     const term = "term" in trace ? trace.term : node.hardState.term;
     const isPreVote = trace.type === "pre-candidate" || (trace.type === "vote-refused" && trace.preVote);
     if (sentence !== null && !(isPreVote && this.hidesPreVotes))
-      this.#add(isPreVote ? 0 : term, [`${node.id} ${sentence[0]}`, sentence[1]], node.id);
+      this.#add(isPreVote ? 0 : term, sentence, node.id);
   }
 
   committed({ id, entries, hardState, raft }: SimNode, index: number): void {
@@ -92,11 +91,7 @@ export class Chronicle {
       : isOwnTerm
         ? `A majority has an entry of term ${hardState.term} after it, which commits all earlier entries too.`
         : `A majority has it. But it is not of term ${hardState.term}, so this breaks Raft's rule.`;
-    this.#add(
-      hardState.term,
-      [`${id} commits ${named(added.length > MAX_NAMED ? added : commands)}.`, why],
-      id,
-    );
+    this.#add(hardState.term, [`commits ${named(added.length > MAX_NAMED ? added : commands)}.`, why], id);
   }
 
   #dropped(entries: readonly Entry[]): Sentence {

@@ -15,7 +15,12 @@ export function Headline({
   return (
     <div class="headline" aria-live="polite">
       <h1>
-        {node && <NodeBadge node={node} />} {title}
+        {node && (
+          <>
+            Node <NodeBadge node={node} />
+          </>
+        )}{" "}
+        {title}
       </h1>
       <p>{text}</p>
     </div>

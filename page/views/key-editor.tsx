@@ -111,11 +111,11 @@ function OpenKey({ watcher, name, box, read, reading, reopen, close }: OpenKeyPr
       {held && <b>{held}</b>}
       {expiresAt !== undefined && !isOutdated && (
         <p>
-          It expires {moment(expiresAt)}.{editable && " Save keeps that moment."}
+          The key expires {moment(expiresAt)}.{editable && " Save keeps that moment."}
         </p>
       )}
       {expiresAt === undefined && editable?.hadExpiry && (
-        <p>Its expiry is gone, so Save stores it for good.</p>
+        <p>The expiry is gone, so Save stores the key permanently.</p>
       )}
       {isOutdated && (
         <p>

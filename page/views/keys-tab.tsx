@@ -8,9 +8,8 @@ import type { Place } from "../keys/place.ts";
 import { goTo, hrefOf } from "../keys/place.ts";
 import { situationOf } from "../situation.ts";
 import type { Watcher } from "../watcher.ts";
-import { moment } from "../words.ts";
+import { moment, shortened } from "../words.ts";
 import { KeyEditor, NewKey } from "./key-editor.tsx";
-import { EditCell, SearchBox, ValueCell } from "./keys.tsx";
 import { ListNote, Pager } from "./list-end.tsx";
 import { AllLocks, Sessions } from "./locks.tsx";
 import { Disks, Margin, Silence } from "./notices.tsx";
@@ -65,20 +64,27 @@ function KeyBrowser({ watcher, place }: TabProps): VNode {
         <h2 id="keys" ref={heading} tabIndex={-1}>
           Keys and values
         </h2>
-        <SearchBox
-          search={search}
-          onSearch={(text) => location.replace(hrefOf({ ...place, search: text, after: "" }))}
+        <input
+          type="search"
+          aria-label="Search keys"
+          placeholder="Search all keys"
+          autocapitalize="off"
+          spellcheck={false}
+          value={search}
+          onInput={({ currentTarget }) =>
+            location.replace(hrefOf({ ...place, search: currentTarget.value, after: "" }))
+          }
         />
         <button type="button" class="main" onClick={() => edit("")}>
           New key
         </button>
       </div>
+      <Folders folder={search === "" ? folder : ""} />
       {key === "" && <NewKey key={`${openings} ${folder}`} watcher={watcher} folder={folder} close={close} />}
       {!!key && (
         <KeyEditor key={key} openings={openings} watcher={watcher} name={key} reopen={reopen} close={close} />
       )}
       <p role="status">{outcome.text}</p>
-      <Folders folder={search === "" ? folder : ""} />
       <table>
         <thead>
           <tr>
@@ -106,9 +112,18 @@ function KeyBrowser({ watcher, place }: TabProps): VNode {
                   {item.lock && <i> locked</i>}
                   {item.expiresAt !== undefined && <div class="note">expires {moment(item.expiresAt)}</div>}
                 </td>
-                <ValueCell row={item} length={200} />
+                <td>{item.value ? <code>{shortened(item.value, 200)}</code> : <i>{item.bytes} bytes</i>}</td>
                 <td class="size">{sizeText(item.bytes)}</td>
-                <EditCell name={item.key} onEdit={() => edit(item.key)} />
+                <td>
+                  <button
+                    type="button"
+                    class="link"
+                    aria-label={`Edit ${keyText(item.key)}`}
+                    onClick={() => edit(item.key)}
+                  >
+                    Edit
+                  </button>
+                </td>
               </tr>
             ),
           )}

@@ -39,7 +39,9 @@ export function LiveMessages({
           )),
       )}
       {messages.map((message) => {
-        const style = styleOf(message.from, message.to);
+        // The labels of a node that is cut off would pile up on its wall.
+        const isStuck = nodes.some((node) => node.id === message.from && isCutOff(node));
+        const style = isStuck ? null : styleOf(message.from, message.to);
         return (
           style && (
             <g

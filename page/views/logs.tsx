@@ -7,6 +7,10 @@ import { termClass } from "./term-class.ts";
 
 /** The number of log entries that a node reports. */
 const COLUMNS = 50;
+/** Entries are as wide as the longest command on display, within these numbers of characters. */
+const CHARACTERS = { min: 11, max: 18 };
+/** In pixels, as in the style sheets: a character, an entry's border, padding and gap, and a whole dense column. */
+const WIDTHS = { character: 8, frame: 24, dense: 44 };
 
 interface LogsProps {
   readonly nodes: readonly ShownNode[];
@@ -40,10 +44,22 @@ export function Logs({
   const end = Math.max(0, ...nodes.map(({ state }) => (state === null ? 0 : endOf(state))));
   const box = useRef<HTMLDivElement>(null);
   const isAtEnd = useRef(true);
-  // Scroll to the newest entry, unless the user has scrolled back.
+  const longest = Math.max(
+    CHARACTERS.min,
+    ...nodes.flatMap(({ state }) => state?.log.slice(-COLUMNS).map(({ cmd }) => cmd.length) ?? []),
+  );
+  const wanted = isDense ? WIDTHS.dense : Math.min(longest, CHARACTERS.max) * WIDTHS.character + WIDTHS.frame;
+  const lastLayout = useRef("");
+  // The room also changes with the window and with the nodes' buttons, so it is measured after every render.
   useLayoutEffect(() => {
-    if (isAtEnd.current) box.current?.scrollTo({ left: box.current.scrollWidth });
-  }, [end, innerWidth]);
+    const wide = box.current!;
+    const width = columnWidth(wide, wanted);
+    if (lastLayout.current === `${end} ${width}`) return;
+    lastLayout.current = `${end} ${width}`;
+    wide.style.setProperty("--column", `${width}px`);
+    // Scroll to the newest entry, unless the user has scrolled back.
+    if (isAtEnd.current) wide.scrollTo({ left: wide.scrollWidth });
+  });
   const onScroll = () => {
     const { scrollLeft, clientWidth, scrollWidth } = box.current!;
     isAtEnd.current = scrollLeft + clientWidth > scrollWidth - 20;
@@ -100,6 +116,14 @@ export function Logs({
       </div>
     </div>
   );
+}
+
+/** Widens a column until a whole number of them fills the room for the logs, so that no entry is cut at the left edge. */
+function columnWidth(box: HTMLElement, wanted: number): number {
+  const log = box.querySelector<HTMLElement>(".log");
+  if (log === null) return wanted;
+  const room = box.clientWidth - (log.offsetLeft - box.offsetLeft);
+  return room / Math.max(2, Math.floor(room / wanted));
 }
 
 function Facts({

@@ -18,7 +18,9 @@ export function Margin({ situation }: { readonly situation: Situation }): VNode 
           <i key={at} data-working={at < working} data-needed={at === majority - 1} />
         ))}
       </div>
-      <b>{margin.title}</b> {margin.text}
+      <p>
+        <b>{margin.title}</b> {margin.text}
+      </p>
     </div>
   );
 }
@@ -44,7 +46,7 @@ export function Silence({ watcher }: { readonly watcher: Watcher }): VNode {
   const since =
     last === 0
       ? (homeProblem?.detail ?? "")
-      : `What you see is from ${clockTime(last)}. The page goes on asking.`;
+      : `What you see is from ${clockTime(last)}. The web UI keeps trying.`;
   return (
     <Headline
       title={last === 0 && homeProblem === null ? "Asking the cluster." : "No node answers."}
@@ -77,8 +79,8 @@ export function TokenForm({
     <div class="headline">
       <h1>{watcher.needsToken ? need : "Enter another token."}</h1>
       <p>
-        It is the text in the file of --token-file, or the Worker's RAFT_TOKEN. This tab keeps it until it is
-        closed.
+        Use a token from the file of --token-file, or the Worker's RAFT_TOKEN. The web UI forgets the token
+        when you close this tab.
       </p>
       <form class="row" onSubmit={open}>
         <label for="token">Token</label>

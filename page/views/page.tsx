@@ -9,7 +9,6 @@ import type { Watcher } from "../watcher.ts";
 import { clockTime } from "../words.ts";
 import { CommandBox } from "./command-box.tsx";
 import { Headline } from "./headline.tsx";
-import { Keys } from "./keys.tsx";
 import { KeysTab } from "./keys-tab.tsx";
 import { LiveFaults } from "./live-faults.tsx";
 import { LiveMessages } from "./live-messages.tsx";
@@ -74,27 +73,24 @@ function Cluster({ watcher }: { readonly watcher: Watcher }): VNode {
   const headline = situation?.headline;
   return (
     <>
-      <div class="column">
-        <div class="stage">
+      <div class="stage">
+        <div class="column">
           {headline ? (
             <Headline {...headline} node={headline.node && shownNode(headline.node)} />
           ) : (
             <Silence watcher={watcher} />
           )}
-          <Picture nodes={shown}>{(wayOf) => <LiveMessages watcher={watcher} wayOf={wayOf} />}</Picture>
-          <CommandBox watcher={watcher} leader={situation?.leader} />
+          {situation && <Margin situation={situation} />}
+          {situation?.disks && <Disks notice={situation.disks} />}
         </div>
-        <Logs nodes={shown} faultsOf={(at) => <LiveFaults node={nodes[at]!} watcher={watcher} />} />
-        <Primer />
+        <Picture nodes={shown}>{(wayOf) => <LiveMessages watcher={watcher} wayOf={wayOf} />}</Picture>
+        <CommandBox watcher={watcher} leader={situation?.leader} />
       </div>
-      <div class="column">
-        {situation && <Margin situation={situation} />}
-        {situation?.disks && <Disks notice={situation.disks} />}
-        <StoryList timeline={watcher.story.timeline} timeText={clockTime} />
-        {nodes.some(({ report }) => report?.keysIndex !== undefined) && <Keys watcher={watcher} />}
-        {situation?.leader?.report.locks && <Locks locks={situation.leader.report.locks} />}
-      </div>
+      <Logs nodes={shown} faultsOf={(at) => <LiveFaults node={nodes[at]!} watcher={watcher} />} />
       <Operators nodes={nodes} leader={situation?.leader} />
+      <StoryList timeline={watcher.story.timeline} timeText={clockTime} />
+      {situation?.leader?.report.locks && <Locks locks={situation.leader.report.locks} />}
+      <Primer />
     </>
   );
 }

@@ -93,7 +93,7 @@ export function Picture({
         </span>
         {legend}
         <span>
-          <i class="timer" /> election timeout: when it is empty, the node asks for votes
+          <i class="timer" /> time until an election
         </span>
       </figcaption>
     </figure>

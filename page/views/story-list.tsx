@@ -22,18 +22,19 @@ export function StoryList({
           <li key={key} class={termClass(term)}>
             <time class="note">{timeText(time)}</time>{" "}
             <p>
-              {node !== undefined && what.startsWith(node) ? (
-                <b>
-                  <Badge
-                    id={node}
-                    kind={what.startsWith(`${node} leads`) ? "Leader" : "Follower"}
-                    term={term}
-                  />
-                  {what.slice(node.length)}
-                </b>
-              ) : (
-                <b>{what}</b>
-              )}{" "}
+              <b>
+                {node !== undefined && (
+                  <>
+                    Node{" "}
+                    <Badge
+                      id={node}
+                      kind={what.startsWith("leads") ? "Leader" : "Follower"}
+                      term={term}
+                    />{" "}
+                  </>
+                )}
+                {what}
+              </b>{" "}
               {why}
             </p>
           </li>

@@ -20,7 +20,7 @@ function scenesOf(name: string) {
       progress: leader?.raft?.view().peers.map(({ matchIndex, nextIndex }) => `${matchIndex} ${nextIndex}`),
       reply: clients.reply,
       lostWrite: chronicle.lostWrite,
-      told: chronicle.timeline.map(({ sentence }) => sentence.join(" ")).join("\n"),
+      told: chronicle.timeline.map(({ node, sentence }) => [node, ...sentence].join(" ").trim()).join("\n"),
     };
   });
 }

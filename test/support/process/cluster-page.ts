@@ -120,7 +120,7 @@ export class ClusterPage {
   /** Waits for a leader other than `old`. */
   leader(old = ""): Promise<string> {
     return until("the page shows a leader", async () => {
-      const id = /^(\w+) leads/.exec(await this.page.innerText("h1"))?.[1];
+      const id = /^Node (\w+) leads/.exec(await this.page.innerText("h1"))?.[1];
       return id !== old && id;
     });
   }

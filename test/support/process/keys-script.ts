@@ -40,7 +40,7 @@ export async function editsExpiringKeys(seen: ClusterPage, url: string): Promise
   await client.delete("code");
   await seen.shows("The key was deleted after", KEYS);
   await seen.press("Read it again");
-  await seen.shows("Its expiry is gone, so Save stores it for good.", KEYS);
+  await seen.shows("The expiry is gone, so Save stores the key permanently.", KEYS);
   await seen.press("Cancel");
 }
 
@@ -111,8 +111,10 @@ export async function editsEveryKind(seen: ClusterPage, url: string): Promise<vo
   await seen.shows("a client destroys it", "Sessions");
 
   await client.command("SET colour=\u001b[31m\u202e");
+  await seen.shows("\\u001b[31m\\u202e", KEYS);
+  expect(await page.innerHTML("main")).not.toMatch(/[\p{Cc}\u202e\ufeff]/u);
   await seen.tab("Cluster");
-  for (const region of ["Node A", KEYS]) await seen.shows("\\u001b[31m\\u202e", region);
+  await seen.shows("\\u001b[31m\\u202e", "Node A");
   await seen.send("GET colour");
   await seen.shows('The value is "\\u001b[31m\\u202e".');
   expect(await page.innerHTML("main")).not.toMatch(/[\p{Cc}\u202e\ufeff]/u);

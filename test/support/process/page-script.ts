@@ -11,16 +11,19 @@ const KEYS = "Keys and values";
 
 export async function writesAndEdits(seen: ClusterPage, url: string): Promise<void> {
   await seen.shows("Any one node may fail.");
-  await seen.shows(/voted for it in term \d/);
+  await seen.shows(/The votes of nodes [ABC].* decided the election of term \d/);
   await seen.send("SET x=5");
   for (const id of "ABC") await seen.shows(/Term \d.*Commit 0.*SET x=5/, `Node ${id}`);
   await seen.tells("SET x=5 is committed");
   await seen.send("FROB x");
-  await seen.shows(/gave no OK for FROB x.*It was not carried out/);
+  await seen.shows(/gave no OK for FROB x.*was not carried out/);
 
   const markup = '<img src=x onerror="throw 1"></script>';
   await seen.send(`SET <hr>=${markup}`);
-  for (const region of ["Node B", KEYS]) await seen.shows(markup, region);
+  await seen.shows(markup, "Node B");
+  expect(await seen.page.locator("img, hr").count()).toBe(0);
+  await seen.tab("Keys");
+  await seen.shows(markup, KEYS);
   expect(await seen.page.locator("img, hr").count()).toBe(0);
   await seen.page.getByRole("searchbox").fill("X");
   await seen.region(KEYS).filter({ hasNotText: markup }).waitFor();
@@ -31,7 +34,9 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   const flags = 2n ** 64n - 3n;
   await client.put("x", "of another", { flags });
   await seen.shows("of another", KEYS);
+  await seen.tab("Cluster");
   await seen.shows(/Until\s*x\s*replica-2\s*\d+ s from now, unless renewed$/, "Locks");
+  await seen.tab("Keys");
   await seen.press("Edit x");
   await value.fill("too late");
   await seen.shows(/Session\s*x\s*replica-2\s*\d+ s from now, unless renewed[\da-f-]{36}$/, "Locks");
@@ -77,8 +82,9 @@ export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string
       await seen.shows("Any one node may fail.");
       const answer = await cut();
       if (answer.includes("reaches no leader")) return null;
-      if (!answer.includes("not carried out")) return answer[0];
-      await seen.press(`Reconnect ${answer[0]}`);
+      const id = answer.replace(/^Node /, "")[0];
+      if (!answer.includes("not carried out")) return id;
+      await seen.press(`Reconnect ${id}`);
       return null;
     });
   const old = await strand(async () => {
@@ -86,9 +92,9 @@ export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string
     return await seen.page.getByText(/gave no OK for SET lost=1|reaches no leader/).innerText();
   });
   await seen.shows(/Follower, cut off.*SET lost=1.*not committed/, `Node ${old}`);
-  await seen.shows(`One more loss stops writes. ${old} is cut off.`);
+  await seen.shows(`One more loss stops writes. Node ${old} is cut off.`);
   await seen.leader(old);
-  await seen.shows(`then reconnect ${old}`);
+  await seen.shows(`then reconnect node ${old}`);
   await seen.send("SET kept=2");
   await seen.tells(/SET kept=2 (is|are) committed/);
   expect(await seen.region(`Node ${old}`).innerText()).not.toContain("kept");
@@ -124,7 +130,7 @@ export async function crashes(seen: ClusterPage): Promise<void> {
   const receiver = seen.page.getByLabel("Receiver");
   await receiver.selectOption("A");
   await seen.send("SET without=A");
-  await seen.shows("A does not answer, so nothing was sent.");
+  await seen.shows("Node A does not answer, so nothing was sent.");
   await receiver.selectOption("");
   await seen.press("Send");
   for (const id of "BC") await seen.shows("SET without=A", `Node ${id}`);

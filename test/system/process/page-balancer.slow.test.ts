@@ -59,9 +59,9 @@ describe.skipIf(CHROMIUM === null)("the page behind a load balancer", () => {
     expect(await historyAfterPolls()).not.toMatch(/[BC] (stops answering|answers again)/);
     backends.shift();
     await seen.send("SET colour=green");
-    await seen.shows("green", "Keys and values");
+    await seen.shows("committed SET colour=green");
     await seen.tab("Keys");
-    await seen.shows("colour", "Keys and values");
+    await seen.shows(/colour.*green/, "Keys and values");
     expect(seen.requests.filter((url) => !url.startsWith(balancer))).toEqual([]);
     expect(seen.errors).toEqual([]);
 

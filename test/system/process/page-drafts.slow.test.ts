@@ -105,12 +105,14 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     };
     await enter(reader);
     await seen.page.getByLabel("Command").fill("GET unsent");
+    await seen.tab("Keys");
+    await seen.page.getByRole("link", { name: "app/", exact: true }).click();
     await seen.press("Edit app/motto");
     await seen.page.getByLabel("Value of").fill("mine");
     await seen.press("Change token");
     await seen.press("Cancel");
     await seen.press("Save");
-    await seen.shows("It was not carried out");
+    await seen.shows("was not carried out");
     expect(await seen.tooWide()).toEqual([]);
 
     await seen.press("Change token");
@@ -126,9 +128,12 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     await seen.press("Change token");
     await enter(reader);
     await seen.shows("(hidden)", "Node A");
-    await seen.shows("app/motto", "Keys and values");
     expect(await seen.page.innerText("main")).not.toContain("payroll");
     expect(await seen.page.getByLabel("Command").inputValue()).toBe("GET unsent");
+    await seen.tab("Keys");
+    await seen.page.getByRole("link", { name: "All keys" }).click();
+    await seen.page.getByRole("link", { name: "app/", exact: true }).waitFor();
+    expect(await seen.page.innerText("main")).not.toContain("payroll");
     expect(seen.errors).toEqual([]);
   });
 });

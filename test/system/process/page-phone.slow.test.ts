@@ -48,6 +48,8 @@ describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
     await fits("committed SET");
     await seen.send(`GET ${key}`);
     await fits("The value is");
+    await seen.tab("Keys");
+    await seen.page.getByRole("link", { name: `${LONG}/`, exact: true }).click();
     await seen.press(`Edit ${key}`);
     await seen.page.getByLabel("Value of").fill(LONG);
     await client.put(key, LONG.repeat(3));
@@ -73,7 +75,7 @@ describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
     const running = sandbox.raftLite("node", words, { env: { ...process.env, RAFT_CHAOS: "1" } });
     const [browser] = await Promise.all([openBrowser(sandbox), running.line(/Started/)]);
     const seen = await ClusterPage.open(browser, `http://127.0.0.1:${port}`, PHONE);
-    await seen.shows("It is the only voter");
+    await seen.shows("is the only voter");
     expect(await seen.tooWide()).toEqual([]);
   });
 });

@@ -27,12 +27,39 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     const seen = await ClusterPage.open(browser, urls[0]!);
     await seen.send("SET x=5");
     await seen.press(`Cut off ${await seen.leader()}`);
-    await seen.shows("Its side of the partition is a majority");
+    await seen.shows("side of the partition is a majority");
     await seen.region("What happened").locator(".badge").first().waitFor();
     for (const { name, viewport } of SIZES) {
       await seen.page.setViewportSize(viewport);
       expect(await seen.page.evaluate("document.documentElement.scrollWidth"), name).toBe(viewport.width);
       if (name === "laptop") expect(await seen.outOfSight(".picture, .node, .command")).toEqual([]);
+    }
+  });
+
+  test("the logs show whole entries with whole commands, and no keys stand between them and the operators' table", async ({
+    sandbox,
+  }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    for (let count = 0; count < 12; count++) {
+      await seen.send(`SET app/color=${count}`);
+      await seen.shows(`Commit ${count}`, "Node A");
+    }
+    expect(await seen.region("Keys and values").count()).toBe(0);
+    expect(await seen.outOfSight(".operators, .story li:first-child")).toEqual([]);
+    // An entry is cut if its command is shortened, or if it lies partly behind the node's facts or outside the box.
+    const cut = `{
+      const log = document.querySelector(".log");
+      const edge = log.getBoundingClientRect().left + log.closest(".wide").scrollLeft;
+      const entries = [...log.children].filter((one) => {
+        const { left, right } = one.getBoundingClientRect();
+        return (left < edge - 1 && right > edge + 1) || one.firstChild.scrollWidth > one.firstChild.clientWidth;
+      });
+      [...entries, ...(log.lastChild.getBoundingClientRect().right > innerWidth ? [log.lastChild] : [])].map((one) => one.title);
+    }`;
+    for (const { name, viewport } of SIZES) {
+      await seen.page.setViewportSize(viewport);
+      await expect.poll(() => seen.page.evaluate(cut), { message: name, timeout: 10_000 }).toEqual([]);
     }
   });
 
@@ -109,7 +136,6 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     await seen.leader();
     await seen.send(`SET ${"long".repeat(100)}=1`);
     await seen.shows("Commit 0", "Node B");
-    await seen.shows("longlong", "Keys and values");
     expect(await seen.page.evaluate("document.documentElement.scrollWidth")).toBe(360);
     expect(await seen.page.getByRole("button", { name: /Crash|Cut off|partition/ }).count()).toBe(0);
     const session = { method: "PUT", body: '{"TTL":"1h"}' };

@@ -76,7 +76,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     await other.page.goto(seen.page.url().slice(0, -3));
     await other.shows("This link is damaged");
     await other.page.getByRole("link", { name: "Cluster" }).click();
-    await other.shows("It is the only voter");
+    await other.shows("is the only voter");
     expect([...seen.errors, ...other.errors]).toEqual([]);
   });
 
