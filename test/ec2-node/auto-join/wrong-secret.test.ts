@@ -1,4 +1,4 @@
-import { expect, vi } from "vitest";
+import { vi } from "vitest";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { LONG_TIMINGS } from "../../support/process/timings.ts";
@@ -9,12 +9,13 @@ const SECRET = "the-secret-that-the-members-share";
 const CAUSE =
   "refuses this node: this is not the cluster's secret of this node: give every node the same one";
 
-test.for([
+// The cases run at once, because they mostly wait for real election timeouts.
+test.concurrent.for([
   ["in", "ABCD"],
   ["outside", "ABC"],
 ] as const)(
   "with a wrong secret, an auto-join node %s its peer list founds no cluster, is not added and logs why",
-  async ([, ownList], { sandbox }) => {
+  async ([, ownList], { sandbox, expect }) => {
     const ports = await sandbox.ports(4);
     const portOf = (id: string) => ports["ABCD".indexOf(id)]!;
     const optionsOf = (id: string, listed = "ABC") => ({
