@@ -100,7 +100,7 @@ export class StatusReader {
     };
   }
 
-  /** Returns the disk space. A quiet node reads it afresh, because it does not poll and other programs may fill the disk. */
+  /** Returns the disk space. A quiet node reads it each time, because it does not poll and other programs may fill the disk. */
   #space(): DiskSpace | null {
     const { view, diskQuota } = this.#context;
     return view.quiet ? diskQuota.presentSpace() : diskQuota.space;
