@@ -11,10 +11,13 @@ export function candidateText(term: number, voters: number): string {
   return `The leader of term ${term} needs ${majorityOf(voters)} of ${voters} votes. A candidate votes for itself.`;
 }
 
-/** `others` are the nodes that voted for the leader, if they are known. */
-export function leaderText(id: string, term: number, others: readonly string[]): string {
-  const votes = others.length === 0 ? "a majority" : nodesNamed([id, ...others].sort());
-  return `The votes of ${votes} decided the election of term ${term}. Every write goes through the leader.`;
+/** `voters` are the winner and the nodes that voted for it. The winner alone means that the others are not known. */
+export function votesText(voters: readonly string[]): string {
+  return `the votes of ${voters.length > 1 ? nodesNamed(voters.toSorted()) : "a majority"}`;
+}
+
+export function leaderText(term: number, voters: readonly string[]): string {
+  return `The leader won term ${term} with ${votesText(voters)}. It puts all writes in order.`;
 }
 
 /** Why a node became a candidate. */
@@ -34,7 +37,7 @@ export const STEPS_DOWN = {
 } as const;
 
 export const REFUSALS = {
-  voted: "it has given its one vote of this term to another node.",
+  voted: "its one vote of this term went to another node.",
   "log-behind": "the candidate lacks entries that may be committed.",
   "leader-alive": "it still hears a leader.",
   "old-term": "that term is over.",

@@ -14,8 +14,6 @@ export interface ShownNode {
   readonly isAsleep: boolean;
   /** The node's side of a partition, numbered from 1. */
   readonly group?: number;
-  /** The node's name in the Raft paper, such as S1. */
-  readonly alias?: string | undefined;
   /** The leader's replication progress for this node. */
   readonly progress?: { readonly matchIndex: number; readonly nextIndex: number } | undefined;
   /** A short text about what the node is waiting for, or empty. */

@@ -98,7 +98,7 @@ function whyLeader({ id, report }: LiveNode, voters: number, live: readonly Live
   const cut = live.filter(isCutOff).map((node) => node.id);
   if (cut.length > 0)
     return `The leader's side of the partition is a majority, and goes on. ${capitalized(nodesNamed(cut))} can neither be elected nor commit, so the sides never commit different writes.`;
-  return leaderText(id, report.term, report.observed?.votes ?? []);
+  return leaderText(report.term, [id, ...(report.observed?.votes ?? [])]);
 }
 
 function margin(

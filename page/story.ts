@@ -2,7 +2,7 @@ import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
 import type { NumberedEvent } from "../shared/node/observe/recent-events.ts";
 import { printable } from "../shared/text/printable.ts";
-import { CANDIDACIES, REFUSALS, STEPS_DOWN } from "./event-words.ts";
+import { CANDIDACIES, REFUSALS, STEPS_DOWN, votesText } from "./event-words.ts";
 import { linesOf, logEnd, votersOf } from "./seen-node.ts";
 import type { Sentence, TimelineEvent } from "./shown.ts";
 import { duration, listed, majorityOf, nodesNamed, shortened } from "./words.ts";
@@ -214,11 +214,8 @@ function sentenceOf(
   switch (event.type) {
     case "candidate":
       return ["asks for votes", `for term ${event.term}: ${CANDIDACIES[event.cause]}`];
-    case "leader": {
-      const votes = votersIn(event.term, report);
-      const voters = votes.length === 0 ? "a majority" : nodesNamed([node, ...votes].sort());
-      return [`leads term ${event.term},`, `with the votes of ${voters}.`];
-    }
+    case "leader":
+      return [`leads term ${event.term},`, `with ${votesText([node, ...votersIn(event.term, report)])}.`];
     case "vote-granted":
       return [
         `votes for node ${event.to}`,

@@ -1,4 +1,4 @@
-import { listed, majorityOf } from "../words.ts";
+import { capitalized, listed, majorityOf, nodesNamed } from "../words.ts";
 import { CLIENT_LATENCY_MS } from "./clients.ts";
 import type { SimNode } from "./sim-node.ts";
 import { TIMINGS } from "./sim-node.ts";
@@ -29,7 +29,7 @@ export const election: SimScenario = {
   name: "election",
   title: "An election",
   lookFor:
-    "Three nodes start without a leader. Watch a timeout run out, and a majority of the votes make one.",
+    "Three nodes start without a leader. Watch a timeout run out, and a majority of the votes elect a leader.",
   section: "Raft paper, section 5.2",
   nodes: 3,
   seed: 20,
@@ -46,15 +46,15 @@ export const election: SimScenario = {
     yield () => simulation.leader !== undefined;
     const first = simulation.leader!.id;
     yield simulation.scene(
-      `${first} leads.`,
-      `That election took ${simulation.now} ms, and no person or other program took part. Continue shows one again, step by step, with three new nodes.`,
-      first,
+      `Node ${first} leads.`,
+      `That election took ${simulation.now} ms. The leader's first log entry, "members", lists the three nodes. Press Play to see an election step by step.`,
+      `${first} ${first}#1`,
     );
     simulation.replaceNodes();
-    const waits = simulation.nodes.map(({ id, deadline }) => `${id} ${deadline - simulation.now} ms`);
+    const waits = simulation.nodes.map(({ deadline }) => `${deadline - simulation.now} ms`);
     yield simulation.scene(
       "Every node starts as a follower.",
-      `A follower waits to hear from a leader. Its ring shows what is left of that time, its election timeout. Each has drawn a random one: ${listed(waits)}.`,
+      `A follower waits to hear from a leader. The ring shows how long: this is the election timeout. Each node has drawn a random one: ${listed(waits)}.`,
       "timers",
       { pace: 2 },
     );
@@ -63,22 +63,22 @@ export const election: SimScenario = {
     const others = simulation.nodes.filter((node) => node.id !== id);
     yield HALF_WAY_MS / 2;
     yield simulation.scene(
-      `${id} times out first, and asks for votes.`,
-      `It is now a candidate for term ${hardState.term}. A term is a numbered period with at most one leader. ${id} has voted for itself.`,
+      `Node ${id} times out first, and asks for votes.`,
+      `Node ${id} is now a candidate for term ${hardState.term}, and has voted for itself. A term is a numbered period with at most one leader.`,
       `${id} messages`,
     );
     yield () => others.every(({ hardState }) => hardState.votedFor === id);
     yield HALF_WAY_MS / 2;
     yield simulation.scene(
-      `${listed(idsOf(others))} vote for ${id}.`,
-      "A node has one vote in each term. It gives it to the first candidate that asks, unless that one lacks data. It refuses all later ones.",
+      `Nodes ${listed(idsOf(others))} vote for node ${id}.`,
+      "Each node has one vote in a term. The first candidate that asks gets the vote, unless that candidate lacks data. All later candidates are refused.",
       `${idsOf(others).join(" ")} votes`,
       { lastsMs: 1 },
     );
     yield () => simulation.leader !== undefined;
     yield simulation.scene(
-      `${id} has a majority, and leads.`,
-      `It did not wait for more than ${majorityOf(3)} of the 3 votes. Two majorities always share a node, and that node votes only once. So a term cannot have two leaders.`,
+      `Node ${id} has a majority, and leads.`,
+      `A candidate needs only ${majorityOf(3)} of the 3 votes. Two majorities always share a node, and that node votes only once. So a term cannot have two leaders.`,
       `${id} votes`,
     );
     yield* settle(simulation);
@@ -90,7 +90,7 @@ export const election: SimScenario = {
     yield HALF_WAY_MS;
     yield simulation.scene(
       "Heartbeats prevent the next election.",
-      `${id} sends one to each follower every ${TIMINGS.heartbeatMs} ms. It refills the follower's ring, so no timeout runs out while ${id} is alive.`,
+      `The leader sends each follower a heartbeat every ${TIMINGS.heartbeatMs} ms. That refills the follower's ring, so no timeout runs out while the leader is alive.`,
       "messages timers",
     );
   },
@@ -99,7 +99,8 @@ export const election: SimScenario = {
 export const oneWrite: SimScenario = {
   name: "write",
   title: "A write",
-  lookFor: "A client sends a write to the leader. Watch it get OK only when a majority has stored the write.",
+  lookFor:
+    "A client sends a write to the leader. Watch the OK come only when a majority has stored the write.",
   section: "Raft paper, section 5.3",
   nodes: 3,
   hidesPreVotes: true,
@@ -118,40 +119,40 @@ export const oneWrite: SimScenario = {
     const index = leader.entries.length;
     yield HALF_WAY_MS;
     yield simulation.scene(
-      "A appends x=5, and sends copies.",
-      "The entry is dashed, because it is not committed. Only A has it, so it would be lost with A. The client has to wait.",
+      "Node A appends x=5, and sends copies.",
+      "A dashed entry is not committed yet. Only node A has a copy, so the client has to wait.",
       `A#${index} messages`,
       { lastsMs: 1 },
     );
     yield () => holdersOf(simulation, "SET x=5").length === 3;
     yield HALF_WAY_MS / 2;
     yield simulation.scene(
-      "B and C store it.",
-      "Each writes the entry to its disk, and then answers. A does not know that yet.",
+      "Nodes B and C store x=5.",
+      "Each follower writes the entry to disk, and then responds. The leader does not know that yet.",
       `B#${index} C#${index} messages`,
       { lastsMs: 1 },
     );
     yield () => leader.commitIndex === index;
     const confirmed = leader.raft!.view().peers.filter(({ matchIndex }) => matchIndex === index);
     yield simulation.scene(
-      "A majority has x=5, so A commits it.",
-      `${listed(confirmed.map(({ id }) => id))} ${confirmed.length === 1 ? "has" : "have"} answered. With A, that is ${confirmed.length + 1} of 3 nodes. A committed entry is drawn solid, and will never be replaced.`,
+      "Node A commits x=5.",
+      `${capitalized(nodesNamed(confirmed.map(({ id }) => id)))} ${confirmed.length === 1 ? "has" : "have"} responded. With the leader, that is ${confirmed.length + 1} of 3 nodes: a majority. A committed entry is drawn solid, and will never be replaced.`,
       `A#${index} ${confirmed.map(({ id }) => id).join(" ")}`,
     );
     yield simulation.scene(
       "Only now does the client get OK.",
-      "OK is a promise that the write stays. A can keep it: whichever node fails now, another one has x=5.",
+      "OK is a promise that the write stays. Whichever node fails now, another one has x=5.",
       "client",
     );
     yield* settle(simulation);
     yield simulation.scene(
       "The followers learn of the commit.",
-      `A's next message has told them its commit index, ${index}: the log is committed up to there. Now every node applies the entry, and sets x to 5.`,
+      `The leader's next message carried the commit index, ${index}: the log is committed up to there. Now every node applies the entry, and sets x to 5.`,
       `#${index}`,
     );
     yield simulation.scene(
-      "A keeps two numbers for each follower.",
-      `matchIndex is the last entry that the follower is known to have: here ${index}. nextIndex is the next one to send it: here ${index + 1}. Click a node to see all of its state.`,
+      "The leader tracks each follower.",
+      `matchIndex is the last entry that the follower is known to have: here ${index}. nextIndex is the next entry to send: here ${index + 1}. Click a node to see all of its state.`,
       "indexes",
     );
   },
@@ -171,8 +172,8 @@ export const leaderCrash: SimScenario = {
     yield* settle(simulation);
     yield CLIENT_LATENCY_MS;
     yield simulation.scene(
-      "A leads, and x=5 is committed.",
-      "The client has its OK. Next, A crashes.",
+      "Node A leads, and x=5 is committed.",
+      "The client has its OK. Next, node A crashes.",
       "A #2 client",
       { pace: 2 },
     );
@@ -182,7 +183,7 @@ export const leaderCrash: SimScenario = {
     yield 2 * TIMINGS.heartbeatMs;
     yield simulation.scene(
       "The heartbeats stop.",
-      "No message tells B and C of the crash. They only hear nothing, and their rings run down.",
+      "No message tells nodes B and C of the crash. They hear nothing, and their rings run down.",
       "timers",
       { pace: 2 },
     );
@@ -191,28 +192,28 @@ export const leaderCrash: SimScenario = {
     const voter = id === "B" ? "C" : "B";
     yield HALF_WAY_MS;
     yield simulation.scene(
-      `${id} asks for votes in term ${hardState.term}.`,
-      `Its timeout ran out first. With its own vote and that of ${voter} it would have 2 of 3, so it does not need A.`,
+      `Node ${id} asks for votes in term ${hardState.term}.`,
+      `The timeout of node ${id} ran out first. The votes of ${nodesNamed([id, voter].sort())} are 2 of 3, so node A is not needed.`,
       `${id} messages`,
     );
     yield () => simulation.leader !== undefined;
     yield simulation.scene(
-      `${id} leads, and has x=5.`,
-      "That is not luck. A node votes only for a log that is at least as up to date as its own. That keeps every node without a committed entry from winning.",
+      `Node ${id} leads, and has x=5.`,
+      "That is not luck. A node votes only for a log that is at least as up to date as its own. So a node that lacks a committed entry cannot win.",
       `${id}#2 ${voter}#2 votes`,
     );
     yield* request(simulation, id, "SET y=10");
     yield* settle(simulation);
     yield simulation.scene(
       "Two of three are enough to go on.",
-      `${id} has committed y=10 with ${voter}. The no-op before it is an entry without a command, with which a new leader begins its term.`,
+      `Node ${id} has committed y=10 with node ${voter}. The no-op is an entry without a command: every new leader begins its term with one.`,
       `${id}#4 ${voter}#4 client`,
     );
     simulation.act({ type: "start", node: "A" });
     yield* settle(simulation);
     yield simulation.scene(
-      "A returns as a follower.",
-      `It saw that term ${hardState.term} has begun, and ${id} sent it the two entries that it had missed.`,
+      "Node A returns as a follower.",
+      `Node A learned that term ${hardState.term} has begun, and got the two entries that it had missed from node ${id}.`,
       "A A#3 A#4",
     );
   },
@@ -233,14 +234,14 @@ export const twoAgainstThree: SimScenario = {
     simulation.act({ type: "partition", groups: ["AE", "BCD"] });
     yield simulation.scene(
       "The network splits.",
-      "No message passes the black wall between A and E on one side, and B, C and D on the other. No node can tell this from a crash of the other side.",
+      "No message passes the wall. Nodes A and E are on one side, and nodes B, C and D on the other. No node can tell this from a crash of the other side.",
       "A E",
     );
     yield* request(simulation, "A", "SET x=1");
     yield ROUND_TRIP_MS;
     yield simulation.scene(
       "The old leader cannot commit x=1.",
-      `Only ${listed(holdersOf(simulation, "SET x=1"))} have it. A majority of 5 nodes is ${majorityOf(5)}. So the entry stays dashed, and its client gets no OK.`,
+      `Only ${nodesNamed(holdersOf(simulation, "SET x=1"))} have x=1. A majority of 5 nodes is ${majorityOf(5)}. So the entry stays dashed, and its client gets no OK.`,
       "A#2 E#2 client",
       { pace: 2 },
     );
@@ -248,15 +249,15 @@ export const twoAgainstThree: SimScenario = {
     yield* elect(simulation, "B");
     const { term } = simulation.node("B").hardState;
     yield simulation.scene(
-      `The three elect B for term ${term}.`,
-      "They heard no heartbeat, and they are a majority. A has stepped down, because no majority answered it.",
+      `The three elect node B for term ${term}.`,
+      "They heard no heartbeat, and they are a majority. Node A has stepped down, because no majority answered its heartbeats.",
       "B C D votes",
     );
     yield* request(simulation, "B", "SET x=2");
     yield () => ["B", "C", "D"].every((id) => simulation.node(id).commitIndex === 3);
     yield simulation.scene(
-      "B commits x=2.",
-      `${listed(holdersOf(simulation, "SET x=2"))} have it, so the second client gets OK.`,
+      "Node B commits x=2.",
+      `Nodes ${listed(holdersOf(simulation, "SET x=2"))} have x=2, so the second client gets OK.`,
       "B#3 C#3 D#3 client",
     );
     yield simulation.scene(
@@ -268,12 +269,12 @@ export const twoAgainstThree: SimScenario = {
     yield* settle(simulation);
     yield simulation.scene(
       "The network heals, and x=1 is dropped.",
-      `A and E follow the leader of the newer term ${term}. They replaced x=1, which was never committed, with B's entries.`,
+      `Nodes A and E follow the leader of the newer term ${term}. They replaced x=1, which was never committed, with the leader's entries.`,
       "A#2 E#2",
     );
     yield simulation.scene(
       "No promise was broken.",
-      "The client of x=1 never got OK. Without an answer it cannot know whether its write took effect. It has to ask, or to send it again.",
+      "The client of x=1 never got OK. Without a response, the outcome of the write is unknown. The client has to read the key, or retry.",
       "client",
     );
   },

@@ -1,7 +1,7 @@
 import type { Entry, RaftTrace } from "../../shared/raft/types.ts";
-import { CANDIDACIES, REFUSALS, STEPS_DOWN } from "../event-words.ts";
+import { CANDIDACIES, REFUSALS, STEPS_DOWN, votesText } from "../event-words.ts";
 import type { FaultName, Sentence, TimelineEvent } from "../shown.ts";
-import { listed } from "../words.ts";
+import { listed, nodesNamed } from "../words.ts";
 import { entryName, packetName } from "./names.ts";
 import type { Packet } from "./network.ts";
 import { DELAY_MS } from "./network.ts";
@@ -13,7 +13,7 @@ const MAX_NAMED = 3;
 const FAULTS: Record<FaultName, Sentence> = {
   stop: ["crashes.", "Its log, its term and its vote stay on its disk."],
   start: ["starts", "as a follower, with what is on its disk."],
-  cut: ["is cut off.", "It runs, but no message reaches it or leaves it."],
+  cut: ["is cut off.", "The node runs, but no message passes to or from the others."],
   reconnect: ["is connected again.", ""],
 };
 
@@ -87,22 +87,19 @@ export class Chronicle {
     if (commands.length === 0 || raft?.role !== "Leader") return;
     const isOwnTerm = added.at(-1)?.term === hardState.term;
     const why = commands.every(({ term }) => term === hardState.term)
-      ? "A majority has it."
+      ? "A majority has a copy."
       : isOwnTerm
-        ? `A majority has an entry of term ${hardState.term} after it, which commits all earlier entries too.`
-        : `A majority has it. But it is not of term ${hardState.term}, so this breaks Raft's rule.`;
+        ? `A majority has a later entry of term ${hardState.term}, which commits all earlier entries too.`
+        : `A majority has a copy. But the entry is not of term ${hardState.term}, so this breaks Raft's rule.`;
     this.#add(hardState.term, [`commits ${named(added.length > MAX_NAMED ? added : commands)}.`, why], id);
   }
 
   #dropped(entries: readonly Entry[]): Sentence {
     const lost = entries.find(({ index, term }) => this.#committed[index - 1]?.term === term);
     if (lost === undefined)
-      return [
-        `drops ${named(entries)}`,
-        "and takes the leader's log instead. What it drops was never committed.",
-      ];
+      return [`drops ${named(entries)}`, "and takes the leader's log instead. Nothing committed is lost."];
     this.lostWrite ??= entryName(lost);
-    return [`drops ${named(entries)}`, "although it was committed. An acknowledged write is lost."];
+    return [`drops ${named(entries)}`, "despite the commit. An acknowledged write is lost."];
   }
 
   #sentenceOf(node: SimNode, trace: RaftTrace): Sentence | null {
@@ -120,27 +117,27 @@ export class Chronicle {
       case "vote-granted":
         return trace.preVote
           ? null
-          : [`votes for ${trace.to}`, `in term ${trace.term}: ${this.#compared(trace.to, node)}`];
+          : [`votes for node ${trace.to}`, `in term ${trace.term}: ${this.#compared(trace.to, node)}`];
       case "vote-refused":
         return [
-          `says no to ${trace.to}`,
+          `says no to node ${trace.to}`,
           `for term ${trace.term}: ${trace.reason === "log-behind" ? this.#compared(trace.to, node) : trace.reason === "old-term" ? "that term has begun already." : REFUSALS[trace.reason]}`,
         ];
       case "leader":
-        return [
-          `leads term ${trace.term}.`,
-          `The first votes to arrive, of ${listed(this.votersOf(node.id))}, make a majority with its own.`,
-        ];
+        return [`leads term ${trace.term},`, `with ${votesText([node.id, ...this.votersOf(node.id)])}.`];
       case "stepped-down":
         return ["steps down.", STEPS_DOWN[trace.cause]];
       case "committed-contradicted":
-        return [`ignores ${trace.leader},`, "whose log lacks an entry that it has committed."];
+        return [`ignores node ${trace.leader},`, "whose log lacks a committed entry."];
       case "configuration": {
         const { slots, learners = [] } = trace.configuration;
-        const learning = learners.map(({ id }) => ` ${id} learns, without a vote.`).join("");
+        const learning = learners.map(({ id }) => ` Node ${id} is a learner, without a vote.`).join("");
         const isChange = node.raft?.role === "Leader" && trace.index > 1;
         return isChange
-          ? ["changes the members.", `The voters are ${listed(slots.map(({ id }) => id ?? ""))}.${learning}`]
+          ? [
+              "changes the members.",
+              `The voters are ${nodesNamed(slots.map(({ id }) => id ?? ""))}.${learning}`,
+            ]
           : null;
       }
       case "appended": {
@@ -162,14 +159,14 @@ export class Chronicle {
   #compared(candidate: string, voter: SimNode): string {
     const [theirs, own] = [this.#node(candidate), voter].map(({ entries }) => entries.at(-1));
     if (theirs?.term === own?.term && theirs?.index === own?.index)
-      return `${candidate} asked first, and their logs end alike.`;
+      return "that candidate asked first, and both logs end alike.";
     const end = (entry?: Entry) =>
       theirs?.term === own?.term
         ? `at index ${entry?.index}`
         : entry
           ? `in term ${entry.term}`
           : "nowhere yet";
-    return `${candidate}'s log ends ${end(theirs)}, and its own ${end(own)}.`;
+    return `the candidate's log ends ${end(theirs)}, and the voter's ${end(own)}.`;
   }
 
   #add(term: number, sentence: Sentence, node?: string): void {

@@ -34,7 +34,7 @@ export class SimClients {
 
   taken({ id, entries }: SimNode, command: string, now: number): void {
     this.#put({ node: id, command, state: "waiting", sinceMs: now, entry: entries.at(-1)! });
-    this.reply = `${id} took ${printable(command)}. The client has no OK yet.`;
+    this.reply = `Node ${id} took ${printable(command)}. The client has no OK yet.`;
   }
 
   /** Records a command that was not accepted. `node` is undefined if the command was meant for the current leader. */
@@ -46,7 +46,7 @@ export class SimClients {
     const why =
       node.raft === null ? "is down" : node.raft.role === "Leader" ? "is not ready" : "is not the leader";
     this.#put({ node: node.id, command, state: node.raft === null ? "waiting" : "refused", sinceMs: now });
-    this.reply = `${node.id} ${why}, and did not take ${printable(command)}.`;
+    this.reply = `Node ${node.id} ${why}, and did not take ${printable(command)}.`;
   }
 
   /** Gives OK to each waiting client, if the client's node has committed the client's entry. */
@@ -56,7 +56,7 @@ export class SimClients {
       const { raft, commitIndex, entries } = nodeOf(node);
       if (state !== "waiting" || entry === undefined || raft === null) return client;
       if (commitIndex < entry.index || entries[entry.index - 1]?.term !== entry.term) return client;
-      if (client === this.all.at(-1)) this.reply = `OK: ${node} committed ${printable(command)}.`;
+      if (client === this.all.at(-1)) this.reply = `OK: node ${node} committed ${printable(command)}.`;
       return { ...client, state: "ok", sinceMs: now };
     });
   }

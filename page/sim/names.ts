@@ -35,7 +35,7 @@ export function wordOf({ message, isReceipt }: Packet): string | null {
 
 export function packetName(packet: Packet): string {
   const { from, to, type } = packet.message;
-  return `${from} to ${to}: ${wordOf(packet) ?? (type === "AppendEntries" ? "heartbeat" : "heartbeat's answer")}`;
+  return `${from} to ${to}: ${wordOf(packet) ?? (type === "AppendEntries" ? "heartbeat" : "heartbeat response")}`;
 }
 
 const MEANINGS: Readonly<Record<string, string>> = {

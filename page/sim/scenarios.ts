@@ -1,5 +1,5 @@
 import type { Entry } from "../../shared/raft/types.ts";
-import { listed } from "../words.ts";
+import { nodesNamed } from "../words.ts";
 import { election, leaderCrash, oneWrite, twoAgainstThree } from "./basics.ts";
 import { committedWithOwn, withoutRule, withRule } from "./figure-8.ts";
 import type { Packet } from "./network.ts";
@@ -19,7 +19,7 @@ const splitVote: SimScenario = {
     yield* found(simulation);
     yield simulation.scene(
       "The leader is about to crash.",
-      "Four nodes will be left, and a leader needs three votes. The timeouts of B and E will run out at the same moment.",
+      "Four nodes will be left, and a leader needs three votes. The timeouts of nodes B and E will run out at the same moment.",
       "A",
       { pace: 2 },
     );
@@ -39,16 +39,16 @@ const splitVote: SimScenario = {
     yield 1.5 * ROUND_TRIP_MS;
     yield simulation.scene(
       "Two votes each, and no leader.",
-      "C voted for B, D voted for E, and a node has one vote in a term. Three are needed, so term 2 stays without a leader. The nodes wait for their next timeouts.",
+      "Node C voted for node B, and node D for node E. Three votes are needed, so term 2 stays without a leader. The nodes wait for their next timeouts.",
       "B E votes",
       { pace: 2 },
     );
     simulation.holdsTimeouts = false;
     const [first, second] = simulation.nodes.toSorted((a, b) => a.deadline - b.deadline);
-    const lead = `The timeout of ${first!.id} ran out first, ${second!.deadline - first!.deadline} ms before that of ${second!.id}.`;
+    const lead = `The timeout of node ${first!.id} ran out first, ${second!.deadline - first!.deadline} ms before that of node ${second!.id}.`;
     yield () => simulation.leader !== undefined;
     yield simulation.scene(
-      `${simulation.leader!.id} leads term ${simulation.leader!.hardState.term}.`,
+      `Node ${simulation.leader!.id} leads term ${simulation.leader!.hardState.term}.`,
       `${lead} Timeouts are random, so one node is usually ahead, and a second split is unlikely.`,
       `${simulation.leader!.id} votes`,
     );
@@ -62,10 +62,9 @@ const figure7: SimScenario = {
   name: "figure-7",
   title: "Figure 7: logs that differ",
   lookFor:
-    "A new leader finds followers with missing entries, extra entries, or both. Watch it search backwards for the last entry that each shares with it, and overwrite the rest.",
+    "A new leader finds followers with missing entries, extra entries, or both. Watch the leader search backwards for the last entry that they share, and overwrite the rest.",
   section: "Raft paper, section 5.3 and Figure 7",
   nodes: 7,
-  aliases: ["", "(a)", "(b)", "(c)", "(d)", "(e)", "(f)"],
   *script(simulation) {
     for (const [at, node] of simulation.nodes.entries()) {
       node.hardState = { term: 7, votedFor: null };
@@ -82,34 +81,34 @@ const figure7: SimScenario = {
     simulation.startAll();
     yield simulation.scene(
       "Seven logs after many crashes.",
-      "They are those of the paper's Figure 7, with its (a) to (f). Compared with A, the nodes B and C lack entries, and D and E have extra ones.",
+      "These are the logs of the paper's Figure 7, in the same order. Compared with node A, nodes B and C lack entries, and nodes D and E have extra ones.",
       "B C D#11 E#11 E#12",
       { lastsMs: 10 },
     );
     yield simulation.scene(
-      "Two logs conflict with that of A.",
-      "F and G have entries of leaders that were deposed before they could commit them. Next, A's timeout runs out.",
+      "Two logs conflict with that of node A.",
+      "Nodes F and G have entries of leaders that were deposed before they could commit them. Next, the timeout of node A runs out.",
       "F#6 F#7 G#4 G#5 G#6 G#7 G#8 G#9 G#10 G#11",
       { lastsMs: 10 },
     );
     yield* elect(simulation, "A");
     const voters = simulation.chronicle.votersOf("A");
     yield simulation.scene(
-      "A leads term 8.",
-      `D and E refused, because their logs are ahead. But the first votes to arrive, of ${listed(voters)}, make ${voters.length + 1} of 7 with its own.`,
+      "Node A leads term 8.",
+      `Nodes D and E refused, because their logs are ahead. But the votes of ${nodesNamed(["A", ...voters].sort())} make ${voters.length + 1} of 7.`,
       "A votes",
       { lastsMs: 10 },
     );
     yield simulation.scene(
-      "A looks for the last entry that each shares.",
-      "Each AppendEntries names the entry before the new ones. A follower that lacks it refuses, and A lowers its nextIndex. Watch the triangles in the logs.",
+      "The leader finds where the logs agree.",
+      "Each AppendEntries names the entry before the new ones. A follower without that entry refuses, and the leader lowers its nextIndex. Watch the triangles in the logs.",
       "indexes messages",
       { lastsMs: 10 },
     );
     yield* settle(simulation);
     yield simulation.scene(
       "All logs are the leader's.",
-      "Each follower dropped what conflicted, and took A's entries. A only appended its no-op, and removed nothing.",
+      "Each follower dropped what conflicted, and took the leader's entries. The leader only appended its no-op, and removed nothing.",
       "#11",
     );
   },
@@ -128,15 +127,15 @@ const partitionedLeader: SimScenario = {
     yield* settle(simulation);
     yield simulation.scene(
       "All is well.",
-      "A leads, and x=5 is committed. Next, A is cut off and gets another write.",
+      "Node A leads, and x=5 is committed. Next, node A is cut off and gets another write.",
       "A #2",
     );
     simulation.act({ type: "cut", node: "A" });
     write(simulation, "A", "SET lost=1");
     yield ROUND_TRIP_MS;
     yield simulation.scene(
-      "A takes a write alone.",
-      "It does not know yet that it is cut off. One copy of three is no majority, so its client gets no OK.",
+      "Node A takes a write alone.",
+      "The leader has not noticed the partition yet. One copy of three is no majority, so the client gets no OK.",
       "A#3 client",
       { pace: 2 },
     );
@@ -146,14 +145,14 @@ const partitionedLeader: SimScenario = {
     yield* settle(simulation);
     yield simulation.scene(
       "The majority goes on.",
-      "B and C elected B, and committed kept=2. A has stepped down, because no majority answered it. Next, the partition heals.",
+      "Nodes B and C elected node B, and committed kept=2. Node A has stepped down, because no majority answered. Next, the partition heals.",
       "B#4 C#4",
     );
     simulation.act({ type: "reconnect", node: "A" });
     yield* settle(simulation);
     yield simulation.scene(
-      "A drops its write.",
-      "It saw the higher term, and replaced lost=1 with the entries of the new leader. No client had been told OK for it.",
+      "Node A drops its write.",
+      "Node A saw the higher term, and replaced lost=1 with the entries of the new leader. No client had been told OK for that write.",
       "A#3 A#4",
     );
   },
@@ -172,7 +171,7 @@ const preVote: SimScenario = {
     yield* found(simulation);
     yield simulation.scene(
       "A timeout can disturb a healthy leader.",
-      "In the paper, a follower that is cut off raises its term at every timeout. When it returns, that term deposes the leader. Next, C is cut off.",
+      "In the paper, a follower that is cut off raises its term at every timeout. After the partition, that term deposes the leader. Next, node C is cut off.",
       "C",
       { pace: 3 },
     );
@@ -183,8 +182,8 @@ const preVote: SimScenario = {
     }
     yield ROUND_TRIP_MS / 4;
     yield simulation.scene(
-      "C asks first, and gets no answer.",
-      "Raft Lite, like etcd, holds a pre-vote before each election: could I win? C has timed out twice, got no majority of yeses, and so is still in term 1.",
+      "Node C asks first, and gets no answer.",
+      "Raft Lite, like etcd, holds a pre-vote before each election: could I win? Node C has timed out twice, got no majority of yeses, and so is still in term 1.",
       "C messages",
     );
     yield ROUND_TRIP_MS;
@@ -192,8 +191,8 @@ const preVote: SimScenario = {
     follower.timeOut(simulation.now);
     yield 3 * ROUND_TRIP_MS;
     yield simulation.scene(
-      "A stays the leader.",
-      "C came back and asked once more. A and B said no, because the leader is alive. Then a heartbeat reached C. There was no election.",
+      "Node A stays the leader.",
+      "Node C came back and asked once more. Nodes A and B said no, because the leader is alive. Then a heartbeat reached node C. There was no election.",
       "A",
     );
   },
@@ -216,8 +215,8 @@ const replacement: SimScenario = {
     yield 6 * FORGET_LEADER_MS;
     simulation.addNode("D");
     yield simulation.scene(
-      "C is permanently gone.",
-      "One more loss would stop the cluster. D is a new machine with an empty disk. Who votes is itself an entry of the log.",
+      "Node C is permanently gone.",
+      "One more loss would stop the cluster. Node D is a new machine with an empty disk. The list of voters is itself an entry of the log.",
       "C D",
     );
     simulation.act({ type: "start", node: "D" });
@@ -227,20 +226,20 @@ const replacement: SimScenario = {
     );
     yield () => simulation.node("D").commitIndex >= 3;
     yield simulation.scene(
-      "D learns.",
-      "It has got the log, but has no vote yet. A voter that is far behind would hold up commits.",
+      "Node D joins as a learner.",
+      "A learner gets the log, but has no vote yet. A voter that is far behind would hold up commits.",
       "D D#3",
     );
     yield () => voters() === "AB";
     yield simulation.scene(
-      "C is removed.",
-      "It goes first, because it is silent: with four voters, one of them dead, a write would need all three others.",
+      "Node C is removed.",
+      "The dead node goes first: with four voters, one of them dead, a write would need all three others.",
       "C A#4",
     );
     yield () => voters() === "ABD";
     yield* settle(simulation);
     yield simulation.scene(
-      "D votes.",
+      "Node D becomes a voter.",
       "Each entry changed one voter. So every old majority shared a node with every new one, and there could never be two leaders.",
       "D A#5",
     );

@@ -1,5 +1,6 @@
+import { candidateText, leaderText, NO_LEADER } from "../event-words.ts";
 import type { ShownNode } from "../shown.ts";
-import { listed, majorityOf } from "../words.ts";
+import { majorityOf } from "../words.ts";
 import { entryName } from "./names.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { Simulation } from "./simulation.ts";
@@ -89,18 +90,12 @@ export function headlineOf(simulation: Simulation): {
       return {
         id,
         title: isCutOff ? "is cut off." : "is in a minority.",
-        text: "It still takes itself for the leader, but without a majority it commits nothing.",
+        text: "This node still acts as the leader, but commits nothing without a majority.",
       };
-    const text = `${listed(chronicle.votersOf(id))} voted for it in term ${hardState.term}: with its own vote, a majority. Every write goes through it.`;
-    return { id, title: "leads.", text };
+    return { id, title: "leads.", text: leaderText(hardState.term, [id, ...chronicle.votersOf(id)]) };
   }
   const candidate = newest.find((node) => node.raft?.role === "Candidate" && !node.isCutOff);
-  if (candidate === undefined) {
-    return {
-      title: "No leader.",
-      text: "The followers hear no heartbeat. The first whose election timeout runs out asks for votes.",
-    };
-  }
-  const text = `To lead term ${candidate.hardState.term} it needs ${majority} of ${slots.length} votes, its own among them.`;
+  if (candidate === undefined) return NO_LEADER;
+  const text = candidateText(candidate.hardState.term, slots.length);
   return { id: candidate.id, title: "asks for votes.", text };
 }

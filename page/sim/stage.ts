@@ -17,8 +17,6 @@ export interface SimScenario {
   readonly hidesPreVotes?: boolean;
   /** Hides nextIndex and matchIndex. */
   readonly hidesIndexes?: boolean;
-  /** The nodes' names in the Raft paper. */
-  readonly aliases?: readonly string[];
   readonly script: (simulation: Simulation) => Script;
 }
 

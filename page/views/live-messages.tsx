@@ -18,8 +18,11 @@ export function LiveMessages({
     const [sender, receiver] = [from, to].map((id) => nodes.find((node) => node.id === id));
     if (sender === undefined || receiver === undefined) return null;
     const end = isCutOff(sender) ? 0.05 : isLive(receiver) && !isCutOff(receiver) ? 1 : 0.6;
-    const at = (part: number) => wayOf(from, to)(part);
-    return { "--from": at(0), "--middle": at(end / 4), "--to": at(end) };
+    const at = (part: number) => {
+      const { x, y } = wayOf(from, to)(part);
+      return `translate(${x}px, ${y}px)`;
+    };
+    return { "--from": at(0), "--middle": at(end / 2), "--to": at(end) };
   };
   const beating = nodes.filter(
     (node) => roleOf(node) === "Leader" && !node.report?.raft.quiet && !node.isLate,

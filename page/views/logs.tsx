@@ -133,7 +133,7 @@ function Facts({
   readonly node: ShownNode;
   readonly onChoose: ((id: string) => void) | undefined;
 }): VNode {
-  const { id, role, isCutOff, state, waitsFor, alias } = node;
+  const { id, role, isCutOff, state, waitsFor } = node;
   return (
     <>
       {onChoose ? (
@@ -145,7 +145,6 @@ function Facts({
       )}{" "}
       <div>
         <p>
-          {alias && `${alias} `}
           <b>{role}</b>
           {isCutOff && ", cut off"}{" "}
         </p>
@@ -180,7 +179,7 @@ function Log({
   const from = endOf(state) > first ? Math.max(first, logStart) : logStart;
   if (log.length === 0)
     return (
-      <p class="note">{from === firstIndex ? "Its log is empty." : "Its older entries were compacted."}</p>
+      <p class="note">{from === firstIndex ? "The log is empty." : "The older entries were compacted."}</p>
     );
   return (
     <ol

@@ -8,6 +8,12 @@ export interface Point {
   readonly y: number;
 }
 
+/** A rectangle around the point. */
+export interface Box extends Point {
+  readonly width: number;
+  readonly height: number;
+}
+
 interface NodePosition extends Point {
   readonly node: ShownNode;
 }
@@ -15,19 +21,22 @@ interface NodePosition extends Point {
 export interface PictureGeometry {
   readonly width: number;
   readonly middle: Point;
+  /** The space that the nodes and their captions take. */
+  readonly boxes: readonly Box[];
   placeOf(id: string): Point;
 }
 
-/** Returns a message's CSS transform when the message has travelled the fraction `part` (0 to 1) of its path. */
-export type WayOf = (from: string, to: string) => (part: number) => string;
+/** Returns a message's position when the message has travelled the fraction `part` (0 to 1) of its path. */
+export type WayOf = (from: string, to: string) => (part: number) => Point;
 
 const WIDTH = 440;
 export const RADIUS = 24;
 /** Extra space in the simulator's picture, which has clients above the ring of nodes, and a third line in each label. */
-const SIMULATED = { above: 18, below: 14, taller: 30 };
+const SIMULATED = { above: 28, below: 14, taller: 30 };
 const WALL_RADIUS = RADIUS + 12;
 /** Each message is offset to the right of its path by this distance, so that messages in opposite directions do not overlap. */
 const LANE = 8;
+export const LETTER_HEIGHT = 20;
 
 interface PictureProps {
   readonly nodes: readonly ShownNode[];
@@ -56,6 +65,8 @@ export function Picture({
   const places = placesOf(nodes, height);
   const placeOf = (id: string) => places.find(({ node }) => node.id === id) ?? places[0]!;
   const middle = { x: WIDTH / 2, y: places.reduce((sum, { y }) => sum + y, 0) / places.length };
+  const isTop = (place: NodePosition) => nodes.length > 2 && place === places[0];
+  const boxes = places.flatMap((place) => boxesOf(place, isTop(place)));
   const leaders = places.filter(({ node }) => node.role === "Leader");
   const label = nodes
     .map(({ id, role, isCutOff }) => `${id}: ${role}${isCutOff ? " (cut off)" : ""}`)
@@ -79,13 +90,18 @@ export function Picture({
             key={place.node.id}
             place={place}
             height={height}
-            isTop={nodes.length > 2 && place === places[0]}
+            isTop={isTop(place)}
             isMarked={marks?.has(place.node.id) === true}
             hasCandidateTimer={isSimulated}
             onChoose={onChoose}
           />
         ))}
-        {children((from, to) => wayBetween(placeOf(from), placeOf(to)), { width: WIDTH, middle, placeOf })}
+        {children((from, to) => wayBetween(placeOf(from), placeOf(to)), {
+          width: WIDTH,
+          middle,
+          boxes,
+          placeOf,
+        })}
       </svg>
       <figcaption class="legend">
         <span>
@@ -113,13 +129,36 @@ function placesOf(nodes: readonly ShownNode[], height: number): NodePosition[] {
   }));
 }
 
-function wayBetween(from: NodePosition, to: NodePosition): (part: number) => string {
+function termText({ isLive, isCutOff, state }: ShownNode): string {
+  return isLive ? `${isCutOff ? "cut off, " : ""}term ${state?.term ?? 0}` : "";
+}
+
+function progressText({ progress }: ShownNode): string {
+  return progress ? `match ${progress.matchIndex}, next ${progress.nextIndex}` : "";
+}
+
+/** The node's disc and its caption, which picture.css puts beside the top node and below all others. */
+function boxesOf({ node, x, y }: NodePosition, isTop: boolean): Box[] {
+  const width = Math.max(
+    8.5 * node.role.length,
+    7.2 * termText(node).length,
+    6.3 * progressText(node).length,
+  );
+  const height = node.progress ? 44 : 32;
+  const [middle, top] = isTop ? [x + 42 + width / 2, y - 21] : [x, y + 28];
+  return [
+    { x, y, width: 2 * RADIUS + 4, height: 2 * RADIUS + 4 },
+    { x: middle, y: top + height / 2, width, height },
+  ];
+}
+
+function wayBetween(from: NodePosition, to: NodePosition): (part: number) => Point {
   const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
   const [dx, dy] = [(to.x - from.x) / length, (to.y - from.y) / length];
   const margin = RADIUS + 14;
   return (part) => {
     const far = margin + part * (length - 2 * margin);
-    return `translate(${from.x + dx * far - dy * LANE}px, ${from.y + dy * far + dx * LANE}px)`;
+    return { x: from.x + dx * far - dy * LANE, y: from.y + dy * far + dx * LANE };
   };
 }
 
@@ -148,7 +187,7 @@ export function LetterBox({ word }: { readonly word: string }): VNode {
   const width = letterWidth(word);
   return (
     <>
-      <rect x={-width / 2} y={-10} width={width} height={20} rx={4} />
+      <rect x={-width / 2} y={-LETTER_HEIGHT / 2} width={width} height={LETTER_HEIGHT} rx={4} />
       <text y={4}>{word}</text>
     </>
   );
@@ -169,7 +208,7 @@ function Disc({
   readonly hasCandidateTimer: boolean;
   readonly onChoose: ((id: string) => void) | undefined;
 }): VNode {
-  const { id, role, isLive, isCutOff, isAsleep, silence, group, alias, progress } = node;
+  const { id, role, isLive, isCutOff, isAsleep, silence, progress } = node;
   const term = (isLive && node.state?.term) || 0;
   const name = id.length > 4 ? `${shortened(id, 12)}: ` : "";
   const degreesToOthers = (180 / Math.PI) * Math.atan2(0.45 * height - y, WIDTH / 2 - x);
@@ -206,14 +245,11 @@ function Disc({
         </text>
       )}
       <g class={isTop ? "beside" : "below"}>
-        <text class="role">{name + (alias ? `${alias} ${role}` : role)}</text>
-        <text y={15}>
-          {isLive && group !== undefined && !isCutOff && <tspan class="group">group {group}, </tspan>}
-          {isLive && `${isCutOff ? "cut off, " : ""}term ${term}`}
-        </text>
+        <text class="role">{name + role}</text>
+        <text y={15}>{termText(node)}</text>
         {progress && (
           <text class="progress" y={28}>
-            match {progress.matchIndex}, next {progress.nextIndex}
+            {progressText(node)}
           </text>
         )}
       </g>

@@ -95,10 +95,10 @@ test("in the simulator, a command waits for a leader, and a follower rejects com
   player.choose({ type: "send", node: "", command: "SET x=5" });
   expect(player.simulation.clients.reply).toBe("SET x=5 waits for a leader.");
   player.goTo(3000);
-  expect(player.simulation.clients.reply).toMatch(/^OK: \w committed SET x=5/);
+  expect(player.simulation.clients.reply).toMatch(/^OK: node \w committed SET x=5/);
   const { id } = player.simulation.nodes.find(({ raft }) => raft?.role === "Follower")!;
   player.choose({ type: "send", node: id, command: "SET y=1" });
-  expect(player.simulation.clients.reply).toBe(`${id} is not the leader, and did not take SET y=1.`);
+  expect(player.simulation.clients.reply).toBe(`Node ${id} is not the leader, and did not take SET y=1.`);
 });
 
 test("a truncated or altered shareable URL of the simulator is reported as damaged", () => {
@@ -158,7 +158,7 @@ test("by default, the simulator plays the first lesson until a leader is elected
   for (let ms = 0; ms < 3000 && player.isPlaying; ms += 20) player.play(20);
   expect([player.scenario?.name, player.scene?.title, player.isPlaying]).toEqual([
     "election",
-    "A leads.",
+    "Node A leads.",
     false,
   ]);
 });

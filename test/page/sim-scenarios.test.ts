@@ -59,6 +59,19 @@ test.each(SCENARIOS)(
   },
 );
 
+test.each(SCENARIOS)(
+  "the lesson $name gives each node one name, which cannot be read as an article",
+  ({ name, lookFor }) => {
+    const named = /nodes? [A-G]((, | and | or )[A-G])*\b/gi;
+    const article =
+      /\bA (candidate|client|committed|copy|dashed|follower|leader|learner|majority|new|node|term|timeout|voter)\b/g;
+    // In the timeline, the view puts "Node" before the id that begins a line.
+    for (const { said, told, reply } of scenesOf(name))
+      for (const text of [lookFor, said, reply ?? "", told.replace(/^[A-G] /gm, "")])
+        expect(text.replace(named, "").replace(article, "")).not.toMatch(/\b([A-G]|S\d)\b/);
+  },
+);
+
 test("no lesson before the pre-vote lesson shows or mentions a pre-vote", () => {
   const before = SCENARIOS.slice(
     0,
@@ -71,11 +84,11 @@ test("no lesson before the pre-vote lesson shows or mentions a pre-vote", () => 
 test("the election lesson's text matches the simulated states", () => {
   const [, quick, start, asked, voted, , last] = expectScenes("election", [
     [/choose a leader/, "F0:/0 F0:/0 F0:/0 ---"],
-    [/^A leads/, "L1:1/0 F1:/0 F1:/0 AAA"],
+    [/^Node A leads.*"members", lists/, "L1:1/0 F1:/0 F1:/0 AAA"],
     [/starts as a follower/, "F0:/0 F0:/0 F0:/0 ---"],
-    [/^A times out first.*term 1.*voted for itself/, "C1:/0 F0:/0 F0:/0 A--"],
-    [/^B and C vote for A/, "C1:/0 F1:/0 F1:/0 AAA"],
-    [/^A has a majority.*2 of the 3/, "L1:1/0 F1:/0 F1:/0 AAA"],
+    [/^Node A times out first.*term 1.*voted for itself/, "C1:/0 F0:/0 F0:/0 A--"],
+    [/^Nodes B and C vote for node A/, "C1:/0 F1:/0 F1:/0 AAA"],
+    [/^Node A has a majority.*2 of the 3/, "L1:1/0 F1:/0 F1:/0 AAA"],
     [/^Heartbeats/, "L1:1/1 F1:1/1 F1:1/1 AAA"],
   ]);
   expect(quick!.said).toContain(`took ${quick!.now} ms`);
@@ -91,9 +104,9 @@ test("the election lesson's text matches the simulated states", () => {
 test("the write lesson's text matches the simulated states", () => {
   const scenes = expectScenes("write", [
     [/client sends x=5.*one entry/, "L1:1/1 F1:1/1 F1:1/1 AAA A sending"],
-    [/Only A has it/, "L1:11/1 F1:1/1 F1:1/1 AAA A waiting"],
-    [/^B and C store it/, "L1:11/1 F1:11/1 F1:11/1 AAA A waiting"],
-    [/A commits it\. B has answered.*2 of 3/, "L1:11/2 F1:11/1 F1:11/1 AAA A ok"],
+    [/Only node A has a copy/, "L1:11/1 F1:1/1 F1:1/1 AAA A waiting"],
+    [/^Nodes B and C store x=5/, "L1:11/1 F1:11/1 F1:11/1 AAA A waiting"],
+    [/A commits x=5\. Node B has responded.*2 of 3/, "L1:11/2 F1:11/1 F1:11/1 AAA A ok"],
     [/client get OK/, "L1:11/2 F1:11/1 F1:11/1 AAA A ok"],
     [/commit index, 2/, "L1:11/2 F1:11/2 F1:11/2 AAA A ok"],
     [/matchIndex.*here 2.*nextIndex.*here 3/, "L1:11/2 F1:11/2 F1:11/2 AAA A ok"],
@@ -109,10 +122,10 @@ test("the leader crash lesson's text matches the simulated states", () => {
   const [, silence] = expectScenes("leader-crash", [
     [/x=5 is committed/, "L1:11/2 F1:11/2 F1:11/2 AAA A ok"],
     [/heartbeats stop/, "-1:11/2 F1:11/2 F1:11/2 AAA"],
-    [/^B asks for votes in term 2.*that of C/, "-1:11/2 C2:11/2 F1:11/2 ABA"],
-    [/^B leads, and has x=5/, "-1:11/2 L2:112/2 F2:11/2 ABB"],
-    [/B has committed y=10 with C/, "-1:11/2 L2:1122/4 F2:1122/4 ABB B ok"],
-    [/^A returns.*term 2.*two entries/, "F2:1122/4 L2:1122/4 F2:1122/4 -BB B ok"],
+    [/^Node B asks for votes in term 2.*nodes B and C/, "-1:11/2 C2:11/2 F1:11/2 ABA"],
+    [/^Node B leads, and has x=5/, "-1:11/2 L2:112/2 F2:11/2 ABB"],
+    [/B has committed y=10 with node C/, "-1:11/2 L2:1122/4 F2:1122/4 ABB B ok"],
+    [/^Node A returns.*term 2.*two entries/, "F2:1122/4 L2:1122/4 F2:1122/4 -BB B ok"],
   ]);
   expect([silence!.packets, silence!.waits[1]! < silence!.waits[2]!]).toEqual([[], true]);
 });
@@ -122,9 +135,9 @@ test("the text of the lesson on a two-against-three partition matches the simula
   const healed = "F2:122/3 L2:122/3 F2:122/3 F2:122/3 F2:122/3 -BBB- A waiting,B ok";
   const scenes = expectScenes("two-against-three", [
     [/network splits/, "L1:1/1 F1:1/1 F1:1/1 F1:1/1 F1:1/1 AAAAA"],
-    [/Only A and E have it/, "L1:11/1 F1:1/1 F1:1/1 F1:1/1 F1:11/1 AAAAA A waiting"],
-    [/elect B for term 2.*A has stepped down/, "F1:11/1 L2:12/1 F2:1/1 F2:12/1 F1:11/1 ABBBA A waiting"],
-    [/^B commits x=2\. B, C and D have it/, split],
+    [/Only nodes A and E have x=1/, "L1:11/1 F1:1/1 F1:1/1 F1:1/1 F1:11/1 AAAAA A waiting"],
+    [/elect node B for term 2.*A has stepped down/, "F1:11/1 L2:12/1 F2:1/1 F2:12/1 F1:11/1 ABBBA A waiting"],
+    [/^Node B commits x=2\. Nodes B, C and D have x=2/, split],
     [/differ at index 2/, split],
     [/x=1 is dropped/, healed],
     [/never got OK/, healed],
@@ -146,10 +159,11 @@ test("a split vote ends a term without a leader", () => {
   const [, b, c, d, e] = split!.waits as [number, number, number, number, number];
   expect(b < e && e <= Math.min(c, d)).toBe(true);
   expect(end!.said).toContain(
-    `B leads term 3. The timeout of B ran out first, ${e - b} ms before that of E.`,
+    `B leads term 3. The timeout of node B ran out first, ${e - b} ms before that of node E.`,
   );
   expect(split!.states).toBe("-1:1/1 C2:1/1 F2:1/1 F2:1/1 C2:1/1");
-  for (const vote of ["C votes for B", "D votes for E"]) expect(split!.told).toContain(`${vote} in term 2`);
+  for (const vote of ["C votes for node B", "D votes for node E"])
+    expect(split!.told).toContain(`${vote} in term 2`);
   expect(end!.told).toMatch(/^\w leads term 3/);
   expect(end!.told).not.toContain("leads term 2");
 });
@@ -167,7 +181,7 @@ test("the Figure 7 lesson starts with the logs from the Raft paper, and ends wit
   ]);
   expect(
     elected!.told
-      .match(/^\w(?= says no to A for term 8)/gm)
+      .match(/^\w(?= says no to node A for term 8)/gm)
       ?.sort()
       .join(""),
   ).toBe("DDEE");
@@ -175,7 +189,7 @@ test("the Figure 7 lesson starts with the logs from the Raft paper, and ends wit
   expect(end!.lostWrite).toBeNull();
   expect([elected!.votes, elected!.said]).toEqual([
     "AAA--AA",
-    expect.stringMatching(/of [BCFG], [BCFG] and [BCFG], make 4 of 7/),
+    expect.stringMatching(/of nodes A, [BCFG], [BCFG] and [BCFG] make 4 of 7/),
   ]);
   expect(searching!.progress).toEqual(Array(6).fill("0 11"));
   // The commit index moves from 3 to 11.
@@ -213,11 +227,11 @@ test("in the Figure 8 lesson, committing a current-term entry also commits the o
   const [committed, refused, , end] = scenesOf("figure-8-commit").slice(5);
   expect(committed).toMatchObject({
     states: "L4:224/3 F4:224/3 F4:224/3 F4:2/1 -3:23/1",
-    reply: "OK: A committed SET x=1.",
+    reply: "OK: node A committed SET x=1.",
   });
   for (const id of "BC")
     expect(refused!.told).toContain(
-      `${id} says no to E for term 5: E's log ends in term 3, and its own in term 4`,
+      `${id} says no to node E for term 5: the candidate's log ends in term 3, and the voter's in term 4`,
     );
   expect(end!.states).toBe("-4:224/3 L5:2245/4 F5:2245/4 F5:2245/4 F5:2245/4");
 });
@@ -235,19 +249,19 @@ test("with pre-vote a node that was cut off causes no election", () => {
   expect(cut!.told.match(/C times out/g)).toHaveLength(2);
   expect(end!.states).toBe("L1:1/1 F1:1/1 F1:1/1");
   for (const id of "AB")
-    expect(end!.told).toContain(`${id} says no to C for term 2: it still hears a leader`);
+    expect(end!.told).toContain(`${id} says no to node C for term 2: it still hears a leader`);
 });
 
 test("the member replacement lesson changes the membership one node at a time", () => {
   const { told } = expectScenes("replace-member", [
     [/D is a new machine with an empty disk/, "L1:11/2 F1:11/2 -1:11/2 -0:/0 AAA- A ok"],
-    [/has got the log/, "L1:111/3 F1:111/3 -1:11/2 F1:111/3 AAA- A ok"],
-    [/^C is removed/, "L1:1111/4 F1:1111/3 -1:11/2 F1:111/3 AAA- A ok"],
-    [/^D votes/, "L1:11111/5 F1:11111/5 -1:11/2 F1:11111/5 AAA- A ok"],
+    [/learner gets the log/, "L1:111/3 F1:111/3 -1:11/2 F1:111/3 AAA- A ok"],
+    [/^Node C is removed/, "L1:1111/4 F1:1111/3 -1:11/2 F1:111/3 AAA- A ok"],
+    [/^Node D becomes a voter/, "L1:11111/5 F1:11111/5 -1:11/2 F1:11111/5 AAA- A ok"],
   ]).at(-1)!;
   expect(told.match(/The voters are .*/g)?.reverse()).toEqual([
-    "The voters are A, B and C. D learns, without a vote.",
-    "The voters are A and B. D learns, without a vote.",
-    "The voters are A, B and D.",
+    "The voters are nodes A, B and C. Node D is a learner, without a vote.",
+    "The voters are nodes A and B. Node D is a learner, without a vote.",
+    "The voters are nodes A, B and D.",
   ]);
 });

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
-import type { PictureGeometry, Point, WayOf } from "../../views/picture.tsx";
+import type { Box, PictureGeometry, Point, WayOf } from "../../views/picture.tsx";
 import { LetterBox, letterWidth } from "../../views/picture.tsx";
 import { termClass } from "../../views/term-class.ts";
 import { fieldsOf, packetName, wordOf } from "../names.ts";
@@ -8,25 +8,44 @@ import { partOf } from "../network.ts";
 import type { Controls } from "./controls.ts";
 import { seconds } from "./controls.ts";
 import { FieldTable } from "./field-table.tsx";
+import { LabelRoom } from "./label-room.ts";
 
 /** The fraction of its path that a message travels before it is shown as lost. */
 const LOST_AT = 0.5;
+/** While the picture stands still, a label may move along its path by these fractions to find room. */
+const SHIFTS = Array.from({ length: 15 }, (_, at) => 0.05 * at).flatMap((shift) => [shift, -shift]);
 const TAMPERINGS = { delay: "Delay", drop: "Drop", repeat: "Repeat" } as const;
 
-/** Draws the messages in flight. The user selects one here with a pointer, or in the inspector with the keyboard. */
-export function Packets({
-  player,
-  change,
-  wayOf,
-  geometry: { placeOf },
-}: Controls & { readonly wayOf: WayOf; readonly geometry: PictureGeometry }): VNode {
+interface PacketsProps extends Controls {
+  readonly wayOf: WayOf;
+  readonly geometry: PictureGeometry;
+  /** Everything that a label must not cover. */
+  readonly taken: readonly Box[];
+}
+
+/**
+ * Draws the messages in flight. A message shows its label only where the label covers nothing. The user selects a message
+ * here with a pointer, or in the inspector with the keyboard.
+ */
+export function Packets({ player, change, wayOf, geometry: { placeOf }, taken }: PacketsProps): VNode {
   const isStill = player.isPlaying && document.documentElement.classList.contains("still");
+  const shifts = player.isPlaying && !isStill ? [0] : SHIFTS;
+  const room = new LabelRoom(taken);
+  const drawn = player.simulation.network.packets.map((packet) => {
+    const word = wordOf(packet);
+    const way = wayOf(packet.message.from, packet.message.to);
+    const end = packet.isLost ? LOST_AT : 1;
+    const part = (isStill ? 0.5 : partOf(packet, player.drawnMs)) * end;
+    const parts = shifts.map((shift) => part + shift).filter((one) => one >= 0 && one <= end);
+    const place = word === null ? undefined : room.take(word, parts.map(way));
+    return { packet, word, label: place ? word : null, place: place ?? way(part) };
+  });
+  // Labels come last, so that no dot is drawn over one.
+  drawn.sort((one, other) => Number(one.label !== null) - Number(other.label !== null));
   return (
     <>
-      {player.simulation.network.packets.map((packet) => {
+      {drawn.map(({ packet, word, label, place }) => {
         const { number, message, isLost } = packet;
-        const word = wordOf(packet);
-        const part = (isStill ? 0.5 : partOf(packet, player.drawnMs)) * (isLost ? LOST_AT : 1);
         return (
           <g
             key={number}
@@ -34,21 +53,28 @@ export function Packets({
             data-lost={isLost}
             data-marked={player.marks.size > 0 ? player.marks.has("messages") : undefined}
             data-chosen={packet === player.chosenPacket}
-            style={{ transform: wayOf(message.from, message.to)(part) }}
+            transform={`translate(${place.x} ${place.y})`}
             onPointerDown={() => change(() => player.choosePacket(number))}
           >
-            <circle class="target" r={14} />
-            <Arrowhead from={placeOf(message.from)} to={placeOf(message.to)} word={word} />
+            <circle class="target" r={label === null ? 14 : 0} />
+            <Arrowhead from={placeOf(message.from)} to={placeOf(message.to)} word={label} />
             {word === null ? (
               <circle class={message.type === "AppendEntries" ? "heartbeat" : "answer"} r={5} />
+            ) : label === null ? (
+              <FoldedLetter />
             ) : (
-              <LetterBox word={word} />
+              <LetterBox word={label} />
             )}
           </g>
         );
       })}
     </>
   );
+}
+
+/** A message without its label. */
+export function FoldedLetter(): VNode {
+  return <rect x={-5} y={-5} width={10} height={10} rx={2} />;
 }
 
 /** Draws an arrowhead that shows a message's direction, at the edge of the message's box or dot. */
@@ -75,10 +101,10 @@ export function PacketLegend(): VNode {
   return (
     <>
       <span>
-        <i class="beat hollow" /> its answer
+        <i class="beat hollow" /> response
       </span>
       <span>
-        <i class="beat faded" /> pale: it gets lost
+        <i class="beat faded" /> lost message
       </span>
     </>
   );
@@ -101,8 +127,8 @@ export function PacketInspector({ player, change }: Controls): VNode {
       {isPlaying || packets.length === 0 ? (
         <p class="note">
           {isPlaying
-            ? "Pause, or click one in the picture, to read and disturb it."
-            : "None. Step on to the next."}
+            ? "Pause, or click a message in the picture, to read, delay or drop it."
+            : "None. Press Step."}
         </p>
       ) : (
         <p class="choices">

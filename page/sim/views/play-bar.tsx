@@ -6,11 +6,12 @@ import { randomSeed, seconds } from "./controls.ts";
 
 const SLOWDOWNS = [100, 30, 10, 3, 1];
 
+/** The only controls of time. In a lesson, Play runs to the next scene, and Back returns to the previous one. */
 export function PlayBar({ player, change }: Controls): VNode {
-  const { isPlaying, simulation, scenario } = player;
+  const { isPlaying, simulation, scenario, scene, isAtLastScene, nextLesson } = player;
   const [copy, setCopy] = useState<{ readonly atMs: number; readonly text: string } | null>(null);
-  const button = (name: string, action: () => void) => (
-    <button type="button" class="small" onClick={() => change(action)}>
+  const button = (name: string, action: () => void, kind = "small") => (
+    <button type="button" class={kind} onClick={() => change(action)}>
       {name}
     </button>
   );
@@ -22,12 +23,14 @@ export function PlayBar({ player, change }: Controls): VNode {
       () => true,
       () => false,
     );
-    setCopy({ atMs: simulation.now, text: isCopied ? "Copied." : "The address of this page is the link." });
+    setCopy({ atMs: simulation.now, text: isCopied ? "Copied." : "Copy the link from the address bar." });
   };
   return (
     <fieldset class="play-bar" aria-label="Time">
-      {button(isPlaying ? "Pause" : "Play", () => player.togglePlay())}
-      {button("Back", () => player.back())}
+      {isAtLastScene && !isPlaying
+        ? button(nextLesson ? "Next lesson" : "Free play", () => player.goOn(), "main")
+        : button(isPlaying ? "Pause" : "Play", () => player.togglePlay(), "main")}
+      {button("Back", () => (scene ? player.backToScene() : player.back()))}
       {button("Step", () => player.step())}
       <label>
         Speed{" "}
@@ -54,7 +57,9 @@ export function PlayBar({ player, change }: Controls): VNode {
         onInput={(event) => change(() => player.goTo(Number(event.currentTarget.value)))}
       />
       <time>{seconds(simulation.now)}</time>
-      {button("Reset", () => player.load(beginning(scenario, randomSeed(), simulation.nodes.length)))}
+      {scene
+        ? button("Take over", () => Object.assign(player, { hasTakenOver: true }))
+        : button("Reset", () => player.load(beginning(scenario, randomSeed(), simulation.nodes.length)))}
       {button("Copy link", () => void copyLink())}
       <span class="note" role="status">
         {copy?.atMs === simulation.now && copy.text}

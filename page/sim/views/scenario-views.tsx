@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { beginning } from "../link.ts";
+import type { Player } from "../player.ts";
 import { SCENARIOS } from "../scenarios.ts";
 import type { Scene } from "../simulation.ts";
 import type { Controls } from "./controls.ts";
@@ -58,41 +59,19 @@ export function ScenarioNotes({ player: { scenario, simulation, hasTakenOver } }
   );
 }
 
-export function SceneCard({ player, change, scene }: Controls & { readonly scene: Scene }): VNode {
-  const { simulation, scenario, sceneCount, isAtLastScene, nextLesson } = player;
+export function SceneCard({ player, scene }: { readonly player: Player; readonly scene: Scene }): VNode {
+  const { simulation, scenario, sceneCount } = player;
   const isCurrent = scene.atMs === simulation.now || scene.playsOn;
   const previous = simulation.scenes.at(-2);
   return (
-    <div class="headline scene">
-      <div aria-live="polite" class={isCurrent ? undefined : "told"}>
-        <p class="note">
-          Lesson {SCENARIOS.indexOf(scenario!) + 1} of {SCENARIOS.length}, scene {simulation.scenes.length} of{" "}
-          {sceneCount}
-        </p>
-        <h1>{scene.title}</h1>
-        {previous?.playsOn && <p>{previous.text}</p>}
-        <p>{scene.text}</p>
+    <div class={isCurrent ? "headline scene" : "headline scene told"} aria-live="polite">
+      <div class="note">
+        Lesson {SCENARIOS.indexOf(scenario!) + 1} of {SCENARIOS.length}, scene {simulation.scenes.length} of{" "}
+        {sceneCount}
       </div>
-      <p class="choices">
-        <button type="button" class="main" onClick={() => change(() => player.goOn())}>
-          {isAtLastScene ? `Next: ${nextLesson?.title ?? "Free play"}` : "Continue"}
-        </button>
-        <button
-          type="button"
-          class="small"
-          aria-disabled={simulation.now === player.firstMs}
-          onClick={() => change(() => player.backToScene())}
-        >
-          Previous scene
-        </button>
-        <button
-          type="button"
-          class="link"
-          onClick={() => change(() => Object.assign(player, { hasTakenOver: true }))}
-        >
-          Take over
-        </button>
-      </p>
+      <h1>{scene.title}</h1>
+      {previous?.playsOn && <p>{previous.text}</p>}
+      <p>{scene.text}</p>
     </div>
   );
 }

@@ -4,7 +4,7 @@ import type { Player } from "../player.ts";
 import type { Controls } from "./controls.ts";
 
 const KEYS = [
-  ["Space", "plays or pauses. In a lesson it goes on"],
+  ["Space", "plays or pauses"],
   ["→", "the next scene. In free play, one step"],
   ["←", "the previous scene. In free play, one step back"],
   ["?", "shows this list"],

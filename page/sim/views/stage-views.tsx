@@ -11,7 +11,7 @@ import type { Player } from "../player.ts";
 import { headlineOf, shownNodes } from "../shown-simulation.ts";
 import type { Scene, UserAction } from "../simulation.ts";
 import type { Controls } from "./controls.ts";
-import { Ballots, Clients, Walls } from "./overlay.tsx";
+import { Ballots, Clients, overlayBoxes, Walls } from "./overlay.tsx";
 import { PacketLegend, Packets } from "./packets.tsx";
 import { PartitionForm } from "./partition-form.tsx";
 import { SceneCard } from "./scenario-views.tsx";
@@ -28,7 +28,7 @@ export function LessonStage({ scene, ...controls }: Controls & { readonly scene:
   const nodes = nodesOf(controls.player, true);
   return (
     <>
-      <SceneCard {...controls} scene={scene} />
+      <SceneCard player={controls.player} scene={scene} />
       <SimLogs {...controls} nodes={nodes} showsAll />
       <SimPicture {...controls} nodes={nodes} showsAll />
     </>
@@ -101,9 +101,8 @@ export function FreeStage(controls: Controls): VNode {
 }
 
 function nodesOf({ simulation, drawnMs, scenario, scene }: Player, showsAll: boolean): ShownNode[] {
-  return shownNodes(simulation, drawnMs, showsAll).map((node, at) => ({
+  return shownNodes(simulation, drawnMs, showsAll).map((node) => ({
     ...node,
-    alias: scenario?.aliases?.[at],
     progress: scene && scenario?.hidesIndexes ? undefined : node.progress,
   }));
 }
@@ -122,7 +121,12 @@ function SimPicture({ nodes, showsAll, ...controls }: StageParts & { readonly sh
         <>
           <Walls player={player} geometry={geometry} />
           <Clients player={player} geometry={geometry} />
-          <Packets {...controls} wayOf={wayOf} geometry={geometry} />
+          <Packets
+            {...controls}
+            wayOf={wayOf}
+            geometry={geometry}
+            taken={[...geometry.boxes, ...overlayBoxes({ player, geometry })]}
+          />
           <Ballots player={player} geometry={geometry} />
         </>
       )}

@@ -11,7 +11,7 @@ const KEYS = "Keys and values";
 
 export async function writesAndEdits(seen: ClusterPage, url: string): Promise<void> {
   await seen.shows("Any one node may fail.");
-  await seen.shows(/The votes of nodes [ABC].* decided the election of term \d/);
+  await seen.shows(/won term \d+ with the votes of nodes [ABC]/);
   await seen.send("SET x=5");
   for (const id of "ABC") await seen.shows(/Term \d.*Commit 0.*SET x=5/, `Node ${id}`);
   await seen.tells("SET x=5 is committed");

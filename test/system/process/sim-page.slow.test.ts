@@ -29,6 +29,19 @@ async function axeFindings({ page }: ClusterPage): Promise<string[]> {
   );
 }
 
+/** The pairs of things in the picture that cover each other: labels of messages, votes, clients, nodes and their captions. */
+function overlaps({ page }: ClusterPage): Promise<string[]> {
+  return page.evaluate(`{
+    const things = [...document.querySelectorAll(".letter:has(text) rect, .ballot rect, .client .box, .disc .body, .disc g text")]
+      .filter((one) => one.checkVisibility({ visibilityProperty: true }))
+      .map((one) => ({ group: one.closest(".disc") ?? one.parentNode, box: one.getBoundingClientRect() }));
+    const shared = (a, b, from, to) => Math.min(a[to], b[to]) - Math.max(a[from], b[from]);
+    things.flatMap((one, at) => things.slice(0, at)
+      .filter(({ group, box }) => group !== one.group && shared(box, one.box, "left", "right") > 3 && shared(box, one.box, "top", "bottom") > 3)
+      .map(({ group }) => group.textContent + " / " + one.group.textContent));
+  }`);
+}
+
 const WINDOWS = [
   { name: "laptop", viewport: { width: 1366, height: 641 }, inSight: ".scene, .node, .picture" },
   { name: "phone", viewport: { width: 390, height: 664 }, inSight: ".scene, .node" },
@@ -95,6 +108,8 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
       const step = [...document.querySelectorAll("button")].find((one) => one.innerText === "Step");
       Array.from({ length: 300 }, () => (step.click(), document.querySelector("main").dataset.state))`);
       expect(states).toEqual(expected);
+      // In a lesson, Back goes to the previous scene.
+      if (player.scene) await seen.press("Take over");
       await seen.press("Back");
       expect(await stateOf(seen)).toBe(expected.at(-2));
       expect(seen.errors).toEqual([]);
@@ -109,12 +124,13 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
       await seen.page.getByLabel("Speed").selectOption("real");
       for (let scene = 1; scene < 8; scene++) {
         if (name === "laptop") expect(await seen.outOfSight(".picture, .node, .scene")).toEqual([]);
-        await seen.press("Continue");
+        await seen.press("Play");
+        await seen.shows(`scene ${scene + 1} of`);
         await stateOf(seen);
       }
       await seen.shows(/A committed write is gone.*An acknowledged write is lost/);
       expect(await seen.page.evaluate("document.documentElement.scrollWidth")).toBe(viewport.width);
-      await seen.press("Next: Figure 8 with the rule");
+      await seen.press("Next lesson");
       await seen.shows("Is a majority enough?");
     },
   );
@@ -129,19 +145,39 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
           await seen.page.waitForSelector(`main[data-state="${simulation.digest}"]`);
           await seen.shows(`scene ${simulation.scenes.length} of ${sceneCount}`);
           expect(await seen.outOfSight(inSight), scene!.title).toEqual([]);
-          const right = `Math.max(...[...document.querySelectorAll(".log li, .scene button")].map((one) => one.getBoundingClientRect().right))`;
+          const right = `Math.max(...[...document.querySelectorAll(".log li, .play-bar button")].map((one) => one.getBoundingClientRect().right))`;
           expect(await seen.page.evaluate(right), scene!.title).toBeLessThan(viewport.width);
         }
       }
       expect(await seen.page.getByRole("button", { name: /Crash|Send/ }).count()).toBe(0);
+      expect(await seen.page.locator(".scene button").count()).toBe(0);
       expect(seen.errors).toEqual([]);
     },
   );
 
+  test("no label in the simulator's picture covers a node or another label", async ({ sandbox }) => {
+    const seen = await openFile(sandbox, "seed=1");
+    const check = async ({ link, simulation }: Player) => {
+      await seen.page.evaluate(`location.hash = ${JSON.stringify(link)}`);
+      await seen.page.waitForSelector(`main[data-state="${simulation.digest}"]`);
+      expect.soft(await overlaps(seen), link).toEqual([]);
+    };
+    for (const { name } of SCENARIOS) for (const player of scenesOf(name)) await check(player);
+    const player = new Player("seed=1&nodes=5", 0);
+    player.goTo(3000);
+    player.choose({ type: "send", node: "", command: "SET color=blue" });
+    await check(player);
+    expect(await seen.page.locator(".packet text").count()).toBeGreaterThan(1);
+    for (let step = 0; step < 12; step++) {
+      player.step();
+      await check(player);
+    }
+  });
+
   test("the simulator shows the course's introduction until the reader continues", async ({ sandbox }) => {
     const seen = await openFile(sandbox, "");
     await seen.shows(/scene 2 of.*With Raft, several computers.*That election took/);
-    await seen.press("Continue");
+    await seen.press("Play");
     await seen.shows("scene 3 of");
     expect(await seen.page.innerText(".scene")).not.toContain("With Raft");
   });
@@ -188,7 +224,8 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
       const seen = await openFile(sandbox, "scenario=figure-7", { colorScheme, viewport });
       expect(await axeFindings(seen)).toEqual([]);
       await seen.page.getByLabel("Scenario").selectOption("Two against three");
-      for (let presses = 0; presses < 6; presses++) await seen.press("Continue");
+      await seen.page.locator("h1").click();
+      for (let presses = 0; presses < 6; presses++) await seen.page.keyboard.press("ArrowRight");
       await seen.press("State of B");
       expect(await axeFindings(seen)).toEqual([]);
       await seen.page.keyboard.press("Escape");
