@@ -3,11 +3,14 @@ import { ClusterPage, startCluster } from "../test/support/process/cluster-page.
 import { Sandbox } from "../test/support/process/sandbox.ts";
 import { openBrowser } from "../test/support/process/web-browser.ts";
 
-/** `npx node bench/page-picture.ts`: makes the README's picture, of a real cluster whose leader was cut off. Needs Chromium. */
+/**
+ * `npx node bench/page-picture.ts`: makes the README's picture, of a real cluster whose leader was cut off. Needs Chromium.
+ * `pngquant --force --strip --nofs --output docs/page.png 256 docs/page.png` then shrinks the file to a third.
+ */
 
 await using sandbox = new Sandbox();
 const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
-const seen = await ClusterPage.open(browser, urls[0]!, { viewport: { width: 1240, height: 1010 } });
+const seen = await ClusterPage.open(browser, urls[0]!, { viewport: { width: 1100, height: 780 } });
 
 async function write(command: string): Promise<void> {
   await seen.send(command);

@@ -22,7 +22,7 @@ export function LiveMessages({
       const { x, y } = wayOf(from, to)(part);
       return `translate(${x}px, ${y}px)`;
     };
-    return { "--from": at(0), "--middle": at(end / 2), "--to": at(end) };
+    return { "--from": at(0), "--middle": at(end / 4), "--to": at(end) };
   };
   const beating = nodes.filter(
     (node) => roleOf(node) === "Leader" && !node.report?.raft.quiet && !node.isLate,
