@@ -56,7 +56,7 @@ export function labCommand(): Command {
     )
     .option("--name <text>", "the submission's name in the report; default: the current folder's")
     .option("--in-memory", "the program need not keep anything over a restart")
-    .option("--patience <seconds>", "minimum timeout for the program to elect, commit or catch up", "12")
+    .option("--patience <seconds>", "how long the program may take to elect, commit or catch up", "12")
     .option("--json", "print the result as JSON")
     .addHelpText("after", EXAMPLES)
     .action(runFlags);
