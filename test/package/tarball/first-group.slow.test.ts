@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { expect } from "vitest";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
@@ -62,11 +62,14 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
     );
   };
 
-  const [, install, start, asAnn, makeKey, asBob, deploy, deployed] = blocksOf(TUTORIAL, "sh");
-  const [worker, users, usersImport, signIn, tokenScript] = blocksOf(TUTORIAL, "ts");
-  /** Runs the two lines of step 4. Resolves with a function that stops the Worker as CTRL+C would. */
-  const serve = async (...more: string[]) => {
-    const [checkTypes, dev] = start!.split("\n");
+  const [, install, start, asAnn, startWithChaos, stopMember, makeKey, asBob, deploy, deployed] = blocksOf(
+    TUTORIAL,
+    "sh",
+  );
+  const [firstWorker, chaosRoutes, users, usersImport, signIn, tokenScript] = blocksOf(TUTORIAL, "ts");
+  const [checkTypes, plainDev] = start!.split("\n");
+  /** Checks the types and starts the Worker. Resolves with a function that stops it as CTRL+C would. */
+  const serve = async (dev = plainDev, ...more: string[]) => {
     shell(checkTypes!);
     const [npx, ...words] = dev!.split(" ");
     words.push("--ip", "127.0.0.1", "--port", String(port), "--inspector-port", "0", ...more);
@@ -79,19 +82,27 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
   };
 
   pack(tools);
-  shell(install!.replace("PATH", `"${tools}"`));
+  shell(install!.replace("CHECKOUT", `"${tools}"`));
   write("wrangler.jsonc", blocksOf(TUTORIAL, "jsonc")[0]!);
   write("tsconfig.json", blocksOf(TUTORIAL, "json")[0]!);
-  write("src/index.ts", worker!);
+  write("src/index.ts", firstWorker!);
   let stop = await serve();
   // A GET books nothing, so the tutorial's first POST still gets the first seat.
-  expect(shell(`curl -s http://${host}/1A`)).toBe('{"holder":null}');
+  expect(shell(`curl -s http://${host}/14C`)).toBe('{"holder":null}');
+  for (const seat of ["", "14c", "014C", "14C".repeat(5000)])
+    expect(shell(`curl -s -X POST http://${host}/${seat}`)).toBe('{"code":"bad-seat"}');
   expectResponses(asAnn!, ["200", "409", "200"]);
+  await stop();
+
+  const worker = firstWorker!.replace(/async fetch.*\n/, (line) => line + chaosRoutes);
+  write("src/index.ts", worker);
+  stop = await serve(startWithChaos!.trim());
+  expectResponses(stopMember!, ["200", "200", "200", "200"]);
   await stop();
 
   shell(makeKey!);
   write("src/users.ts", users!);
-  write("src/index.ts", usersImport! + worker!.replace('const who = "ann";', signIn!));
+  write("src/index.ts", usersImport! + worker.replace('const who = "ann";', signIn!));
   write("token.ts", tokenScript!);
   stop = await serve();
   expectResponses(asBob!, ["401", "200", "200"]);
@@ -100,6 +111,10 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
   // Nothing here may reach Cloudflare, so the login is left out and the deployment is a dry run.
   const [makeProductionKey, , upload] = deploy!.split("\n");
   shell(makeProductionKey!);
+  for (const file of [".dev.vars", ".production.vars"].map((name) => join(project, name))) {
+    expect(readFileSync(file, "utf8")).toMatch(/^SIGNING_KEY=[0-9a-f]{64}$/);
+    expect(statSync(file).mode & 0o777).toBe(0o600);
+  }
   expect(shell(`${upload} --dry-run`)).toContain("env.SHOWS (Show)");
 
   const tokenOf = (user: string, keyFile = ".dev.vars") =>
@@ -110,10 +125,25 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
       `curl -s -o /dev/null -w '%{http_code}' http://${host}${path} -H 'authorization: Bearer ${token}' -d '${body}'`,
     );
 
+  write("endless-token.ts", tokenScript!.replace('.setExpirationTime("1h")', ""));
+  const endless = shell("npx node --env-file=.production.vars endless-token.ts ann").trim();
+
   // A local Worker with the production key and no data stands in for the deployed one.
-  stop = await serve("--env-file", ".production.vars", "--persist-to", sandbox.folder("production"));
-  expect(statusOf("/1A", ann)).toBe("401");
+  stop = await serve(
+    plainDev,
+    "--env-file",
+    ".production.vars",
+    "--persist-to",
+    sandbox.folder("production"),
+  );
+  expect([ann, endless].map((token) => statusOf("/14C", token))).toEqual(["401", "401"]);
   expectResponses(deployed!.replace("URL", host), ["200"]);
+  // Without RAFT_CHAOS, the line of step 5 lets nobody stop a member or reach the group's other routes.
+  for (const id of "ABC") expect(statusOf(`/g/friday/${id}/chaos/stop`, "")).toBe("404");
+  expect(shell(`curl -s -X DELETE http://${host}/g/friday/A/chaos/stop`)).toContain("unknown-route");
+  for (const path of ["/g/friday", "/g/friday?/g/friday/A/chaos/stop", "/g/friday/A/chaos/stop/../../.."])
+    expect(shell(`curl -s --path-as-is -X DELETE 'http://${host}${path}'`)).toBe('{"code":"bad-seat"}');
+  expect(statusOf("/14C", otherKey)).toBe("409");
   await stop();
 
   const [show, remoteWorker, caller] = blocksOf(CALLING, "ts");
