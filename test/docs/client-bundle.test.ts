@@ -27,11 +27,15 @@ function bundleAndRun(directory: string, line: string): string {
   return run(PINNED_NODE, ["app.mjs"], directory);
 }
 
-test("an ESM bundle of `raft-lite/client/node` works with the guide's banner", ({ sandbox }) => {
+test("an ESM bundle of `raft-lite/client/node` works with the guide's banner", { tags: "long" }, ({
+  sandbox,
+}) => {
   expect(bundleAndRun(sandbox.directory, LINE)).toBe("5 function\n");
 });
 
-test("without the banner, the bundle fails with the error that the guide names", ({ sandbox }) => {
+test("without the banner, the bundle fails with the error that the guide names", { tags: "long" }, ({
+  sandbox,
+}) => {
   expect(() => bundleAndRun(sandbox.directory, LINE.replace(/ --banner.*/, ""))).toThrow(
     'Dynamic require of "node:assert" is not supported',
   );

@@ -66,6 +66,7 @@ test.for([...guides, ...examples])(
 // test/package/tarball runs the guides' Workers and the examples. Here an empty class is enough.
 test.concurrent.for([...guides, ...variants])(
   "wrangler loads $file without a warning",
+  { tags: "long" },
   async ({ settings }) => {
     const cwd = mkdtempSync(join(tmpdir(), "raft-lite-"));
     try {

@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { startNode } from "../../ec2-node/start-node.ts";
 import { test } from "../support/process/sandbox-test.ts";
 
-test("startNode's errors name its options, not command-line flags", async ({ sandbox }) => {
+test("startNode's errors name its options, not command-line flags", { tags: "long" }, async ({ sandbox }) => {
   const dataDir = join(sandbox.directory, "A");
   await using node = await startNode({ id: "A", port: 0, dataDir });
   await expect(startNode({ id: "A", port: 0, dataDir })).rejects.toThrow(
@@ -13,9 +13,9 @@ test("startNode's errors name its options, not command-line flags", async ({ san
   await expect(atSamePort).rejects.toThrow(/choose another with the option port$/);
 });
 
-test("`startNode` with peers warns, naming the data directory, if that directory was first started without peers", async ({
-  sandbox,
-}) => {
+test("`startNode` with peers warns, naming the data directory, if that directory was first started without peers", {
+  tags: "long",
+}, async ({ sandbox }) => {
   const options = { id: "A", port: 0, dataDir: join(sandbox.directory, "A") };
   const alone = await startNode(options);
   await alone.execute("SET x=1");

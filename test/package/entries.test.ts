@@ -8,7 +8,7 @@ import { entryFiles, publicApi } from "./support/public-api.ts";
  * Applications depend on this API. After an intended change, update the snapshot with `npx vitest run --project unit
  * test/package -u`.
  */
-test("the package's public API matches public-api.txt", async () => {
+test("the package's public API matches public-api.txt", { tags: "long" }, async () => {
   await expect(publicApi(entryFiles())).toMatchFileSnapshot("public-api.txt");
 });
 
@@ -52,11 +52,11 @@ describe("an entry point imports only the modules that it needs", () => {
     ["raft-lite/client", []],
     ["raft-lite/http", ["itty-router"]],
     ["raft-lite/worker", ["itty-router"]],
-  ])("%s imports no platform-specific module", (name, packages) => {
+  ])("%s imports no platform-specific module", { tags: "long" }, (name, packages) => {
     expect(load(files[name]!).others).toEqual(packages);
   });
 
-  test("raft-lite/node-host imports no dependency of the CLI", () => {
+  test("raft-lite/node-host imports no dependency of the CLI", { tags: "long" }, () => {
     const { others } = load(files["raft-lite/node-host"]!);
     expect(others.filter((name) => !name.startsWith("node:"))).toEqual(["itty-router", "srvx/node"]);
   });
@@ -67,7 +67,9 @@ describe("an entry point imports only the modules that it needs", () => {
     expect(loaded.files.filter((file) => /\/(node|http|raft|store)\//.test(file))).toEqual([]);
   });
 
-  test("raft-lite/node-host and raft-lite/sim do not statically import node:sqlite, which may need a flag", () => {
+  test("raft-lite/node-host and raft-lite/sim do not statically import node:sqlite, which may need a flag", {
+    tags: "long",
+  }, () => {
     for (const name of ["raft-lite/node-host", "raft-lite/sim"]) {
       expect(load(files[name]!).others).not.toContain("node:sqlite");
     }

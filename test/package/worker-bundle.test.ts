@@ -10,6 +10,7 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const MAX_BYTES = 900_000;
 
 test("the Worker passes an offline wrangler deploy --dry-run and stays within its size limit", {
+  tags: "long",
   timeout: 120_000,
 }, () => {
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-"));

@@ -17,6 +17,7 @@ const STARTS = ["nodes=3", "nodes=5", ...SCENARIOS.map(({ name }) => `scenario=$
 
 test.each(STARTS)(
   "after random user actions starting from %s, the simulator's shareable URL reproduces the same state",
+  { tags: "long" },
   (start) => {
     for (let seed = 1; seed <= 3; seed++) {
       const player = played(start, seed, 25);

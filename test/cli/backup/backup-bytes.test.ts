@@ -28,14 +28,16 @@ function saved(bytes: Uint8Array | string): string {
   return file;
 }
 
-test("a gzipped backup is restored regardless of its file name", async () => {
+test("a gzipped backup is restored regardless of its file name", { tags: "long" }, async () => {
   const place = target();
   expect(await restoreDirectory(saved(gzipSync(backup)), place)).toMatchObject({ keys: 2 });
   await using node = await startNode({ id: "N", port: 0, dataDir: place.directory });
   expect(await (await fetch(`${node.url}/v1/kv/y?raw`)).text()).toBe("2");
 });
 
-test("a gzipped backup is restored from a pipe that delivers one byte at a time", async () => {
+test("a gzipped backup is restored from a pipe that delivers one byte at a time", {
+  tags: "long",
+}, async () => {
   const stream = Readable.from([...gzipSync(backup)].map((byte) => Uint8Array.of(byte)));
   expect(await restoreDirectory({ name: "standard input", stream }, target())).toMatchObject({ keys: 2 });
 });

@@ -13,7 +13,9 @@ afterAll(() => rmSync(root, { recursive: true }));
 
 const rowsAt = async ({ url }: { url: string }) => (await fetch(`${url}/v1/kv/?recurse`)).json();
 
-test("the backup of a stopped node keeps the moments, and the restored node deletes a key that is due", async () => {
+test("the backup of a stopped node keeps the moments, and the restored node deletes a key that is due", {
+  tags: "long",
+}, async () => {
   const node = await startNode({ id: "A", port: 0, dataDir: join(root, "A") });
   const operations = [expiring("late", { inMs: 3_600_000 }), expiring("soon", { inMs: 1000 })];
   await node.execute({ schema: OPERATIONS_SCHEMA, bytes: encodeOperations({ atomic: false, operations }) });

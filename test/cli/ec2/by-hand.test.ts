@@ -45,7 +45,9 @@ describe("a node with lost data does not prevent the repair of the other nodes",
   });
 });
 
-test("an EBS volume that has no node id tag is reported as unassigned, and `--delete-data` deletes it", async () => {
+test("an EBS volume that has no node id tag is reported as unassigned, and `--delete-data` deletes it", {
+  tags: "long",
+}, async () => {
   const d = await running();
   const volume = {
     AvailabilityZone: "us-east-1a",

@@ -71,7 +71,9 @@ async function scriptedLab(script: {
   return { result: await new InstanceLab(cluster, options).run(), log, crashes, polled };
 }
 
-test("nodes may have any ids, and without log lines the report claims no time or cause", async () => {
+test("nodes may have any ids, and without log lines the report claims no time or cause", {
+  tags: "long",
+}, async () => {
   const { result, crashes } = await scriptedLab({});
   expect([result.summary, crashes]).toEqual(["4 of 4 scenarios held.", ["A", "C"]]);
   const told = result.scenarios.flatMap(({ sentences }) => sentences).join(" ");
@@ -82,7 +84,7 @@ test("nodes may have any ids, and without log lines the report claims no time or
   expect(toHtml(reportBlocks(result))).toMatch(/>D<\/text>/);
 });
 
-test("writes that push the lab's entries out of /status fail nothing", async () => {
+test("writes that push the lab's entries out of /status fail nothing", { tags: "long" }, async () => {
   const afterWrite = (log: Entry[]) =>
     log.push(...Array(150).fill({ term: log.at(-1)!.term, cmd: "SET other=1" }));
   const { result, polled } = await scriptedLab({ afterWrite });
@@ -97,12 +99,14 @@ test("a lost write fails its scenario, and no node is crashed after that", async
   expect([result.scenarios[1]!.failure!.code, crashes]).toEqual(["keeps-committed", []]);
 });
 
-test("a key that has appeared since the lab chose it is not overwritten", async () => {
+test("a key that has appeared since the lab chose it is not overwritten", { tags: "long" }, async () => {
   const { log } = await scriptedLab({ keys: ["y"] });
   expect(log.map(({ cmd }) => cmd)).toEqual(["SET x=5", expect.stringMatching(/^SET y\d+=10$/), "SET z=20"]);
 });
 
-test("the report does not claim a write without a node whose timer had restarted it", async () => {
+test("the report does not claim a write without a node whose timer had restarted it", {
+  tags: "long",
+}, async () => {
   const { result } = await scriptedLab({ isTimerFast: true });
   expect(result.scenarios[2]!.sentences.join(" ")).not.toContain("two nodes of three");
   expect(result.scenarios[3]!.result).toBe("left out");

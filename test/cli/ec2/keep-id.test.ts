@@ -36,7 +36,9 @@ async function expectRefusal(d: Deployment, code: string, words: string, options
 }
 
 describe("`ec2 replace --keep-id`", () => {
-  test("`ec2 replace --keep-id` restores a node whose volume is gone, at its old addresses", async () => {
+  test("`ec2 replace --keep-id` restores a node whose volume is gone, at its old addresses", {
+    tags: "long",
+  }, async () => {
     const d = await running();
     const { interfaceId } = instanceOf(d, "B");
     const { advertise } = launchOf(d, "B");
@@ -49,7 +51,9 @@ describe("`ec2 replace --keep-id`", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("`ec2 replace --keep-id` tags the wiped volume as replaced, so a recreated cluster attaches the new volume", async () => {
+  test("`ec2 replace --keep-id` tags the wiped volume as replaced, so a recreated cluster attaches the new volume", {
+    tags: "long",
+  }, async () => {
     const d = await running();
     for (let time = 0; time < 5; time++) {
       const { volumeId } = launchOf(d, "B");
@@ -65,7 +69,9 @@ describe("`ec2 replace --keep-id`", () => {
     expect(launchOf(d, "B")).toMatchObject({ volumeId, keepsId: false });
   });
 
-  test("`ec2 replace --keep-id` works in a private cluster, and for a node that was added later", async () => {
+  test("`ec2 replace --keep-id` works in a private cluster, and for a node that was added later", {
+    tags: "long",
+  }, async () => {
     const d = onCloud();
     await d.up({ requested: { private: true } });
     await d.replace("B", { newNode: true });
@@ -73,7 +79,9 @@ describe("`ec2 replace --keep-id`", () => {
     expect((await d.replace("d", KEEP)).stdout).toContain("D is a voter again.");
   });
 
-  test("`ec2 replace --keep-id` times out while the new instance has not joined, and a rerun waits for that instance", async () => {
+  test("`ec2 replace --keep-id` times out while the new instance has not joined, and a rerun waits for that instance", {
+    tags: "long",
+  }, async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
     expect((await d.replace("B", KEEP)).error?.message).toMatch(/^after 300 s: B: no member yet/);
@@ -85,7 +93,9 @@ describe("`ec2 replace --keep-id`", () => {
     expect(instanceOf(d, "B").id).toBe(id);
   });
 
-  test("after `ec2 replace --keep-id --wait 0`, a rerun launches another instance only if the data is lost again", async () => {
+  test("after `ec2 replace --keep-id --wait 0`, a rerun launches another instance only if the data is lost again", {
+    tags: "long",
+  }, async () => {
     const d = await wiped();
     expect((await d.replace("B", { ...KEEP, wait: 0 })).stdout).toContain("Not waited for");
     const instances = d.cloud.ec2.instances.all.size;
@@ -97,7 +107,9 @@ describe("`ec2 replace --keep-id`", () => {
     await expectBack(d);
   });
 
-  test("`ec2 replace --keep-id` starts over if the new instance has not responded for ten minutes", async () => {
+  test("`ec2 replace --keep-id` starts over if the new instance has not responded for ten minutes", {
+    tags: "long",
+  }, async () => {
     const d = await wiped();
     d.nodes.broken.add("B");
     await d.replace("B", { ...KEEP, wait: 700 });

@@ -11,7 +11,9 @@ describe("a node whose data is lost", () => {
       .map(({ launched, problem }) => `${launched.id} ${problem}`)
       .toSorted();
 
-  test("`ec2 replace` creates a new node for a node with lost data, and waits until it joins", async () => {
+  test("`ec2 replace` creates a new node for a node with lost data, and waits until it joins", {
+    tags: "long",
+  }, async () => {
     const d = await running();
     const b = instanceOf(d, "B");
     dropVolume(d, "B");

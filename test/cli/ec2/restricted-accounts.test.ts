@@ -19,7 +19,9 @@ const iamCalls = (d: Deployment, from = 0): string[] =>
   d.cloud.calls.slice(from).flatMap(({ service, operation }) => (service === "iam" ? operation : []));
 
 describe.each([{ hidesIam: false }, { hidesIam: true }])("an account without new roles, %o", (options) => {
-  test("a cluster with a given profile lives and ends without a request to IAM", async () => {
+  test("a cluster with a given profile lives and ends without a request to IAM", {
+    tags: "long",
+  }, async () => {
     const d = inLab(options);
     const before = inventory(d.cloud);
     const first = await d.up(WITH_PROFILE);

@@ -17,6 +17,7 @@ test.for([
   ["sso-renewed", "before", /expired/],
 ] as const)(
   "with AWS credentials from %s, a request times out if the server stalls %s its response",
+  { tags: "long" },
   async ([source, when, message], { sandbox }) => {
     const server = createServer((_, response) => when === "within" && response.write("<"));
     onTestFinished(() => server.close().closeAllConnections());

@@ -33,7 +33,9 @@ async function calls(d: Deployment, run: () => Promise<unknown>): Promise<string
 }
 
 describe("`ec2 replace`", () => {
-  test("`ec2 replace` gives a node a new instance with the same addresses and data", async () => {
+  test("`ec2 replace` gives a node a new instance with the same addresses and data", {
+    tags: "long",
+  }, async () => {
     const d = await running();
     const before = places(d);
     const old = instanceOf(d, "B");

@@ -125,7 +125,7 @@ describe("the user data as a cloud-init document", () => {
     }
   });
 
-  test.skipIf(!has("cloud-init"))("the user data passes cloud-init's schema check", () => {
+  test.skipIf(!has("cloud-init"))("the user data passes cloud-init's schema check", { tags: "long" }, () => {
     for (const launch of [launchOf("A", 5), launchOf()]) {
       const file = join(directory, "user-data");
       writeFileSync(file, userData(launch));

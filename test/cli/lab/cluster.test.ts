@@ -45,6 +45,7 @@ test.each([
   ["B", "received as a follower"],
 ])(
   "the power failure scenario detects that node %s lost a log entry that it had %s",
+  { tags: "long" },
   async (forgetful, how) => {
     const cluster = await scripted(({ logs }) => ({
       async crash(id) {
@@ -57,7 +58,9 @@ test.each([
   },
 );
 
-test("the lab detects that a node with no /status route has hung, even though the node still sends RPCs", async () => {
+test("the lab detects that a node with no /status route has hung, even though the node still sends RPCs", {
+  tags: "long",
+}, async () => {
   let isStuck = false;
   const server = createServer((_, reply) => isStuck || reply.writeHead(404).end());
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -79,7 +82,9 @@ test("the lab detects that a node with no /status route has hung, even though th
   await expect(observer.watchFor(5000)).rejects.toMatchObject({ rule: "answers" });
 });
 
-test("if the leader is deposed while the lab isolates it, the lab isolates the new leader", async () => {
+test("if the leader is deposed while the lab isolates it, the lab isolates the new leader", {
+  tags: "long",
+}, async () => {
   const cuts: (readonly string[])[] = [];
   const cluster = await scripted((nodes) => ({
     async isolate(ids) {

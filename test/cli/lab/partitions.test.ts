@@ -40,7 +40,9 @@ async function afterElection() {
   return { nodes, observer, verdict };
 }
 
-test("if an isolated leader commits without a majority, the lab blames that leader, not its successor", async () => {
+test("if an isolated leader commits without a majority, the lab blames that leader, not its successor", {
+  tags: "long",
+}, async () => {
   const { nodes, verdict } = await afterElection();
   nodes.A.commitIndex = 1;
   expect(await verdict()).toMatchObject({
@@ -49,14 +51,18 @@ test("if an isolated leader commits without a majority, the lab blames that lead
   });
 });
 
-test("the new leader is blamed if it lacks an entry that a majority had committed", async () => {
+test("the new leader is blamed if it lacks an entry that a majority had committed", {
+  tags: "long",
+}, async () => {
   const { nodes, verdict } = await afterElection();
   nodes.B.log = [];
   nodes.B.commitIndex = -1;
   expect(await verdict()).toMatchObject({ rule: "leader-is-complete", details: { node: "B" } });
 });
 
-test("the lab blames a new leader for a missing entry that reached a majority despite the injected partition", async () => {
+test("the lab blames a new leader for a missing entry that reached a majority despite the injected partition", {
+  tags: "long",
+}, async () => {
   const { nodes, observer, verdict } = await afterElection();
   nodes.C.log = nodes.A.log;
   await observer.until(([, , c]) => c?.log?.length === 2);

@@ -141,7 +141,7 @@ describe("a port in use", () => {
     expect(server.listening).toBe(false);
   });
 
-  test("`start` fails with the port number if the port stays in use", async () => {
+  test("`start` fails with the port number if the port stays in use", { tags: "long" }, async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => server.once("listening", resolve));
     const { port } = server.address() as AddressInfo;

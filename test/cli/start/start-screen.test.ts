@@ -113,7 +113,9 @@ test("the `start` screen writes nothing to the terminal while its content is unc
   expect(terminal.writes).toBe(1);
 });
 
-test("while the terminal is paused, log lines are queued in order, and lines beyond the limit are dropped and counted", async () => {
+test("while the terminal is paused, log lines are queued in order, and lines beyond the limit are dropped and counted", {
+  tags: "long",
+}, async () => {
   const { terminal, screen, table } = open(24, 120);
   terminal.writableLength = 1;
   screen.line("first");

@@ -68,6 +68,7 @@ test.each(["RAFT", "RAFT_LITE", "RAFT_PEERS", "RAFT_LITE_PEERS", "RAFT_CLIENT", 
 
 test.for(["node --id A", "start --nodes 1"])(
   "`raft-lite %s` warns once of a misspelt environment variable and still runs",
+  { tags: "long" },
   async (line, { sandbox }) => {
     const [port] = await sandbox.ports(1);
     const env = { ...process.env, RAFT_SECERT: "swordfish", RAFT_CLIENT_PORT: "tcp://127.0.0.1:1" };

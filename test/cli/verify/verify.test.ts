@@ -35,7 +35,9 @@ function store(name: string, tapes: readonly Tape[]): string {
   return directory;
 }
 
-test("`verify` exits with 0 for flight recordings without a violation, and lists its checks and any missing data", async () => {
+test("`verify` exits with 0 for flight recordings without a violation, and lists its checks and any missing data", {
+  tags: "long",
+}, async () => {
   const [a, b] = healthy();
   b.add({ event: "stopped" });
   const directory = store("healthy", [a, b]);
@@ -61,7 +63,9 @@ test("`verify` exits with 0 for flight recordings without a violation, and lists
   );
 });
 
-test("`verify` exits with 1 for a violation, and prints the rule and both conflicting records", async () => {
+test("`verify` exits with 1 for a violation, and prints the rule and both conflicting records", {
+  tags: "long",
+}, async () => {
   const [a, b, c] = healthy();
   a.add(...wins("A", 2));
   b.add(...wins("B", 2));
@@ -138,7 +142,7 @@ describe("files that are removed while they are read", () => {
   });
 });
 
-test.skipIf(IS_WINDOWS)("`verify` refuses to read a device such as /dev/zero", async () => {
+test.skipIf(IS_WINDOWS)("`verify` refuses to read a device such as /dev/zero", { tags: "long" }, async () => {
   const device = join(temporary, "P-storeP-000001.ndjson");
   symlinkSync("/dev/zero", device);
   const { code, stderr } = await verify(device);
@@ -168,15 +172,19 @@ describe("usage errors of `verify`", () => {
     [["healthy", "nowhere"], "nowhere cannot be read"],
     [["twice"], "are both file 1 of node A, store storeA"],
     [["newer"], "is a recording of version 2, and this release reads version 1"],
-  ])("`verify` %j exits with 2 and prints the cause and the usage", async (paths, message) => {
-    const { code, stdout, stderr } = await verify(
-      ...paths.map((path) => (path.startsWith("-") ? path : join(temporary, path))),
-    );
-    expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
-    expect(stderr).toContain(message);
-    expect(stderr).toContain("Usage: raft-lite verify [--json] <dir...>");
-    expect(stderr).not.toContain("    at ");
-  });
+  ])(
+    "`verify` %j exits with 2 and prints the cause and the usage",
+    { tags: "long" },
+    async (paths, message) => {
+      const { code, stdout, stderr } = await verify(
+        ...paths.map((path) => (path.startsWith("-") ? path : join(temporary, path))),
+      );
+      expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
+      expect(stderr).toContain(message);
+      expect(stderr).toContain("Usage: raft-lite verify [--json] <dir...>");
+      expect(stderr).not.toContain("    at ");
+    },
+  );
 });
 
 describe("the text output of verify", () => {

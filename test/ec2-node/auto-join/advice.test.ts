@@ -34,7 +34,9 @@ function shownBy(machine: Machine): string {
   return JSON.stringify([machine.events, machine.node.health(), machine.raft.problem]);
 }
 
-test("an older copy and its peers advise removing the member, and that lets an empty directory in", async () => {
+test("an older copy and its peers advise removing the member, and that lets an empty directory in", {
+  tags: "long",
+}, async () => {
   const world = equalWorld();
   await serve(world, "ABC");
   const node = world.followers[0]!;
@@ -85,6 +87,7 @@ test("a wiped node without auto-join still gets the advice that released command
 
 test.each([undefined, 1000])(
   "nodes that were each restored warn until all but one are emptied, with quiesceAfterMs %s",
+  { tags: "long" },
   async (quiesceAfterMs) => {
     const world = equalWorld();
     await serve(world, "ABC");
@@ -136,33 +139,40 @@ test.each([
   expect(withFittingAdvice(message, { id: "C" })).toBe(message);
 });
 
-sandboxTest("a removed and a damaged directory name the remedy under auto-join", async ({ sandbox }) => {
-  const ports = await sandbox.ports(3);
-  const { promise: fatal, resolve: onFatal } = Promise.withResolvers<unknown>();
-  const start = (at: number) =>
-    startNode({
-      id: "ABC"[at]!,
-      host: "127.0.0.1",
-      port: ports[at]!,
-      dataDir: sandbox.folder("ABC"[at]!),
-      peers: ports.map((port) => `127.0.0.1:${port}`),
-      autoJoin: true,
-      timings: LONG_TIMINGS,
-      onFatal,
-    });
-  await using a = await start(0);
-  await using b = await start(1);
-  await using c = await start(2);
-  await until("the cluster is healthy", () => [a, b, c].every((node) => node.health().healthy));
-  await fetch(`${a.url}/v1/members/C`, { method: "DELETE" });
-  const removed = { code: "removed", message: expect.stringMatching(/delete its volume or claim.*quorum$/) };
-  expect(await fatal).toMatchObject(removed);
-  await c.stop();
-  await expect(start(2)).rejects.toMatchObject(removed);
+sandboxTest(
+  "a removed and a damaged directory name the remedy under auto-join",
+  { tags: "long" },
+  async ({ sandbox }) => {
+    const ports = await sandbox.ports(3);
+    const { promise: fatal, resolve: onFatal } = Promise.withResolvers<unknown>();
+    const start = (at: number) =>
+      startNode({
+        id: "ABC"[at]!,
+        host: "127.0.0.1",
+        port: ports[at]!,
+        dataDir: sandbox.folder("ABC"[at]!),
+        peers: ports.map((port) => `127.0.0.1:${port}`),
+        autoJoin: true,
+        timings: LONG_TIMINGS,
+        onFatal,
+      });
+    await using a = await start(0);
+    await using b = await start(1);
+    await using c = await start(2);
+    await until("the cluster is healthy", () => [a, b, c].every((node) => node.health().healthy));
+    await fetch(`${a.url}/v1/members/C`, { method: "DELETE" });
+    const removed = {
+      code: "removed",
+      message: expect.stringMatching(/delete its volume or claim.*quorum$/),
+    };
+    expect(await fatal).toMatchObject(removed);
+    await c.stop();
+    await expect(start(2)).rejects.toMatchObject(removed);
 
-  writeFileSync(join(sandbox.folder("C"), DATABASE_FILE), "no database".repeat(1000));
-  await expect(start(2)).rejects.toMatchObject({
-    code: "storage-damaged",
-    message: expect.stringMatching(/members remove C" .*needs a quorum/),
-  });
-});
+    writeFileSync(join(sandbox.folder("C"), DATABASE_FILE), "no database".repeat(1000));
+    await expect(start(2)).rejects.toMatchObject({
+      code: "storage-damaged",
+      message: expect.stringMatching(/members remove C" .*needs a quorum/),
+    });
+  },
+);

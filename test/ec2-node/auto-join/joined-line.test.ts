@@ -2,7 +2,7 @@ import { expect } from "vitest";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-test("a node with autoJoin logs that it has joined", async ({ sandbox }) => {
+test("a node with autoJoin logs that it has joined", { tags: "long" }, async ({ sandbox }) => {
   const host = "127.0.0.1";
   const ports = await sandbox.ports(3);
   const lines: string[] = [];

@@ -15,6 +15,7 @@ test.concurrent.for([
   ["outside", "ABC"],
 ] as const)(
   "with a wrong secret, an auto-join node %s its peer list founds no cluster, is not added and logs why",
+  { tags: "long" },
   async ([, ownList], { sandbox, expect }) => {
     const ports = await sandbox.ports(4);
     const portOf = (id: string) => ports["ABCD".indexOf(id)]!;

@@ -76,13 +76,13 @@ test("the client closes an idle connection within 10 s, although the node would 
   expect(await closed).not.toEqual([]);
 });
 
-test("an idle connection keeps no process alive", async () => {
+test("an idle connection keeps no process alive", { tags: "long", timeout: 30_000 }, async () => {
   const { url } = await listen(createServer({ keepAliveTimeout: 600_000 }, store));
   const program = `import { createClient } from "${new URL("../../../exports/client-node.ts", import.meta.url)}";
     console.log(String((await createClient({ nodes: ["${url}"] }).put("k", "v")).modifyIndex));`;
   const words = ["--experimental-strip-types", "--input-type=module", "-e", program];
   expect((await promisify(execFile)(process.execPath, words, { timeout: 25_000 })).stdout).toBe("7\n");
-}, 30_000);
+});
 
 test.each<[string, (socket: Socket) => void]>([
   ["closes the connection", (socket) => socket.destroy()],
@@ -137,7 +137,9 @@ test("an abort closes the connection, and leaves a write's outcome unknown", asy
   await expect.poll(() => sockets[0]!.destroyed, { timeout: 10_000 }).toBe(true);
 });
 
-test("the ca option accepts a string or bytes, and does not affect other clients", async () => {
+test("the ca option accepts a string or bytes, and does not affect other clients", {
+  tags: "long",
+}, async () => {
   const { ca, server, handler } = await tlsServer("127.0.0.1");
   const nodes = [(await listen(server, "https")).url];
   for (const given of [ca, Buffer.from(ca)])

@@ -50,7 +50,7 @@ describe.each([
     return { ...collect(watchOf({ nodes: [url], ...client }, { onRetry, ...options })), onRetry };
   };
 
-  test("gets all states from one stream, whose ?wait is waitMs", async () => {
+  test("gets all states from one stream, whose ?wait is waitMs", { tags: "long" }, async () => {
     const { server, solo, set, queries } = await open();
     const { values, reaches } = start(server.url, { waitMs: 45_000 });
     await reaches("1");
@@ -93,6 +93,7 @@ describe.each([
 
   test.each([true, false])(
     "long-polls behind a buffering proxy (it passes the head: %s)",
+    { tags: "long" },
     async (passesHead) => {
       const { server, set, queries, waiting } = await open();
       const proxy = await bufferingProxy(server.url, passesHead);
@@ -227,7 +228,7 @@ describe("a watch from an index", () => {
   );
 });
 
-test("a node with too many blocking reads still gives a watch each state", async () => {
+test("a node with too many blocking reads still gives a watch each state", { tags: "long" }, async () => {
   const { server, set } = await open({ maxWaits: 0 });
   const onRetry = vi.fn();
   const { reaches } = collect(createClient({ nodes: [server.url] }).watch("x", { onRetry }));

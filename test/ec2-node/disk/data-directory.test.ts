@@ -58,7 +58,7 @@ describe("a data directory", () => {
       await storage.close();
     }));
 
-  it("a process cannot open the same data directory twice", () =>
+  it("a process cannot open the same data directory twice", { tags: "long" }, () =>
     opened(async (directory, storage) => {
       expect(() => openNodeStorage(directory)).toThrow(withCode("directory-in-use"));
       expect(() => openNodeStorage(directory)).toThrow(/in use by this process\. Stop .*--data-dir/);
@@ -68,17 +68,22 @@ describe("a data directory", () => {
       storage.sql.exec("CREATE TABLE t (v)");
       await storage.close();
       await openNodeStorage(directory).close();
-    }));
+    }),
+  );
 
-  it("a data directory is locked by one process, and is unlocked when that process is killed", () =>
-    withDirectory(async (directory) => {
-      const writer = await startWriter(directory);
-      expect(await writer.next()).toBe("0");
-      expect(() => openNodeStorage(directory)).toThrow(withCode("directory-in-use"));
-      expect(() => openNodeStorage(directory)).toThrow(`in use by process ${writer.pid}.`);
-      await writer.kill();
-      await openNodeStorage(directory).close();
-    }));
+  it(
+    "a data directory is locked by one process, and is unlocked when that process is killed",
+    { tags: "long" },
+    () =>
+      withDirectory(async (directory) => {
+        const writer = await startWriter(directory);
+        expect(await writer.next()).toBe("0");
+        expect(() => openNodeStorage(directory)).toThrow(withCode("directory-in-use"));
+        expect(() => openNodeStorage(directory)).toThrow(`in use by process ${writer.pid}.`);
+        await writer.kill();
+        await openNodeStorage(directory).close();
+      }),
+  );
 
   it("the directory-in-use error does not name the pid of a process that has exited", () =>
     opened(async (directory) => {
@@ -150,7 +155,7 @@ describe("a data directory", () => {
 });
 
 describe("kill -9", () => {
-  it("repeated kill -9 loses no acknowledged write", () =>
+  it("repeated kill -9 loses no acknowledged write", { tags: "long" }, () =>
     withDirectory(async (directory) => {
       let acknowledged = 0;
       for (let round = 0; round < 8; round++) {
@@ -166,15 +171,20 @@ describe("kill -9", () => {
       expect(log.lastIndex).toBeGreaterThanOrEqual(acknowledged);
       expect(log.boot).toBe(9);
       await storage.close();
-    }));
+    }),
+  );
 
-  it("after kill -9, the data directory reopens with its unsynced data and no stale lock", () =>
-    withDirectory(async (directory) => {
-      const writer = await startWriter(directory);
-      await writer.next();
-      await writer.kill();
-      await openNodeStorage(directory).close();
-    }));
+  it(
+    "after kill -9, the data directory reopens with its unsynced data and no stale lock",
+    { tags: "long" },
+    () =>
+      withDirectory(async (directory) => {
+        const writer = await startWriter(directory);
+        await writer.next();
+        await writer.kill();
+        await openNodeStorage(directory).close();
+      }),
+  );
 });
 
 /** Runs `work` with a small file system mounted at `path`. Returns false if this user may not mount file systems. */
@@ -214,6 +224,7 @@ describe("disks that are full or read-only", () => {
     ["in the database", SHORT_WAL],
   ] as const)(
     "running out of disk space %s loses no acknowledged write, and the process can continue",
+    { tags: "long" },
     ([, options], { skip }) =>
       withDirectory(async (root) => {
         const directory = join(root, "small");

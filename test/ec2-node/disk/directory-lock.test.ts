@@ -52,14 +52,18 @@ function afterCopy(work: (directory: string, storage: NodeStorage, root: string)
 }
 
 describe("the lock on a data directory after the locking process copies the files", () => {
-  it("a data directory stays locked, also via a symlink or relative path, after the locking process copies its files", () =>
-    afterCopy(async (directory, storage, root) => {
-      symlinkSync(directory, join(root, "link"), "junction");
-      for (const path of [directory, join(root, "link"), relative(".", directory)])
-        expect(openElsewhere(path, "today"), path).toBe("directory-in-use");
-      await storage.close();
-      expect(openElsewhere(directory, "today")).toBe("opened");
-    }));
+  it(
+    "a data directory stays locked, also via a symlink or relative path, after the locking process copies its files",
+    { tags: "long" },
+    () =>
+      afterCopy(async (directory, storage, root) => {
+        symlinkSync(directory, join(root, "link"), "junction");
+        for (const path of [directory, join(root, "link"), relative(".", directory)])
+          expect(openElsewhere(path, "today"), path).toBe("directory-in-use");
+        await storage.close();
+        expect(openElsewhere(directory, "today")).toBe("opened");
+      }),
+  );
 
   it("a copy of an open data directory is complete and unlocked", () =>
     afterCopy(async (_directory, _storage, root) => {
@@ -68,21 +72,26 @@ describe("the lock on a data directory after the locking process copies the file
       await copy.close();
     }));
 
-  it("worker threads and backups are still locked out of a data directory after the locking process copies its files", () =>
-    afterCopy(async (directory, _storage, root) => {
-      const worker = new Worker(OPENER, { argv: [directory, "today"], stdout: true });
-      expect(String(await once(worker.stdout, "data")).trim()).toBe("directory-in-use");
-      await expect(backUpDirectory(join(root, "backup"), directory, {} as never)).rejects.toThrow(IN_USE);
-    }));
+  it(
+    "worker threads and backups are still locked out of a data directory after the locking process copies its files",
+    { tags: "long" },
+    () =>
+      afterCopy(async (directory, _storage, root) => {
+        const worker = new Worker(OPENER, { argv: [directory, "today"], stdout: true });
+        expect(String(await once(worker.stdout, "data")).trim()).toBe("directory-in-use");
+        await expect(backUpDirectory(join(root, "backup"), directory, {} as never)).rejects.toThrow(IN_USE);
+      }),
+  );
 });
 
 describe.runIf(IS_LINUX)("on Linux", () => {
-  it("the directory lock also excludes a process that has no flock executable", () =>
+  it("the directory lock also excludes a process that has no flock executable", { tags: "long" }, () =>
     afterCopy((directory) => {
       expect(openElsewhere(directory, "today", { PATH: directory })).toBe("directory-in-use");
-    }));
+    }),
+  );
 
-  it("the lock is flock(2), which does not depend on a network namespace", () =>
+  it("the lock is flock(2), which does not depend on a network namespace", { tags: "long" }, () =>
     afterCopy(async (directory, storage) => {
       const tryLock = () => spawnSync("flock", ["-n", directory, "true"]).status;
       expect(tryLock()).toBe(1);
@@ -90,37 +99,42 @@ describe.runIf(IS_LINUX)("on Linux", () => {
       expect(tryLock()).toBe(0);
       const held = spawnSync("flock", [directory, process.execPath, OPENER, directory, "today"]);
       expect(String(held.stdout).trim()).toBe("directory-in-use");
-    }));
+    }),
+  );
 
-  it("copying the data files drops SQLite's POSIX lock, so the storage retakes it to keep earlier releases out", () =>
-    afterCopy(async (directory, storage, root) => {
-      let rows = 1;
-      for (let round = 0; round < 4; round++) {
-        expect(hasPosixLock(directory)).toBe(false);
-        let isWriting = round > 0;
-        const write = async () => {
-          for (; isWriting; await storage.sync()) {
-            storage.sql.exec("INSERT INTO t VALUES (zeroblob(3000))");
-            rows++;
-          }
-        };
-        const writers = Promise.all([write(), write()]);
-        await until("SQLite's lock", () => hasPosixLock(directory)).finally(() => {
-          isWriting = false;
-        });
-        await writers;
-        expect(openElsewhere(directory, "earlier")).toBe("refused");
-        storage.sql.exec("INSERT INTO t VALUES (2)");
-        rows++;
-        await storage.sync();
-        // The copy is what kill -9 would leave.
-        cpSync(directory, join(root, `copy-${round}`), { recursive: true });
-        const copy = openNodeStorage(join(root, `copy-${round}`));
-        expect(rowsIn(copy)).toBe(rows);
-        await copy.close();
-        readFileSync(join(directory, "raft.sqlite"));
-      }
-    }));
+  it(
+    "copying the data files drops SQLite's POSIX lock, so the storage retakes it to keep earlier releases out",
+    { tags: "long" },
+    () =>
+      afterCopy(async (directory, storage, root) => {
+        let rows = 1;
+        for (let round = 0; round < 4; round++) {
+          expect(hasPosixLock(directory)).toBe(false);
+          let isWriting = round > 0;
+          const write = async () => {
+            for (; isWriting; await storage.sync()) {
+              storage.sql.exec("INSERT INTO t VALUES (zeroblob(3000))");
+              rows++;
+            }
+          };
+          const writers = Promise.all([write(), write()]);
+          await until("SQLite's lock", () => hasPosixLock(directory)).finally(() => {
+            isWriting = false;
+          });
+          await writers;
+          expect(openElsewhere(directory, "earlier")).toBe("refused");
+          storage.sql.exec("INSERT INTO t VALUES (2)");
+          rows++;
+          await storage.sync();
+          // The copy is what kill -9 would leave.
+          cpSync(directory, join(root, `copy-${round}`), { recursive: true });
+          const copy = openNodeStorage(join(root, `copy-${round}`));
+          expect(rowsIn(copy)).toBe(rows);
+          await copy.close();
+          readFileSync(join(directory, "raft.sqlite"));
+        }
+      }),
+  );
 
   it.each([
     ["a write", async (storage: NodeStorage) => storage.sql.exec("INSERT INTO t VALUES (2)")],
@@ -134,6 +148,7 @@ describe.runIf(IS_LINUX)("on Linux", () => {
     ],
   ])(
     "%s fails and changes nothing if an earlier release opened the directory while SQLite's lock was lost",
+    { tags: "long" },
     (_, step) =>
       afterCopy(async (directory, storage) => {
         expect(openElsewhere(directory, "earlier")).toBe("opened");
@@ -145,7 +160,7 @@ describe.runIf(IS_LINUX)("on Linux", () => {
       }),
   );
 
-  it("a restore locks the data directory while it runs", () =>
+  it("a restore locks the data directory while it runs", { tags: "long" }, () =>
     withDirectory(async (root) => {
       const directory = join(root, "new");
       const stream = new PassThrough();
@@ -155,7 +170,8 @@ describe.runIf(IS_LINUX)("on Linux", () => {
       stream.end();
       await expect(restored).rejects.toThrow();
       await openNodeStorage(directory).close();
-    }));
+    }),
+  );
 });
 
 it("on macOS the directory is opened with O_EXLOCK, and EAGAIN means that it is in use", () =>

@@ -100,7 +100,9 @@ describe("sync", () => {
     }, syncs);
   });
 
-  it("two syncs never overlap, even if the second is requested just as the first ends", async () => {
+  it("two syncs never overlap, even if the second is requested just as the first ends", {
+    tags: "long",
+  }, async () => {
     for (let ticks = 0; ticks < 12; ticks++) {
       const syncs = new HeldSyncs();
       await opened(async (_, storage) => {
@@ -271,29 +273,35 @@ describe("a failed storage leaves its files as they are", () => {
     await storage.close();
   };
 
-  it("a failed storage leaves its files untouched when the process exits normally", () =>
+  it("a failed storage leaves its files untouched when the process exits normally", { tags: "long" }, () =>
     withDirectory(async (directory) => {
       const child = run(directory, "fail");
       expect(child.stdout).toBe("failed storage-failed\n");
       expect(child.status).toBe(0);
       await expectWhole(directory);
-    }));
+    }),
+  );
 
-  it("a failed storage leaves its files untouched when the uncaught error ends the process", () =>
-    withDirectory(async (directory) => {
-      const child = run(directory, "fail and throw");
-      expect(child.stderr).toMatch(/RaftLiteError: The disk of data directory \S+ failed/);
-      expect(child.status).toBe(1);
-      await expectWhole(directory);
-    }));
+  it(
+    "a failed storage leaves its files untouched when the uncaught error ends the process",
+    { tags: "long" },
+    () =>
+      withDirectory(async (directory) => {
+        const child = run(directory, "fail and throw");
+        expect(child.stderr).toMatch(/RaftLiteError: The disk of data directory \S+ failed/);
+        expect(child.status).toBe(1);
+        await expectWhole(directory);
+      }),
+  );
 
-  it("a storage leaves its files untouched when the first sync at startup fails", () =>
+  it("a storage leaves its files untouched when the first sync at startup fails", { tags: "long" }, () =>
     withDirectory(async (directory) => {
       run(directory, "fail");
       const child = run(directory, "fail at once");
       expect(child.stdout).toBe("refused storage-failed\n");
       await expectWhole(directory);
-    }));
+    }),
+  );
 });
 
 describe("free space", () => {
@@ -311,33 +319,41 @@ describe("free space", () => {
     return steps;
   };
 
-  it("after deletions the database file shrinks in steps, but keeps free space up to the size of its live data", () =>
-    withDirectory(async (directory) => {
-      const storage = openNodeStorage(directory, { ...SHORT_WAL, keptFreeBytes: 100_000 });
-      fill(storage);
-      expect(await shrink(storage)).toBe(1);
-      expect(storage.fileSize).toBeGreaterThan(2e6);
-      storage.sql.exec("DELETE FROM t WHERE id % 10 > 0");
-      expect(await shrink(storage)).toBeGreaterThan(3);
-      expect(storage.fileSize).toBeLessThan(700_000);
-      await storage.close();
-      const again = openNodeStorage(directory);
-      expect(again.sql.exec("SELECT count(*) AS rows FROM t WHERE id >= 0").one()).toEqual({ rows: 50 });
-      await again.close();
-    }));
+  it(
+    "after deletions the database file shrinks in steps, but keeps free space up to the size of its live data",
+    { tags: "long" },
+    () =>
+      withDirectory(async (directory) => {
+        const storage = openNodeStorage(directory, { ...SHORT_WAL, keptFreeBytes: 100_000 });
+        fill(storage);
+        expect(await shrink(storage)).toBe(1);
+        expect(storage.fileSize).toBeGreaterThan(2e6);
+        storage.sql.exec("DELETE FROM t WHERE id % 10 > 0");
+        expect(await shrink(storage)).toBeGreaterThan(3);
+        expect(storage.fileSize).toBeLessThan(700_000);
+        await storage.close();
+        const again = openNodeStorage(directory);
+        expect(again.sql.exec("SELECT count(*) AS rows FROM t WHERE id >= 0").one()).toEqual({ rows: 50 });
+        await again.close();
+      }),
+  );
 
-  it("a database that was created before shrinking was supported keeps its free space", () =>
-    withDirectory(async (directory) => {
-      const database = new DatabaseSync(join(directory, "raft.sqlite"));
-      database.exec("PRAGMA journal_mode = WAL; PRAGMA application_id = 0x52614c69");
-      database.close();
-      const storage = openNodeStorage(directory, { ...SHORT_WAL, keptFreeBytes: 0 });
-      fill(storage);
-      storage.sql.exec("DELETE FROM t WHERE id > 0");
-      expect(await shrink(storage)).toBe(1);
-      expect(storage.fileSize).toBeGreaterThan(2e6);
-      await storage.close();
-    }));
+  it(
+    "a database that was created before shrinking was supported keeps its free space",
+    { tags: "long" },
+    () =>
+      withDirectory(async (directory) => {
+        const database = new DatabaseSync(join(directory, "raft.sqlite"));
+        database.exec("PRAGMA journal_mode = WAL; PRAGMA application_id = 0x52614c69");
+        database.close();
+        const storage = openNodeStorage(directory, { ...SHORT_WAL, keptFreeBytes: 0 });
+        fill(storage);
+        storage.sql.exec("DELETE FROM t WHERE id > 0");
+        expect(await shrink(storage)).toBe(1);
+        expect(storage.fileSize).toBeGreaterThan(2e6);
+        await storage.close();
+      }),
+  );
 });
 
 describe("transactions", () => {

@@ -134,7 +134,7 @@ describe("closing fast path connections", () => {
     clearInterval(sending);
   });
 
-  test("a connection is closed if the client does not read its response", async () => {
+  test("a connection is closed if the client does not read its response", { tags: "long" }, async () => {
     const { open, sockets, dial } = await serve(
       { unread: new UnreadAnswers({ timeoutMs: 100 }) },
       "x".repeat(8 << 20),
@@ -147,7 +147,7 @@ describe("closing fast path connections", () => {
   });
 });
 
-test("any amount of input after the last response is dropped", async () => {
+test("any amount of input after the last response is dropped", { tags: "long" }, async () => {
   const { dial } = await serve();
   const client = dial({ closes: false });
   client.send(`${GET}\u0001`);

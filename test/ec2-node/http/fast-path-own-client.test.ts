@@ -12,6 +12,7 @@ test.each([
   ["client/node", overPool],
 ])(
   "the client in raft-lite/%s sends writes, reads, locks and probes that all take the server's HTTP fast path",
+  { tags: "long" },
   async (_entry, { createClient }) => {
     const seen: unknown[] = [];
     const note = (message: unknown) => seen.push((message as { request: IncomingMessage }).request.url);

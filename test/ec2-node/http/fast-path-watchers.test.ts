@@ -259,7 +259,9 @@ describe("a transaction's long answer", () => {
     return { client, handler, pull, cancel };
   }
 
-  test("a transaction's long response is generated only as the client reads it, and the transaction runs once", async () => {
+  test("a transaction's long response is generated only as the client reads it, and the transaction runs once", {
+    tags: "long",
+  }, async () => {
     const { handler, pull, cancel } = await endless();
     await eventually(() => cancel.mock.calls.length).toBe(1);
     expect(pull.mock.calls.length).toBeLessThan(32);

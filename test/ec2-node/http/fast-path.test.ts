@@ -268,7 +268,7 @@ describe("when the server closes", () => {
   });
 });
 
-test("no more requests are read from a client that does not read its answers", async () => {
+test("no more requests are read from a client that does not read its answers", { tags: "long" }, async () => {
   const large = "x".repeat(1 << 20);
   let asked = 0;
   const node = fakeNode({

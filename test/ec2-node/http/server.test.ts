@@ -210,7 +210,7 @@ describe("requests pipelined behind a connection's final response", () => {
     expect((await fetch(`${url}/health`)).status).toBe(200);
   });
 
-  test("pipelined requests do not crash a closing server", async () => {
+  test("pipelined requests do not crash a closing server", { tags: "long" }, async () => {
     for (let round = 0; round < 15; round++) {
       const server = await serve(slowNode());
       const raw = new RawClient(server.port);

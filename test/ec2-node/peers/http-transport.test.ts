@@ -178,7 +178,7 @@ describe("HttpTransport", () => {
     });
   });
 
-  test("a reply of 16 MiB arrives", async () => {
+  test("a reply of 16 MiB arrives", { tags: "long" }, async () => {
     const whole = "x".repeat(16 * 1_048_576);
     const address = await harness.http((_req, res) => res.end(whole));
     expect((await harness.transport().post(address, "{}", LONG_MS)).body).toHaveLength(whole.length);

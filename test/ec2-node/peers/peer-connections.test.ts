@@ -101,7 +101,9 @@ describe("connections of a peer", () => {
     connections.tag(new Request("http://node.test/raft"), "B");
   });
 
-  test('`probe()` returns "accepted" while the server listens, and "refused" afterwards', async () => {
+  test('`probe()` returns "accepted" while the server listens, and "refused" afterwards', {
+    tags: "long",
+  }, async () => {
     const { address } = await setUp();
     expect(await probe(address, LONG_MS)).toBe("accepted");
     await server?.close(0);

@@ -185,7 +185,7 @@ describe("a peer stream", () => {
     expect((await transport.post(url, "{}", LONG_MS)).status).toBe(200);
   });
 
-  test("a peer stream carries large bodies in both directions", async () => {
+  test("a peer stream carries large bodies in both directions", { tags: "long" }, async () => {
     const { url } = await harness.node(echo);
     const body = "\u00e4".repeat(RAFT_BODY_LIMIT_BYTES / 2);
     expect((await harness.transport().post(url, body, LONG_MS)).body === body).toBe(true);
@@ -235,7 +235,9 @@ describe("a peer stream", () => {
     server.close().closeAllConnections();
   });
 
-  test("the transport falls back to plain POSTs if the upgrade request gets no response", async () => {
+  test("the transport falls back to plain POSTs if the upgrade request gets no response", {
+    tags: "long",
+  }, async () => {
     const asked: string[] = [];
     const server = createServer((req, res) => {
       asked.push(req.method ?? "");
@@ -310,7 +312,9 @@ describe("a peer stream", () => {
     expect(socket.destroyed).toBe(true);
   });
 
-  test("a stream whose peer does not read its replies is closed before they fill memory", async () => {
+  test("a stream whose peer does not read its replies is closed before they fill memory", {
+    tags: "long",
+  }, async () => {
     const reply = "x".repeat(1 << 20);
     const { port } = await harness.node(async () => ({ status: 200, body: reply }));
     const socket = connect(port, "127.0.0.1").on("error", () => undefined);

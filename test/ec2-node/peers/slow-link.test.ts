@@ -50,7 +50,9 @@ async function slowPeer(kind: Kind, { onTestFinished }: TestContext) {
 }
 
 describe.concurrent("over a slow link", () => {
-  test("an RPC that makes progress on a slow link does not time out, and queues little data", async (context) => {
+  test("an RPC that makes progress on a slow link does not time out, and queues little data", {
+    tags: "long",
+  }, async (context) => {
     const { transport, link, url } = await slowPeer("a stream", context);
     context.expect((await transport.post(url, LARGE, TIMEOUT_MS)).body).toBe("500000");
     context.expect(link.accepted).toBeLessThan(501_000);
@@ -73,7 +75,9 @@ describe.concurrent("over a slow link", () => {
   });
 
   for (const kind of ["a stream of an earlier release", "plain HTTP"] as const) {
-    test(`on ${kind}, a large RPC does not time out while the peer answers other RPCs`, async (context) => {
+    test(`on ${kind}, a large RPC does not time out while the peer answers other RPCs`, {
+      tags: "long",
+    }, async (context) => {
       const { transport, link, url } = await slowPeer(kind, context);
       link.bytesPerMs = 0;
       // The small RPC is first in the link's queue, and its response arrives after the large RPC has begun.

@@ -85,6 +85,7 @@ const TRANSPORTS = [
 // Linux only, because other systems refuse or reset a connection when the listen backlog is full.
 test.skipIf(process.platform !== "linux")(
   "connecting to an address that drops packets times out long before a large RPC's timeout",
+  { tags: "long" },
   async () => {
     const port = await blackHole();
     const startedAt = performance.now();

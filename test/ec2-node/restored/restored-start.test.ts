@@ -71,7 +71,9 @@ async function joiners(
 const ports = async (...given: Parameters<typeof joiners>) =>
   (await joiners(...given))?.map(({ port }) => port) ?? null;
 
-test("`startNode` on a restored backup fails if it lists peers that are not members yet, and the data stays usable", async () => {
+test("`startNode` on a restored backup fails if it lists peers that are not members yet, and the data stays usable", {
+  tags: "long",
+}, async () => {
   cpSync(at("alone"), at("A"), { recursive: true });
   const { ports, release } = await reservePorts(1);
   onTestFinished(release);
@@ -98,7 +100,9 @@ test("a restored node does not count its own address as a peer that must join", 
   expect(await ports("alone", ["[::1]:8000"], { host: "127.0.0.1" })).toEqual([8000]);
 });
 
-test("once its peers have joined, a restored node starts with any form of the peer list, or with --join", async () => {
+test("once its peers have joined, a restored node starts with any form of the peer list, or with --join", {
+  tags: "long",
+}, async () => {
   const { second, third } = urls;
   for (const directory of ["three", "shrunk"]) {
     expect(await ports(directory, [second, third])).toBeNull();
@@ -110,7 +114,9 @@ test("once its peers have joined, a restored node starts with any form of the pe
   }
 });
 
-test("a node restored from a backup reports only those listed peers that still have to join", async () => {
+test("a node restored from a backup reports only those listed peers that still have to join", {
+  tags: "long",
+}, async () => {
   const { second, third } = urls;
   expect(await ports("two", [NOWHERE[0], second])).toEqual([1]);
   expect(await ports("two", [NOWHERE[0], second.replace("127.0.0.1", "localhost")])).toEqual([1]);

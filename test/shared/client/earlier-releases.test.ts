@@ -89,7 +89,9 @@ test("the client retries with the same call id if a node fails after the write t
   expect(calls.size).toBe(1);
 });
 
-test("among nodes of mixed releases, a write takes effect at most once and reports the correct outcome", async () => {
+test("among nodes of mixed releases, a write takes effect at most once and reports the correct outcome", {
+  tags: "long",
+}, async () => {
   const fate = fc.record({
     node: fc.constantFrom("current", "current", "earlier", "older-members", "expired"),
     arrives: fc.boolean(),

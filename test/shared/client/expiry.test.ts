@@ -74,7 +74,9 @@ test("only the entry of an expiring key has expiresAt, in every read", async () 
   await watch.return();
 });
 
-test("a value of 750,000 bytes can be put and updated, however JSON would escape it", async () => {
+test("a value of 750,000 bytes can be put and updated, however JSON would escape it", {
+  tags: "long",
+}, async () => {
   const { client, get } = await twoClients();
   const key = "\u0001".repeat(512);
   await get(client.put(key, "\u0000".repeat(750_000), { ...HOUR, flags: 2n ** 64n - 1n }));
@@ -160,7 +162,9 @@ test("a retried expiring put keeps the moment of its first execution", async () 
   expect(await get(client.get("a"))).toEqual(first);
 });
 
-test("concurrent updates of an expiring key each count once, despite lost messages and a leader crash", async () => {
+test("concurrent updates of an expiring key each count once, despite lost messages and a leader crash", {
+  tags: "long",
+}, async () => {
   const { client, other, get, send, link, world } = await twoClients(["A", "B", "C"]);
   await get(client.put("n", "0", HOUR));
   const { expiresAt } = (await get(other.get("n")))!;

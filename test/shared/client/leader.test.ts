@@ -75,7 +75,9 @@ test("the leader search ends when the leader responds, and aborts the requests t
   expect(network.seen.find(({ node }) => node === B)!.signal.aborted).toBe(true);
 });
 
-test("a failed leader search takes at most half a second, and further searches back off", async () => {
+test("a failed leader search takes at most half a second, and further searches back off", {
+  tags: "long",
+}, async () => {
   const searches: number[] = [];
   const { client } = scripted(
     (request) => {
@@ -177,7 +179,7 @@ test("after a response names a leader that is not in the client's node list, wri
   expect(network.asked.slice(1).sort()).toEqual([...nodes].sort());
 });
 
-test("finding a leader resets the backoff of the leader search", async () => {
+test("finding a leader resets the backoff of the leader search", { tags: "long" }, async () => {
   const leader = { url: "" };
   const searches: number[] = [];
   const { client } = scripted(

@@ -13,6 +13,7 @@ test.each([
   { contenders: 16, requests: 3.36, entries: 2.23 },
 ])(
   "one lock cycle among $contenders contenders costs at most $requests requests and $entries log entries",
+  { tags: "long" },
   async (ceiling) => {
     const { contender, get, counts, entries } = await contended(["A", "B", "C"]);
     const turns: { requests: number; entries: number }[] = [];
@@ -38,6 +39,7 @@ test.each([
   { contenders: 16, commits: 1.19, requests: 3.36 },
 ])(
   "among $contenders contenders that hold the lock for 1 ms, a cycle costs at most $commits commits and $requests requests",
+  { tags: "long" },
   async (ceiling) => {
     const { world, contender, get, counts } = await contended(["A", "B", "C"]);
     const turns: { client: unknown; requests: number; commits: number }[] = [];

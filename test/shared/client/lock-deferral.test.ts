@@ -27,6 +27,7 @@ test.each([
   { waiters: 4, isDeferrable: true },
 ])(
   "a holder that returns behind $waiters waiters gets its place without another release (deferrable: $isDeferrable)",
+  { tags: "long" },
   async ({ waiters, isDeferrable }) => {
     const { client, lock, joins, get, enqueue, places } = await holderBefore(waiters);
     await get(lock.release());
@@ -36,7 +37,9 @@ test.each([
   },
 );
 
-test("neither a first join is deferred, nor one that has waited for another call of its client", async () => {
+test("neither a first join is deferred, nor one that has waited for another call of its client", {
+  tags: "long",
+}, async () => {
   const { world, client, lock, joins, get } = await holderBefore(4);
   new Waiting(client.lock("job"));
   await get(lock.release());
@@ -47,6 +50,7 @@ test("neither a first join is deferred, nor one that has waited for another call
 
 test.each(["an empty queue", "waiters that have left"])(
   "the next waiter gets the lock at once although the early listing shows %s",
+  { tags: "long" },
   async (shown) => {
     const { world, contender, counted, enqueue, get } = await contended(["A", "B", "C"]);
     let oldList: Response | undefined;

@@ -1,10 +1,14 @@
 import { test } from "vitest";
 import { checkHistoryWithLateCopies, checkLockHistory } from "./lock-history.ts";
 
-test("lock holders never overlap and are served in order, despite crashes and lost or delayed requests", async () => {
+test("lock holders never overlap and are served in order, despite crashes and lost or delayed requests", {
+  tags: "long",
+}, async () => {
   await checkLockHistory();
 });
 
-test("lock holders never overlap behind a proxy that repeats their earlier requests", async () => {
+test("lock holders never overlap behind a proxy that repeats their earlier requests", {
+  tags: "long",
+}, async () => {
   await checkHistoryWithLateCopies();
 });

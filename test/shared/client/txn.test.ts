@@ -99,36 +99,43 @@ test("`execute` returns the handler's result type, and does not retry a command 
   expect([result, network.seen[1]?.body]).toEqual([5, '{"cmd":"get 2"}']);
 });
 
-test("`execute` passes arguments, results and errors, and runs a command once even if its response is lost", () =>
-  withDirectory(async (dataDir) => {
-    const program = defineStateMachine({
-      initial: () => ({ runs: 0 }),
-      commands: {
-        get: (state) => ++state.runs,
-        echo: (_state, value: unknown) => value,
-        nothing: () => undefined,
-        refuse: () => {
-          throw new RaftLiteError("sold-out", "there is none left", { status: 409 });
+test(
+  "`execute` passes arguments, results and errors, and runs a command once even if its response is lost",
+  { tags: "long" },
+  () =>
+    withDirectory(async (dataDir) => {
+      const program = defineStateMachine({
+        initial: () => ({ runs: 0 }),
+        commands: {
+          get: (state) => ++state.runs,
+          echo: (_state, value: unknown) => value,
+          nothing: () => undefined,
+          refuse: () => {
+            throw new RaftLiteError("sold-out", "there is none left", { status: 409 });
+          },
         },
-      },
-    });
-    const { commands } = program;
-    await using node = await startNode({ id: "A", port: 0, dataDir, stateMachine: program.create() });
-    const options = { nodes: [node.url], timeoutMs: 25_000 };
-    const client = createClient(options);
-    for (const value of [false, null, 0, "", ' a\n"ü😀\u2028\ud800 ', [1, [2]], { ok: false, code: "x" }])
-      expect((await client.execute(commands.echo(value))).result).toEqual(value);
-    expect(await client.execute(commands.nothing())).toMatchObject({ result: null, leader: "A" });
-    await expect(client.execute(commands.refuse())).rejects.toMatchObject({ code: "sold-out", status: 409 });
-    const enough = new AbortController();
-    let lost = 0;
-    const loseAnswer = () => {
-      if (++lost === 3) enough.abort();
-      return breakOff();
-    };
-    const deaf = createClient({ ...options, fetch: (request) => fetch(request).then(loseAnswer) });
-    const unanswered = deaf.execute(commands.get(), { signal: enough.signal });
-    await expect(unanswered).rejects.toMatchObject({ outcome: "unknown" });
-    expect(lost).toBe(3);
-    expect((await client.execute(commands.get())).result).toBe(2);
-  }));
+      });
+      const { commands } = program;
+      await using node = await startNode({ id: "A", port: 0, dataDir, stateMachine: program.create() });
+      const options = { nodes: [node.url], timeoutMs: 25_000 };
+      const client = createClient(options);
+      for (const value of [false, null, 0, "", ' a\n"ü😀\u2028\ud800 ', [1, [2]], { ok: false, code: "x" }])
+        expect((await client.execute(commands.echo(value))).result).toEqual(value);
+      expect(await client.execute(commands.nothing())).toMatchObject({ result: null, leader: "A" });
+      await expect(client.execute(commands.refuse())).rejects.toMatchObject({
+        code: "sold-out",
+        status: 409,
+      });
+      const enough = new AbortController();
+      let lost = 0;
+      const loseAnswer = () => {
+        if (++lost === 3) enough.abort();
+        return breakOff();
+      };
+      const deaf = createClient({ ...options, fetch: (request) => fetch(request).then(loseAnswer) });
+      const unanswered = deaf.execute(commands.get(), { signal: enough.signal });
+      await expect(unanswered).rejects.toMatchObject({ outcome: "unknown" });
+      expect(lost).toBe(3);
+      expect((await client.execute(commands.get())).result).toBe(2);
+    }),
+);

@@ -10,6 +10,7 @@ test.each([
   ["a client each", 7],
 ])(
   "32 high-latency updates of one key through %s cost at most %i log entries each",
+  { tags: "long" },
   async (kind, maxEntries) => {
     const { contender, counted, get, entries, other } = await contended();
     const distantClient = () => {

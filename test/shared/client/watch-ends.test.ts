@@ -263,7 +263,7 @@ describe("ending a watch", () => {
     await states.return();
   });
 
-  test("a long watch does not pile up listeners on its signal", async () => {
+  test("a long watch does not pile up listeners on its signal", { tags: "long" }, async () => {
     let index = 1;
     const { client } = scripted(() => found(++index, row("x", "1", index)));
     const { signal } = new AbortController();

@@ -51,7 +51,7 @@ describe("a streamed JSON array", () => {
     expect(await read(body)).toBe(`[${items.filter((item) => item !== null).join(",")}]`);
   });
 
-  test("`jsonArrayBody` produces the complete array for random items", async () => {
+  test("`jsonArrayBody` produces the complete array for random items", { tags: "long" }, async () => {
     const item = fc.oneof(
       { weight: 5, arbitrary: fc.constant(null) },
       { weight: 5, arbitrary: fc.nat().map(String) },

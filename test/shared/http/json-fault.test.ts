@@ -20,7 +20,9 @@ test("a megabyte of brackets or escapes does not overflow the stack", () => {
   expect(jsonFault(`"${"\\n".repeat(5e5)}`).position).toBe(1e6 + 1);
 });
 
-test("the reported error position matches that of `JSON.parse`, if `JSON.parse` gives one", () => {
+test("the reported error position matches that of `JSON.parse`, if `JSON.parse` gives one", {
+  tags: "long",
+}, () => {
   const damaged = fc
     .tuple(fc.json(), fc.nat(), fc.constantFrom("", ...'"\\,:]}[{x.e-0 \n'))
     .map(([text, at, put]) => text.slice(0, at % text.length) + put + text.slice((at % text.length) + 1));

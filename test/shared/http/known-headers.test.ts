@@ -159,7 +159,7 @@ describe("parsing with and without the header cache", () => {
     expect(found).toEqual(["request", "request", "other"]);
   });
 
-  test("the header cache does not change the parse result for random requests", () => {
+  test("the header cache does not change the parse result for random requests", { tags: "long" }, () => {
     const among = (...texts: string[]) => fc.constantFrom(...texts);
     const segment = fc.oneof(
       fc.stringMatching(/^[a-z0-9_-]{1,9}$/),

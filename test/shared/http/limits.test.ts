@@ -67,6 +67,7 @@ describe.each(FACES)("the size of a body over %s", (_name, open) => {
 
     test.each(["/raft", "/appendEntries"])(
       "the peer route POST %s accepts bodies of up to 16 times the client limit",
+      { tags: "long" },
       async (path) => {
         const node = fakeNode();
         face = await open(node);
@@ -152,7 +153,9 @@ describe("on the wire", () => {
     expect(await raw.end()).toMatch(/^HTTP\/1\.1 413 .*body-too-large.*\}$/s);
   });
 
-  test("after a 413, the server disconnects a client that never finishes its body", async () => {
+  test("after a 413, the server disconnects a client that never finishes its body", {
+    tags: "long",
+  }, async () => {
     const raw = await dial();
     raw.send(head(`content-length: ${8_000_000}`));
     await raw.receive(/body-too-large/);

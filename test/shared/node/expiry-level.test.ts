@@ -83,6 +83,7 @@ test.each([
   ["unknown", "B"],
 ])(
   "a silent member that is %s holds the level back for ten minutes; a put at %s then succeeds",
+  { tags: "long" },
   async (kind, id) => {
     const world = new World(["A", "B", "C"], { timings: RARE_HEARTBEATS });
     if (kind === "older") introduceAs(world, "C", RELEASE_5);

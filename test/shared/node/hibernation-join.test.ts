@@ -74,7 +74,9 @@ async function withInterruptedJoin(listed: readonly string[], quiesceAfterMs?: n
   return { world, D, member: followers[0]! };
 }
 
-test("a Durable Object whose join was interrupted repeats its request when it is started again", async () => {
+test("a Durable Object whose join was interrupted repeats its request when it is started again", {
+  tags: "long",
+}, async () => {
   const { world, D } = await withInterruptedJoin([]);
   world.heal();
   await evict(D);
@@ -111,7 +113,9 @@ test.each([
   },
 );
 
-test("a Durable Object resumes its join under a leader that its partial log does not name", async () => {
+test("a Durable Object resumes its join under a leader that its partial log does not name", {
+  tags: "long",
+}, async () => {
   const { world, D } = await withInterruptedJoin(["D", "E"]);
   world.heal();
   const E = await joinAsDurableObject(world, "E");
@@ -136,7 +140,9 @@ async function withUnreachableLeader(quiesceAfterMs: number): Promise<World> {
   return world;
 }
 
-test("a joining Durable Object that reaches only the followers lets the cluster hibernate", async () => {
+test("a joining Durable Object that reaches only the followers lets the cluster hibernate", {
+  tags: "long",
+}, async () => {
   const world = await withUnreachableLeader(10_000);
   // After this second read, the cluster and the joining node become quiet at different times, so each can wake the other.
   await world.run(4500);
@@ -144,14 +150,18 @@ test("a joining Durable Object that reaches only the followers lets the cluster 
   await expectLastingQuiet(world);
 });
 
-test("a Durable Object whose repeated join requests have failed joins once it reaches the leader", async () => {
+test("a Durable Object whose repeated join requests have failed joins once it reaches the leader", {
+  tags: "long",
+}, async () => {
   const world = await withUnreachableLeader(60_000);
   await world.run(25_000);
   world.heal();
   await untilVoters(world, "A", "B", "C", "D");
 });
 
-test("a member's RPCs to a joining Durable Object that is still awake do not delay its next attempt", async () => {
+test("a member's RPCs to a joining Durable Object that is still awake do not delay its next attempt", {
+  tags: "long",
+}, async () => {
   const world = await withUnreachableLeader(60_000);
   const D = world.machine("D");
   await evict(D);
@@ -160,7 +170,9 @@ test("a member's RPCs to a joining Durable Object that is still awake do not del
   expect(D.eventsOf("awake")).toHaveLength(3);
 });
 
-test("a Durable Object that gave up its join is not woken by another node that asks to join", async () => {
+test("a Durable Object that gave up its join is not woken by another node that asks to join", {
+  tags: "long",
+}, async () => {
   const { world, D } = await withInterruptedJoin(["D", "E"]);
   const E = await giveUpWithoutLog(world, "E");
   world.heal();
@@ -173,7 +185,9 @@ test("a Durable Object that gave up its join is not woken by another node that a
   expect(E.eventsOf("awake")).toEqual([]);
 });
 
-test("a joining Durable Object and a learner without a leader do not keep each other awake", async () => {
+test("a joining Durable Object and a learner without a leader do not keep each other awake", {
+  tags: "long",
+}, async () => {
   const world = await workerCluster(["D", "E"]);
   const learner = await joinAsDurableObject(world, "E", { stays: true });
   await rest(world);
@@ -200,7 +214,9 @@ test("a learner that gave up looking for a leader is not woken by another learne
   expect(E.eventsOf("awake")).toEqual([]);
 });
 
-test("a half-joined Durable Object whose request is refused lets the cluster hibernate", async () => {
+test("a half-joined Durable Object whose request is refused lets the cluster hibernate", {
+  tags: "long",
+}, async () => {
   const { world, D } = await withInterruptedJoin(["D"], 10_000);
   world.heal();
   D.joins = { replaces: "X" };

@@ -11,7 +11,9 @@ import { cluster, isCaughtUp } from "./support/world.ts";
 const joinedAt = ({ storage, id }: Machine) =>
   readRestoredCluster(storage.sql, id)?.joined.map((one) => one.id);
 
-test("a restored node keeps its members and its held locks after it installs a snapshot", async () => {
+test("a restored node keeps its members and its held locks after it installs a snapshot", {
+  tags: "long",
+}, async () => {
   const world = await cluster(["A"], { compaction });
   const write = async () => {
     for (let n = 0; n < 100; n++) await world.answer(world.leader.execute(`SET k${n % 10}=${n}`));

@@ -18,15 +18,19 @@ const steps = 600;
 test.each([
   ["", []],
   [", with membership changes", ["X", "Y", "Z"]],
-])(`none of ${runs} random schedules violates a Raft invariant%s`, { timeout: 3_600_000 }, (_, newcomers) => {
-  for (const seed of seeds(runs)) {
-    try {
-      play(seed, newcomers);
-    } catch (error) {
-      throw new Error(`again by TEST_SEED=${seed} RAFT_FUZZ_RUNS=1`, { cause: error });
+])(
+  `none of ${runs} random schedules violates a Raft invariant%s`,
+  { tags: "long", timeout: 3_600_000 },
+  (_, newcomers) => {
+    for (const seed of seeds(runs)) {
+      try {
+        play(seed, newcomers);
+      } catch (error) {
+        throw new Error(`again by TEST_SEED=${seed} RAFT_FUZZ_RUNS=1`, { cause: error });
+      }
     }
-  }
-});
+  },
+);
 
 type Pick = <T>(items: readonly T[]) => T;
 

@@ -268,7 +268,7 @@ describe("accepted as a gap", () => {
     expect(verdict.gaps.filter(({ kind }) => kind === "head")).toHaveLength(verdict.recordings.length);
   });
 
-  test("`verify` accepts a recording whose end is truncated at any byte", async () => {
+  test("`verify` accepts a recording whose end is truncated at any byte", { tags: "long" }, async () => {
     for (let round = 0; round < 40; round++) {
       const files = copies();
       const node = random.pick(["A", "B", "C"]);

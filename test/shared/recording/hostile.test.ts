@@ -35,7 +35,9 @@ test("`verify` stops reading an endless line at the length limit", async () => {
   expect(verdict.findings[0]?.records[0]?.text.length).toBeLessThanOrEqual(1 << 16);
 });
 
-test("`verify` accepts a line just below the length limit, and rejects one above it", async () => {
+test("`verify` accepts a line just below the length limit, and rejects one above it", {
+  tags: "long",
+}, async () => {
   const [a] = healthy();
   a.add({ event: "failed", code: "x".repeat(maxLineBytes - 1000) });
   expect((await verdictOf(a)).findings).toEqual([]);

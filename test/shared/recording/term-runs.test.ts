@@ -96,10 +96,13 @@ function restless(terms: number): Tape {
   return tape;
 }
 
-test("`verify` handles 30,000 terms of one entry each without quadratic cost", async () => {
+test("`verify` handles 30,000 terms of one entry each without quadratic cost", {
+  tags: "long",
+  timeout: 60_000,
+}, async () => {
   // A separate list for every leader would need 450 million runs, and exhaust the memory.
   const verdict = await verdictOf(restless(30_000));
   expect(verdict.findings).toEqual([]);
   expect(verdict.clusters).toMatchObject([{ commit: 30_000 }]);
   expect(verdict.clusters[0]?.leaders).toHaveLength(30_000);
-}, 60_000);
+});

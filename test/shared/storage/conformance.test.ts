@@ -4,7 +4,7 @@ import type { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 import { storageChecks, testStorage } from "./storage-conformance.ts";
 import { makeCrashingStorage, makeNodeStorage } from "./support.ts";
 
-testStorage("NodeStorage", makeNodeStorage, true);
+testStorage("NodeStorage", makeNodeStorage, true, ["long"]);
 testStorage("CrashingStorage", () => makeCrashingStorage(), true);
 testStorage(
   "CrashingStorage, copied by statements",

@@ -13,6 +13,6 @@ function over(storage: CrashingStorage): ModelStorage {
   };
 }
 
-it("LogStore matches an array model through random truncations and crashes", async () => {
+it("LogStore matches an array model through random truncations and crashes", { tags: "long" }, async () => {
   await checkLogStore(() => over(new CrashingStorage()), 150);
 });

@@ -120,7 +120,9 @@ describe("LogStore.open", () => {
     expect(storage.sql.exec("SELECT * FROM kv").toArray()).toEqual([{ k: 1, v: 2 }]);
   });
 
-  it("`LogStore.opening` reads the log incrementally, and increments the boot number only at the end", () => {
+  it("`LogStore.opening` reads the log incrementally, and increments the boot number only at the end", {
+    tags: "long",
+  }, () => {
     const { storage, log } = openA();
     for (let first = 1; first <= 3000; first += 500) {
       const entries = Array.from({ length: 500 }, (_, offset) => command(first + offset, 1));
@@ -138,7 +140,7 @@ describe("LogStore.open", () => {
     expect(step.value).toMatchObject({ lastIndex: 3000, boot: 2 });
   });
 
-  it("`LogStore.open` reads a log of many pages with both large and small entries", () => {
+  it("`LogStore.open` reads a log of many pages with both large and small entries", { tags: "long" }, () => {
     const { storage, log } = openA();
     const large = new Uint8Array(3_000_000).fill(7);
     for (let first = 1; first <= 3000; first += 500) {

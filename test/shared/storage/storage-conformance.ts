@@ -24,11 +24,17 @@ export interface StorageCheck {
   run(make: MakeStorage): Promise<void>;
 }
 
-/** Runs every check against an adapter. */
-export function testStorage(name: string, make: MakeStorage, canCrash: boolean): void {
+/** Runs every check against an adapter. The checks with power failures get `crashTags`. */
+export function testStorage(
+  name: string,
+  make: MakeStorage,
+  canCrash: boolean,
+  crashTags: string[] = [],
+): void {
   describe(name, () => {
     for (const check of storageChecks) {
-      it.skipIf(check.needsCrash === true && !canCrash)(check.title, () => check.run(make));
+      const tags = check.needsCrash === true ? crashTags : [];
+      it.skipIf(check.needsCrash === true && !canCrash)(check.title, { tags }, () => check.run(make));
     }
   });
 }

@@ -88,7 +88,9 @@ function compare({ store }: Bench, model: Model): void {
   }
 }
 
-test("the store and its open lists match the model through flushes, cache drops, compactions and crashes", () => {
+test("the store and its open lists match the model through flushes, cache drops, compactions and crashes", {
+  tags: "long",
+}, () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: "max" }), limits, (steps, few) => {
       const model = new Model();

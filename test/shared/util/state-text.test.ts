@@ -33,7 +33,7 @@ describe("serialising a state", () => {
     expect(back(state)).toStrictEqual(state);
   });
 
-  test("randomly nested values round-trip through the state's text form", () => {
+  test("randomly nested values round-trip through the state's text form", { tags: "long" }, () => {
     const values = fc.anything({
       withBigInt: true,
       withDate: true,
@@ -96,7 +96,7 @@ describe("values that cannot be serialised", () => {
   });
 });
 
-test("a large state is serialised in bounded chunks", () => {
+test("a large state is serialised in bounded chunks", { tags: "long" }, () => {
   const state = new Map(Array.from({ length: 50_000 }, (_, at) => [at, [`item ${at}`]]));
   const parts = [...stateToText(state)];
   expect(parts.length).toBeGreaterThan(10);

@@ -202,7 +202,7 @@ describe("the checker rejects a history that is not linearizable", () => {
   });
 });
 
-test("a history full of writes without an answer is checked quickly", () => {
+test("a history full of writes without an answer is checked quickly", { tags: "long" }, () => {
   const lines: Line[] = [];
   let at = 0;
   for (let round = 0; round < 60; round++) {
@@ -220,7 +220,7 @@ test("a history full of writes without an answer is checked quickly", () => {
   expect(refuteRegister(calls(lines))).toBeNull();
 });
 
-test("the linearizability checker agrees with a brute-force search", () => {
+test("the linearizability checker agrees with a brute-force search", { tags: "long" }, () => {
   const random = new Random(SEED, "histories");
   let possible = 0;
   const histories = 4000;

@@ -34,9 +34,9 @@ test("`raft-lite health` reports only the given node, with the reason if it is u
   expect(await health(sandbox, ["--url", `${absent},${well.url}`])).toMatch(/^2: .*checks one node/);
 });
 
-test("`raft-lite health` finds a TLS node from its environment variables, and verifies the certificate of a given URL", async ({
-  sandbox,
-}) => {
+test("`raft-lite health` finds a TLS node from its environment variables, and verifies the certificate of a given URL", {
+  tags: "long",
+}, async ({ sandbox }) => {
   const [port, absent] = await sandbox.ports(2);
   await sandbox.raftLite("certs", ["certs", "tls", "--hosts", "node.test"]).ended();
   writeFileSync(join(sandbox.directory, "tokens"), "admin sesame-sesame-sesame-sesame all\n");
@@ -58,7 +58,9 @@ test("`raft-lite health` finds a TLS node from its environment variables, and ve
   );
 });
 
-test("`health` sends a given token, and gives up on a server that does not answer", async ({ sandbox }) => {
+test("`health` sends a given token, and gives up on a server that does not answer", { tags: "long" }, async ({
+  sandbox,
+}) => {
   const [port] = await sandbox.ports(1);
   const tokens: unknown[] = [];
   const server = createServer(({ headers }) => tokens.push(headers.authorization));

@@ -104,7 +104,7 @@ function stateOf(pid: number): string | undefined {
 
 const count = (text: string, part: string) => text.split(part).length - 1;
 
-describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
+describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", { tags: "long" }, () => {
   test("the launcher passes on arguments, output and the exit code", async () => {
     const output = launch("exit", "SET x=5", "--port", "8000");
     expect(await once(output.process, "close")).toEqual([7, null]);

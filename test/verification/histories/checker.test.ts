@@ -46,7 +46,9 @@ function busy(...last: readonly Line[]): StoreCall[] {
   return history([...lines, ...last]);
 }
 
-test("a linearizable history with enough operations, overlap and leader changes passes", async () => {
+test("a linearizable history with enough operations, overlap and leader changes passes", {
+  tags: "long",
+}, async () => {
   const { code, stdout } = await check(
     "true",
     recorded(busy([1200, 1201, read("a/1"), found(301, "a/1=v299@301")])),
@@ -57,13 +59,15 @@ test("a linearizable history with enough operations, overlap and leader changes 
   expect(code).toBe(0);
 });
 
-test("the checker rejects a history with a lost write, and names the offending read", async () => {
+test("the checker rejects a history with a lost write, and names the offending read", {
+  tags: "long",
+}, async () => {
   const { code, stdout } = await check("lost", recorded(busy([1200, 1201, read("a/1"), found(301)])));
   expect(code).toBe(1);
   expect(stdout).toMatch(/NOT LINEARIZABLE\nREAD a\/1 of client 600 at A was answered with \[\] at 301/);
 });
 
-test("the checker rejects a stale read, whichever index the read reports", async () => {
+test("the checker rejects a stale read, whichever index the read reports", { tags: "long" }, async () => {
   for (const [name, stale] of [
     ["old", found(300, "a/1=v298@300")],
     ["new", found(301, "a/1=v298@300")],
@@ -75,7 +79,9 @@ test("the checker rejects a stale read, whichever index the read reports", async
   }
 });
 
-test("a history is too weak to count as a pass if it is short, has no leader change or has no concurrency", async () => {
+test("a history is too weak to count as a pass if it is short, has no leader change or has no concurrency", {
+  tags: "long",
+}, async () => {
   const lonely = busy().map((call, at) => ({ ...call, invokedAt: 2 * at, endedAt: 2 * at + 1 }));
   for (const [name, thin] of [
     ["leader", recorded(busy(), 0)],
@@ -97,17 +103,23 @@ test.each([
   ["number", "5", 'is no recorded history ("format": "raft-lite history 1")'],
   ["other", { ...recorded([]), format: "raft-lite history 2" }, "is no recorded history"],
   ["call", { ...recorded([]), calls: [{ node: "A" }] }, "call 0 is none"],
-])("--judge rejects an invalid history file in one line: %s", async (name, content, says) => {
-  const { code, stdout, stderr } =
-    content === undefined
-      ? await histories("--judge", join(directory, "none.json"))
-      : await check(name, content);
-  expect([code, stdout]).toEqual([1, ""]);
-  expect(stderr).toMatch(/^histories: [^\n]+\n$/);
-  expect(stderr).toContain(says);
-});
+])(
+  "--judge rejects an invalid history file in one line: %s",
+  { tags: "long" },
+  async (name, content, says) => {
+    const { code, stdout, stderr } =
+      content === undefined
+        ? await histories("--judge", join(directory, "none.json"))
+        : await check(name, content);
+    expect([code, stdout]).toEqual([1, ""]);
+    expect(stderr).toMatch(/^histories: [^\n]+\n$/);
+    expect(stderr).toContain(says);
+  },
+);
 
-test("a usage error in `npm run histories` prints one line and the usage, and exits with 2", async () => {
+test("a usage error in `npm run histories` prints one line and the usage, and exits with 2", {
+  tags: "long",
+}, async () => {
   const { code, stdout, stderr } = await histories("--count", "0");
   expect([code, stdout]).toEqual([2, ""]);
   expect(stderr).toMatch(

@@ -202,7 +202,7 @@ describe("the report files for a class of students", () => {
   });
 });
 
-test("a lab process that hangs is killed at its time limit", async () => {
+test("a lab process that hangs is killed at its time limit", { tags: "long" }, async () => {
   writeFileSync(join(root, "hangs.js"), "setTimeout(() => {}, 60_000)");
   const { argv, execArgv } = process;
   Object.assign(process, { argv: [argv[0], join(root, "hangs.js")], execArgv: [] });

@@ -57,7 +57,7 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     ["named like a configuration", { "raft_setup.py": NODE, "a.py": MAIN }],
     ["beside a setup.py that imports it", { "raftnode.py": NODE, "setup.py": `import raftnode\n${MAIN}` }],
     ["in a package", { "a/raft/__main__.py": `from . import core\n${MAIN}`, "a/raft/core.py": SERVER }],
-  ])("the start script finds a student's program %s", ([, files], { sandbox }) => {
+  ])("the start script finds a student's program %s", { tags: "long" }, ([, files], { sandbox }) => {
     expect(start(sandbox, files)).toEqual({ code: 0, lines: [`Starting ${Object.keys(files)[0]}`, USUAL] });
   });
 
@@ -69,19 +69,23 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
       `${USUAL} --host 127.0.0.1 --data-dir .`,
       reading(..."id port peers host data-dir".split(" ").map((name) => `"--${name}"`)),
     ],
-  ] as const)("the start script passes the arguments as %s", ([words, source], { sandbox }) => {
-    expect(start(sandbox, { "a.py": source }).lines[1]).toBe(words);
-  });
+  ] as const)(
+    "the start script passes the arguments as %s",
+    { tags: "long" },
+    ([words, source], { sandbox }) => {
+      expect(start(sandbox, { "a.py": source }).lines[1]).toBe(words);
+    },
+  );
 
-  test("if several files could be the student's program, the start script lists the files that it did not choose", ({
-    sandbox,
-  }) => {
+  test("if several files could be the student's program, the start script lists the files that it did not choose", {
+    tags: "long",
+  }, ({ sandbox }) => {
     expect(start(sandbox, { "a2.py": NODE, "b.py": NODE }).lines[0]).toBe("Starting b.py, not a2.py");
   });
 
-  test("the start script runs JavaScript in the node's directory and returns its exit code", ({
-    sandbox,
-  }) => {
+  test("the start script runs JavaScript in the node's directory and returns its exit code", {
+    tags: "long",
+  }, ({ sandbox }) => {
     const { code, lines } = start(sandbox, { "a.js": "console.log(process.cwd()); process.exitCode = 7;" });
     expect([code, basename(lines[1]!)]).toEqual([7, "own"]);
   });
@@ -101,7 +105,7 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     ["eslint.config.js", "module.exports = require('x');"],
     ["peers.py", "PEERS = ['a', 'b']"],
     ["raft/__init__.py", ""],
-  ])("the start script does not take %s for a program", ([name, text], { sandbox }) => {
+  ])("the start script does not take %s for a program", { tags: "long" }, ([name, text], { sandbox }) => {
     expect(start(sandbox, { "main.go": "", [name]: text })).toEqual({
       code: 1,
       lines: [expect.stringMatching(`^Error: .* only configuration.*: ${name}$`)],
@@ -120,9 +124,13 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     ],
     ["No module named 'absent'", "import absent"],
     ["Usage: a.py FILE", `${SERVER}import sys\nsys.exit("Usage: a.py FILE" if sys.argv else 0)`],
-  ] as const)("the last line says why a program did not start: %s", ([reason, source], { sandbox }) => {
-    expect(start(sandbox, { "a.py": source }).lines.at(-1)).toContain(reason);
-  });
+  ] as const)(
+    "the last line says why a program did not start: %s",
+    { tags: "long" },
+    ([reason, source], { sandbox }) => {
+      expect(start(sandbox, { "a.py": source }).lines.at(-1)).toContain(reason);
+    },
+  );
 
   test("the start script reports a submission that contains no program", ({ sandbox }) => {
     expect(start(sandbox, { "lab.zip": "" })).toEqual({

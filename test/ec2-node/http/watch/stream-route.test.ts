@@ -191,7 +191,9 @@ describe.each([
     });
   });
 
-  test("ends after a whole line when its reader falls behind, and holds up no other reader", async () => {
+  test("ends after a whole line when its reader falls behind, and holds up no other reader", {
+    tags: "long",
+  }, async () => {
     const { solo, ask, set } = await open();
     const [slow, quick] = [ask("x?stream"), ask("x?stream")];
     for (const reader of [slow, quick]) await reader.reaches(2);

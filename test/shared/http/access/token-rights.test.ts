@@ -188,44 +188,48 @@ test("a comment in a token file grants no rights, even if it contains a Unicode 
   expect(parseTokens("file", line("app", "read:a # not\u2028write:*"))).toMatchObject([{ write: [] }]);
 });
 
-test("requests on one connection are each authorised by their own token, also in the fast-path HTTP server", () =>
-  withDirectory(async (dataDir) => {
-    await using node = await startNode({
-      id: "A",
-      port: 0,
-      dataDir,
-      token: TOKENS,
-      secret: secretOf("nodes"),
-    });
-    await node.execute("SET private=1");
-    const onNodeHttp = vi.fn();
-    subscribe("http.server.request.start", onNodeHttp);
-    onTestFinished(() => void unsubscribe("http.server.request.start", onNodeHttp));
-    const socket = connect(Number(new URL(node.url).port), "127.0.0.1");
-    const status = async (name: string, request: string, body = "") => {
-      const length = body && `content-length: ${body.length}\r\n`;
-      socket.write(
-        `${request} HTTP/1.1\r\nhost: localhost\r\nx-consul-token: ${secretOf(name)}\r\n${length}\r\n${body}`,
-      );
-      const reply = String(await once(socket, "data"));
-      expect(onNodeHttp.mock.calls.length, request).toBe(0);
-      return Number(reply.split(" ")[1]);
-    };
-    for (const [request, body] of [
-      ["GET /v1/kv/private"],
-      ["GET /v1/kv/private?index=1&wait=1s"],
-      ["GET /v1/kv/private?recurse"],
-      ["PUT /v1/txn", '[{"KV":{"Verb":"get","Key":"private"}}]'],
-      ["PUT /v1/kv/private", "2"],
-      ["PUT /v1/kv/private?cas=1", "2"],
-      ["POST /v1/kv", '{"ops":[{"delete":"private"}]}'],
-      ["POST /command", '{"cmd":"GET private"}'],
-      ["DELETE /v1/kv/private"],
-    ] as [string, string?][]) {
-      for (const name of ["admin", "admin", "app"])
-        expect(await status(name, request, body), request).toBe(name === "app" ? 403 : 200);
-    }
-    expect(await status("app", "PUT /v1/kv/app%2F..%2Fprivate", "3")).toBe(200);
-    expect(await status("admin", "GET /v1/kv/private")).toBe(404);
-    socket.destroy();
-  }));
+test(
+  "requests on one connection are each authorised by their own token, also in the fast-path HTTP server",
+  { tags: "long" },
+  () =>
+    withDirectory(async (dataDir) => {
+      await using node = await startNode({
+        id: "A",
+        port: 0,
+        dataDir,
+        token: TOKENS,
+        secret: secretOf("nodes"),
+      });
+      await node.execute("SET private=1");
+      const onNodeHttp = vi.fn();
+      subscribe("http.server.request.start", onNodeHttp);
+      onTestFinished(() => void unsubscribe("http.server.request.start", onNodeHttp));
+      const socket = connect(Number(new URL(node.url).port), "127.0.0.1");
+      const status = async (name: string, request: string, body = "") => {
+        const length = body && `content-length: ${body.length}\r\n`;
+        socket.write(
+          `${request} HTTP/1.1\r\nhost: localhost\r\nx-consul-token: ${secretOf(name)}\r\n${length}\r\n${body}`,
+        );
+        const reply = String(await once(socket, "data"));
+        expect(onNodeHttp.mock.calls.length, request).toBe(0);
+        return Number(reply.split(" ")[1]);
+      };
+      for (const [request, body] of [
+        ["GET /v1/kv/private"],
+        ["GET /v1/kv/private?index=1&wait=1s"],
+        ["GET /v1/kv/private?recurse"],
+        ["PUT /v1/txn", '[{"KV":{"Verb":"get","Key":"private"}}]'],
+        ["PUT /v1/kv/private", "2"],
+        ["PUT /v1/kv/private?cas=1", "2"],
+        ["POST /v1/kv", '{"ops":[{"delete":"private"}]}'],
+        ["POST /command", '{"cmd":"GET private"}'],
+        ["DELETE /v1/kv/private"],
+      ] as [string, string?][]) {
+        for (const name of ["admin", "admin", "app"])
+          expect(await status(name, request, body), request).toBe(name === "app" ? 403 : 200);
+      }
+      expect(await status("app", "PUT /v1/kv/app%2F..%2Fprivate", "3")).toBe(200);
+      expect(await status("admin", "GET /v1/kv/private")).toBe(404);
+      socket.destroy();
+    }),
+);

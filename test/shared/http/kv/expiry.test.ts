@@ -95,7 +95,7 @@ describe("expiring keys at a follower", () => {
     expect((await caller.row("b"))?.ExpiresAt).toBe(Number(batch.headers["raft-time"]) + ms);
   });
 
-  test("both forms take cas, 64-bit flags and 750,000 bytes", async () => {
+  test("both forms take cas, 64-bit flags and 750,000 bytes", { tags: "long" }, async () => {
     const caller = await Caller.open();
     const [flags, value] = [2n ** 64n - 1n, "€".repeat(250_000)];
     const put = async () => (await caller.put(`kv/a?expire-in=1h&cas=0&flags=${flags}`, value)).body;
@@ -107,7 +107,7 @@ describe("expiring keys at a follower", () => {
       expect((await caller.get(`kv/${key}`)).text.slice(-200)).toMatch(`"Flags":${flags},`);
   });
 
-  test("every row of an expiring key has ExpiresAt, and no other row", async () => {
+  test("every row of an expiring key has ExpiresAt, and no other row", { tags: "long" }, async () => {
     const caller = await Caller.open();
     await caller.put("kv/k/plain", "1");
     const waits = [await caller.blocked("kv/k/a?index=1"), await caller.blocked("kv/k/a?recurse&index=1")];

@@ -73,7 +73,9 @@ describe("watchers of one prefix share one scan", () => {
     if (count > 400) expect(new Set(bodies.flat()).size).toBe(bodies[0]!.length);
   });
 
-  test("watchers share one scan per prefix and format while the prefix keeps changing", async () => {
+  test("watchers share one scan per prefix and format while the prefix keeps changing", {
+    tags: "long",
+  }, async () => {
     const { bench, get, untilWaiting } = nodeWith(1500, 100);
     const paths = ["p/?recurse", "p/?keys", "p?recurse"];
     const replies = Array.from({ length: 150 }, (_, at) => get(`${paths[at % 3]}&index=${bench.last}`));
@@ -109,6 +111,7 @@ describe("watchers of one prefix share one scan", () => {
 
   test.each([2, 40])(
     "a server with a low memory limit serves all watchers of %i different prefixes",
+    { tags: "long" },
     async (lists) => {
       const { bench, handler, untilWaiting } = nodeWith(0, 0, { host: nodeHttpHost });
       const prefixes = Array.from({ length: lists }, (_, at) => `${at}/`);
@@ -160,7 +163,9 @@ test("a list request made after a change does not share a scan that began before
   expect([parsed(await piecesOf(old)).length, parsed(await piecesOf(newer)).length]).toEqual([1500, 1501]);
 });
 
-test("slow readers of a shared list delay no other reader, use bounded memory, and still get the same list", async () => {
+test("slow readers of a shared list delay no other reader, use bounded memory, and still get the same list", {
+  tags: "long",
+}, async () => {
   const { bench, keys, get, read } = nodeWith(1600, 10_000, {}, 1);
   const [fast, ...slow] = await Promise.all([get("p/?recurse"), get("p/?recurse"), get("p/?recurse")]);
   const whole = await piecesOf(fast);
@@ -216,7 +221,7 @@ describe("a turn of the event loop reads a few megabytes at most", () => {
     ["a list", () => ["p/?recurse"]],
     ["reads of single keys", (keys: readonly string[]) => keys.slice(0, 40)],
     ["lists of one key each", (keys: readonly string[]) => keys.slice(0, 40).map((key) => `${key}?recurse`)],
-  ])("one event loop turn reads at most a few megabytes for %s", async (_what, pathsOf) => {
+  ])("one event loop turn reads at most a few megabytes for %s", { tags: "long" }, async (_what, pathsOf) => {
     const { keys, get, read } = nodeWith(400, 45_000, {}, 20);
     let maxBytes = 0;
     const endTurn = () => {

@@ -98,7 +98,9 @@ const step = fc.record({
   next: fc.constantFrom("call", "call", "flush", "quiet", "restart"),
 });
 
-test("a restart after any flush finds the newest 256 KiB of results, and storage holds at most twice that", () => {
+test("a restart after any flush finds the newest 256 KiB of results, and storage holds at most twice that", {
+  tags: "long",
+}, () => {
   const limits = fc.constantFrom(256 * KIB, 32_768 * KIB);
   const property = fc.property(fc.array(step, { maxLength: 30, size: "max" }), limits, (steps, keptBytes) => {
     let { storage, dedup, reopen } = open(keptBytes);
@@ -154,7 +156,9 @@ const timedStep = fc.record({
   next: fc.constantFrom("call", "flush", "quiet", "restart", "erase"),
 });
 
-test("while calls expire and results are erased, no live call is forgotten and no erased result stays stored", () => {
+test("while calls expire and results are erased, no live call is forgotten and no erased result stays stored", {
+  tags: "long",
+}, () => {
   const limits = fc.constantFrom(256 * KIB, 32_768 * KIB);
   const steps = fc.array(timedStep, { maxLength: 20, size: "max" });
   const property = fc.property(steps, limits, (steps, keptBytes) => {

@@ -22,7 +22,9 @@ async function expectExpiryAt(world: World, key: string, at: number): Promise<vo
 }
 
 describe("among processes", () => {
-  test("the leader deletes each key at its moment, with one entry, and leaves a newer put alone", async () => {
+  test("the leader deletes each key at its moment, with one entry, and leaves a newer put alone", {
+    tags: "long",
+  }, async () => {
     const world = await cluster();
     const { leader, followers, now } = world;
     await world.answer(put(followers[0]!, "late", { inMs: 9000 }));
@@ -36,7 +38,7 @@ describe("among processes", () => {
     expect([holders(world, "kept"), leader.raft.lastIndex - lastIndex]).toEqual(["ABC", 2]);
   });
 
-  test("a new leader and a restart keep the moment", async () => {
+  test("a new leader and a restart keep the moment", { tags: "long" }, async () => {
     const world = await cluster();
     const { leader, followers, now } = world;
     await world.answer(put(leader, "code", { inMs: 10_000 }));
@@ -47,7 +49,9 @@ describe("among processes", () => {
     await expectExpiryAt(world, "code", now + 10_000);
   });
 
-  test("keys that fall due together go in steps, between other writes, and without an election", async () => {
+  test("keys that fall due together go in steps, between other writes, and without an election", {
+    tags: "long",
+  }, async () => {
     const world = await cluster();
     const { leader } = world;
     const atMs = wallTime(world) + 5000;
@@ -65,7 +69,7 @@ describe("among processes", () => {
     expect(leader.status.term).toBe(term);
   });
 
-  test("a steady flow of expiring keys costs at most five entries a second", async () => {
+  test("a steady flow of expiring keys costs at most five entries a second", { tags: "long" }, async () => {
     const world = await cluster();
     const { leader } = world;
     const first = wallTime(world) + 3000;

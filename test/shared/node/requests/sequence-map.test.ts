@@ -10,7 +10,7 @@ function shown<Value>(map: SequenceMap<Value>): unknown {
   return { size: map.size, lowest: map.lowest, values: map.select(() => true) };
 }
 
-test("SequenceMap behaves like a Map under random operations", () => {
+test("SequenceMap behaves like a Map under random operations", { tags: "long" }, () => {
   // Mix consecutive sequence numbers with numbers that have the same low bits.
   const sequence = fc.oneof(
     fc.integer({ min: 0, max: 200 }),

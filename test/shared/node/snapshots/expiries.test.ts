@@ -23,7 +23,7 @@ const many = (prefix: string, count: number, inMs: number): Operation[] =>
 const moments = ({ store }: Machine) => store.list("e/").map(({ key, expiresAt }) => [key, expiresAt]);
 const due = (machine: Machine) => hookOf(machine).due(Number.MAX_SAFE_INTEGER);
 
-test("a snapshot replaces a follower's expiries with the leader's", async () => {
+test("a snapshot replaces a follower's expiries with the leader's", { tags: "long" }, async () => {
   const world = await cluster(["A", "B", "C"], { compaction });
   await send(world, many("e/old/", 1500, HOUR));
   await world.run(2000);
@@ -45,7 +45,9 @@ test("a snapshot replaces a follower's expiries with the leader's", async () => 
   }
 });
 
-test("a restored cluster keeps the moments, and deletes the keys when they come", async () => {
+test("a restored cluster keeps the moments, and deletes the keys when they come", {
+  tags: "long",
+}, async () => {
   const world = await cluster(["A", "B", "C"], { compaction });
   await send(world, [...many("e/soon/", 600, 20_000), expiring("e/late", { inMs: HOUR })]);
   await write(world, 50);

@@ -27,6 +27,7 @@ test.each([
   { kinds: "a store among objects", right: object, wrong: store, level: 7 },
 ])(
   "$kinds installs no snapshot, and gets it once it runs the right program",
+  { tags: "long" },
   async ({ right, wrong, level }) => {
     const world = new World(["A", "B", "C"], { compaction });
     for (const machine of world.machines) {

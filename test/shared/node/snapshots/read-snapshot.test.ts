@@ -33,14 +33,14 @@ async function read(removal?: string): Promise<{ stored: number[]; sent: unknown
   return { stored: stored.map(({ idx }) => idx), sent, rowsRead };
 }
 
-test("a snapshot reads the row of a large entry only a few times", async () => {
+test("a snapshot reads the row of a large entry only a few times", { tags: "long" }, async () => {
   const { stored, sent, rowsRead } = await read();
   expect(sent).toEqual(stored);
   expect(stored.length).toBeGreaterThan(250);
   expect(rowsRead).toBeLessThan(5 * stored.length);
 });
 
-test("a snapshot has all entries of a log with long gaps", async () => {
+test("a snapshot has all entries of a log with long gaps", { tags: "long" }, async () => {
   const { stored, sent } = await read("DELETE FROM entries WHERE idx BETWEEN 30 AND 280 AND idx % 100 > 0");
   expect(sent).toEqual(stored);
 });

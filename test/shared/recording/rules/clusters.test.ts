@@ -71,7 +71,10 @@ describe("clusters", () => {
     expect(verdict.clusters.map(({ clusterId }) => clusterId)).toEqual(["cluster", "other"]);
   });
 
-  test("40,000 clusters in one recording are checked without comparing every pair", async () => {
+  test("40,000 clusters in one recording are checked without comparing every pair", {
+    tags: "long",
+    timeout: 30_000,
+  }, async () => {
     const [a] = healthy();
     const d = new Tape("D").open("started");
     // Comparing every pair would take 800 million comparisons.
@@ -80,7 +83,7 @@ describe("clusters", () => {
     }
     const verdict = await verdictOf(a, d);
     expect(brokenRules(verdict)).toContain("recording-is-consistent");
-  }, 30_000);
+  });
 
   test("`verify` rejects two leaders that each bootstrap a cluster with the same term and the same voters", async () => {
     const [a, b, c] = healthy();

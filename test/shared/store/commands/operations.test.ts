@@ -98,7 +98,7 @@ describe("the encoding", () => {
     );
   });
 
-  test("a string value is encoded like its UTF-8 bytes", () => {
+  test("a string value is encoded like its UTF-8 bytes", { tags: "long" }, () => {
     const text = fc.oneof(
       fc.string({ unit: "binary", maxLength: 200 }),
       // For these strings, the byte length needs a longer prefix than the character count would.

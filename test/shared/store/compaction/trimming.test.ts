@@ -44,29 +44,33 @@ test("compaction does not shrink a log entry while a member of an older release 
 test.for([
   { batches: 2, scans: 1 },
   { batches: 18, scans: 2 },
-])("trimming $batches batches of 999 live values reads the key table $scans times", ({ batches, scans }) => {
-  const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
-  for (let batch = 0; batch < batches; batch++) {
-    const small = Array.from({ length: 999 }, (_, at) => put(`${batch}/${at}`, String(at)));
-    bench.operations([put("large", "v".repeat(500_000)), ...small]);
-  }
-  bench.operations([del("large")]);
-  const expected = contentOf(bench);
-  bench.flush();
+])(
+  "trimming $batches batches of 999 live values reads the key table $scans times",
+  { tags: "long" },
+  ({ batches, scans }) => {
+    const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+    for (let batch = 0; batch < batches; batch++) {
+      const small = Array.from({ length: 999 }, (_, at) => put(`${batch}/${at}`, String(at)));
+      bench.operations([put("large", "v".repeat(500_000)), ...small]);
+    }
+    bench.operations([del("large")]);
+    const expected = contentOf(bench);
+    bench.flush();
 
-  const exec = vi.spyOn(bench.storage.sql, "exec");
-  const search = bench.store.neededEntries(bench.durable);
-  while (!search.next().done);
-  const firstPages = exec.mock.calls.filter(
-    ([query, from]) => query.includes("FROM keys") && (from as Uint8Array).length === 0,
-  );
-  expect(firstPages).toHaveLength(scans);
+    const exec = vi.spyOn(bench.storage.sql, "exec");
+    const search = bench.store.neededEntries(bench.durable);
+    while (!search.next().done);
+    const firstPages = exec.mock.calls.filter(
+      ([query, from]) => query.includes("FROM keys") && (from as Uint8Array).length === 0,
+    );
+    expect(firstPages).toHaveLength(scans);
 
-  for (let step = 0; step < 100; step++) bench.compact();
-  expect(bytesOf(bench)).toBeLessThan(batches * 20_000);
-  bench.crash();
-  expect(contentOf(bench)).toEqual(expected);
-});
+    for (let step = 0; step < 100; step++) bench.compact();
+    expect(bytesOf(bench)).toBeLessThan(batches * 20_000);
+    bench.crash();
+    expect(contentOf(bench)).toEqual(expected);
+  },
+);
 
 /** A store with `count` small values, in entries that are mostly obsolete. */
 function benchWithSparseEntries(count: number): Bench {
@@ -80,16 +84,22 @@ function benchWithSparseEntries(count: number): Bench {
   return bench;
 }
 
-test.for([16_384, 16_386])("trimming keeps all of %i values, around the limit of the first pass", (count) => {
-  const bench = benchWithSparseEntries(count);
-  const expected = contentOf(bench);
-  for (let step = 0; step < 100 && bytesOf(bench) > 400_000; step++) bench.compact();
-  expect(bytesOf(bench)).toBeLessThan(200_000);
-  bench.crash();
-  expect(contentOf(bench)).toEqual(expected);
-});
+test.for([16_384, 16_386])(
+  "trimming keeps all of %i values, around the limit of the first pass",
+  { tags: "long" },
+  (count) => {
+    const bench = benchWithSparseEntries(count);
+    const expected = contentOf(bench);
+    for (let step = 0; step < 100 && bytesOf(bench) > 400_000; step++) bench.compact();
+    expect(bytesOf(bench)).toBeLessThan(200_000);
+    bench.crash();
+    expect(contentOf(bench)).toEqual(expected);
+  },
+);
 
-test("the second pass keeps the values of an open list, although their keys are deleted during the search", () => {
+test("the second pass keeps the values of an open list, although their keys are deleted during the search", {
+  tags: "long",
+}, () => {
   const bench = benchWithSparseEntries(17_000);
   const expected = contentOf(bench);
   bench.crash();
@@ -103,7 +113,9 @@ test("the second pass keeps the values of an open list, although their keys are 
   expect([...rows].map((row) => [row.key, text(row.value)])).toEqual(expected);
 });
 
-test("trimming log entries loses no value under random writes, flushes and crashes, even for an open list", () => {
+test("trimming log entries loses no value under random writes, flushes and crashes, even for an open list", {
+  tags: "long",
+}, () => {
   const key = fc.constantFrom("a/1", "a/2", "a/3", "b/1", "b/2", "c");
   const operation = fc.oneof(
     {

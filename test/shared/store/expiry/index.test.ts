@@ -59,6 +59,7 @@ test("plain puts and nextAt neither read nor write the index", () => {
 
 test.for([2048, 8192])(
   "%i keys that fall due together go in steps, at a fixed cost for each key",
+  { tags: "long" },
   (count) => {
     const bench = expiryBench({});
     fill(bench, count);
@@ -89,7 +90,9 @@ test("a deletion of long keys stays small", () => {
   expect(bench.store.list("")).toEqual([]);
 });
 
-test("rows under a deleted prefix are passed in bounded steps, and go without any expiry", () => {
+test("rows under a deleted prefix are passed in bounded steps, and go without any expiry", {
+  tags: "long",
+}, () => {
   const bench = expiryBench({ deletedKeys: 1 });
   fill(bench, 3000);
   bench.operations([del("k/", { recurse: true }), expiring("k/7", { inMs: 9000 })]);

@@ -209,7 +209,9 @@ class Pair {
   }
 }
 
-test("moments and their index match the model through locks, prefix deletions, flushes, snapshots and crashes", () => {
+test("moments and their index match the model through locks, prefix deletions, flushes, snapshots and crashes", {
+  tags: "long",
+}, () => {
   const steps = fc.array(fc.tuple(anyStep, fc.boolean()), { maxLength: 60, size: "max" });
   fc.assert(
     fc.property(steps, limits, (all, few) => {

@@ -189,6 +189,7 @@ test.each([
   [1, 1000],
 ])(
   "range tombstones do not accumulate when %i prefixes of %i keys each are deleted repeatedly",
+  { tags: "long" },
   (prefixes, keys) => {
     const limits = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1, deletedKeys: 0 };
     const bench = new Bench({ ...limits, deletionsWaiting: 8 * prefixes });
@@ -197,7 +198,9 @@ test.each([
   },
 );
 
-test("a flush cleans up only a few range tombstones, unless their backlog is over the limit", () => {
+test("a flush cleans up only a few range tombstones, unless their backlog is over the limit", {
+  tags: "long",
+}, () => {
   const flushesFor = (deletionsWaiting: number) => {
     const limits = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 512, deletedKeys: 0 };
     const bench = new Bench({ ...limits, deletionsWaiting });
@@ -214,7 +217,9 @@ test("a flush cleans up only a few range tombstones, unless their backlog is ove
   expect(flushesFor(0)).toBeLessThan(50);
 });
 
-test("the many long range tombstones of one flush fit a Durable Object's row size limit", () => {
+test("the many long range tombstones of one flush fit a Durable Object's row size limit", {
+  tags: "long",
+}, () => {
   const bench = new Bench({ dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 512, deletedKeys: 0 });
   const prefixes = Array.from({ length: 1000 }, (_, i) => `${"\u0001".repeat(500)}${i}/`);
   bench.operations([put("b", "v"), ...prefixes.map((prefix) => put(`${prefix}x`, "v"))]);

@@ -42,7 +42,7 @@ test("listing with a separator still reads whole pages if no key contains the se
   expect(read.statements).toBeLessThanOrEqual(plain + 4);
 });
 
-test("a list yields to other work while it skips many tombstones", () => {
+test("a list yields to other work while it skips many tombstones", { tags: "long" }, () => {
   const keys = Array.from({ length: 12_000 }, (_, at) => `k${at}`);
   const bench = filled([...keys, "z"]);
   for (const batch of batchesOf(keys, 4000)) bench.operations(batch.map((key) => del(key)));
@@ -57,7 +57,9 @@ test("a list yields to other work while it skips many tombstones", () => {
   expect(names).toEqual(["z"]);
 });
 
-test("a keys-only list shows the keys as of the time it was opened, whichever key it starts from", () => {
+test("a keys-only list shows the keys as of the time it was opened, whichever key it starts from", {
+  tags: "long",
+}, () => {
   const part = fc.constantFrom("a", "b", "/", "0", ":", "\u00ff", "\uffff", "\u{10ffff}", "\0");
   const word = (minLength: number, maxLength: number) =>
     fc.array(part, { minLength, maxLength }).map((parts) => parts.join(""));

@@ -117,7 +117,7 @@ test("`hasChangedUnder` agrees with lastChangeUnder for recent and old indexes, 
   );
 });
 
-test("each open list shows the keys as of its start, under random changes", () => {
+test("each open list shows the keys as of its start, under random changes", { tags: "long" }, () => {
   const key = fc.constantFrom("a", "a/1", "a/2", "a/3", "b", "b/1");
   const action = fc.oneof(
     { weight: 6, arbitrary: fc.tuple(fc.constant("put" as const), key) },
@@ -223,7 +223,7 @@ test("a scan skips the keys of a deleted prefix without reading their rows", () 
   expect(statements.mock.calls.length).toBeLessThan(8);
 });
 
-test("a list that is aborted by too many changes does not stop the node", () => {
+test("a list that is aborted by too many changes does not stop the node", { tags: "long" }, () => {
   const failures: unknown[] = [];
   bench.store.open(bench.storage, 0, (error) => failures.push(error));
   const puts = Array.from({ length: 1001 }, (_, n) => put(`k${n}`, "v"));

@@ -113,7 +113,7 @@ test("a transaction that reads too much is rolled back, and large values are rea
 
 const keysUnder = (prefix: string, length: number) => Array.from({ length }, (_, n) => prefix + n);
 
-test("a session can lock at most 1024 keys, not counting deleted keys", () => {
+test("a session can lock at most 1024 keys, not counting deleted keys", { tags: "long" }, () => {
   const bench = withLock();
   const locks = keysUnder("many/", 1023).map((key) => step("lock", key, { session: ONE }));
   while (locks.length > 0) bench.execute(transaction(...locks.splice(0, 128)));
@@ -169,7 +169,7 @@ test("a session's subscribers are woken when it ends, and when the store is reop
   expect(woken.sort()).toEqual([ONE, TWO]);
 });
 
-test("the store holds at most 32,768 sessions and locks", () => {
+test("the store holds at most 32,768 sessions and locks", { tags: "long" }, () => {
   const { store } = new Bench().atLevel(LEVEL_WITH_LOCKS);
   let index = 0;
   const apply = (command: (typeof NEW_COMMANDS)[number]) =>

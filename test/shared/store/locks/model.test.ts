@@ -120,6 +120,7 @@ function expectSame({ store }: Bench, model: ReferenceLocks): void {
 
 test.for(seeds(SEEDS))(
   "sessions and locks match the reference model through flushes, crashes and snapshots (seed %i)",
+  { tags: "long" },
   (seed) => {
     const random = new Random(seed, "locks");
     const deletedKeys = random.pick([0, 1, 1000]);

@@ -49,7 +49,9 @@ test("DirtyKeys rolls back its newest keys, whether or not they have been sorted
   }
 });
 
-test("deleting many prefixes in one entry does not scan all dirty keys for each prefix", () => {
+test("deleting many prefixes in one entry does not scan all dirty keys for each prefix", {
+  tags: "long",
+}, () => {
   const bench = new Bench({ dirtyKeys: 100_000, dirtyChanges: 100_000, keysPerFlush: 1 });
   for (let at = 0; at < 5; at++) {
     bench.operations(Array.from({ length: 1000 }, (_, i) => put(`k${at}/${i}`, "v")));

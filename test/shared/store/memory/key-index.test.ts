@@ -20,7 +20,7 @@ const HASHES = [0, 1, -1, -2, 0x7fff_ffff, -0x8000_0000];
 const hashOf = (key: string) => HASHES[utf8(key).reduce((sum, byte) => sum + byte, 0) % HASHES.length]!;
 
 describe("the index", () => {
-  test("KeyIndex behaves like a Map, even when hashes collide", () => {
+  test("KeyIndex behaves like a Map, even when hashes collide", { tags: "long" }, () => {
     const key = fc.oneof(
       fc.string({ unit: fc.constantFrom("a", "b", "\0", "ö"), minLength: 1, maxLength: 3 }),
       fc.nat(2000).map((number) => `key-${number}`),
@@ -95,7 +95,7 @@ describe("a hash", () => {
     expect(new Set(drawn).size).toBeGreaterThan(1);
   });
 
-  test("the key hash spreads consecutively numbered keys evenly", () => {
+  test("the key hash spreads consecutively numbered keys evenly", { tags: "long" }, () => {
     for (const seed of seeds(40)) {
       const hash = new KeyHash(weights(seed));
       const used = new Set<number>();

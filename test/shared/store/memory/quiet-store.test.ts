@@ -19,6 +19,7 @@ describe("a store that has dropped its caches", () => {
     ["in the table", { dirtyKeys: 1 }],
   ] as const)(
     "after `dropCaches`, a store uses only a few bytes of memory per key %s, even after a list",
+    { tags: "long" },
     ([, limits]) => {
       const freed = measure("bytesFreedByClosing", limits);
       // Use the median of many stores, because a collection may also free unused code.
@@ -29,7 +30,9 @@ describe("a store that has dropped its caches", () => {
     },
   );
 
-  test("after `dropCaches`, a store reads one change log segment for an evicted key, and none for unrelated keys", () => {
+  test("after `dropCaches`, a store reads one change log segment for an evicted key, and none for unrelated keys", {
+    tags: "long",
+  }, () => {
     const bench = filled(3000);
     const { store } = bench;
     const segmentsOf = (work: () => unknown) => {
@@ -44,7 +47,7 @@ describe("a store that has dropped its caches", () => {
     expect(store.hasChangedUnder("users/", bench.last - 1)).toBe(true);
   });
 
-  test("a store still finds its keys after `dropCaches` has shrunk its key filter", () => {
+  test("a store still finds its keys after `dropCaches` has shrunk its key filter", { tags: "long" }, () => {
     const bench = filled(20_000, { dirtyKeys: 1, keysPerFlush: 1e6 });
     bench.flush();
     bench.store.dropCaches();
@@ -66,6 +69,7 @@ describe("a store that has dropped its caches", () => {
 
   test.for([1, 2, 3])(
     "a store that drops its caches writes the same rows as one that keeps them (seed %d)",
+    { tags: "long" },
     (seed) => {
       const limits = { dirtySegments: 6, keysPerFlush: 150, changesPerFlush: 300, deletedKeys: 20 };
       const [kept, dropped] = [filled(1000, limits), filled(1000, limits)];

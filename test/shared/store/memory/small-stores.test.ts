@@ -4,7 +4,7 @@ import { measure } from "./measure.ts";
 
 /** Tests the memory use of small stores. With Raft groups, thousands of stores share one isolate. */
 
-test("a store with one key allocates less than 8 kB of buffers", () => {
+test("a store with one key allocates less than 8 kB of buffers", { tags: "long" }, () => {
   expect(measure("bufferBytesPerStore")).toBeLessThan(8000);
 });
 

@@ -58,34 +58,38 @@ test("the store refuses to open if a key row is valid but outdated", () => {
   expect(() => bench.crash()).toThrow("table keys, all rows: some are older than they should be");
 });
 
-test.each(DAMAGES)("damage to the key table at run time never produces a wrong result: %s", (_, query) => {
-  const answers: readonly [what: string, read: (store: KeyValueStore) => unknown, truth: unknown][] = [
-    ["the key", (store) => text(store.get("k0700")?.value), "value of k0700"],
-    ["the key's last change", (store) => store.lastChangeOf("k0700"), 8],
-    ["a list of it", (store) => store.list("k0700").map(({ value }) => text(value)), ["value of k0700"]],
-    ["a list around it", (store) => store.list("k07").length, 100],
-    ["a list of keys", (store) => [...store.scanKeys("")].length, KEYS.length],
-    ["the prefix's last change", (store) => store.lastChangeUnder("k07"), 8],
-    ["whether the prefix has changed", (store) => store.hasChangedUnder("k07", 7), true],
-    ["the key after it", (store) => text(store.get("k0701")?.value), "value of k0701"],
-    ["a key that would be near", (store) => store.get("k0700/1"), null],
-  ];
-  let refused = 0;
-  const bench = filled();
-  const { database } = bench.storage;
-  for (const [what, read, truth] of answers) {
-    bench.crash();
-    database.exec(`BEGIN; ${query}`);
-    try {
-      expect(read(bench.store), what).toEqual(truth);
-    } catch (error) {
-      expect(error, what).toEqual(damage);
-      refused++;
+test.each(DAMAGES)(
+  "damage to the key table at run time never produces a wrong result: %s",
+  { tags: "long" },
+  (_, query) => {
+    const answers: readonly [what: string, read: (store: KeyValueStore) => unknown, truth: unknown][] = [
+      ["the key", (store) => text(store.get("k0700")?.value), "value of k0700"],
+      ["the key's last change", (store) => store.lastChangeOf("k0700"), 8],
+      ["a list of it", (store) => store.list("k0700").map(({ value }) => text(value)), ["value of k0700"]],
+      ["a list around it", (store) => store.list("k07").length, 100],
+      ["a list of keys", (store) => [...store.scanKeys("")].length, KEYS.length],
+      ["the prefix's last change", (store) => store.lastChangeUnder("k07"), 8],
+      ["whether the prefix has changed", (store) => store.hasChangedUnder("k07", 7), true],
+      ["the key after it", (store) => text(store.get("k0701")?.value), "value of k0701"],
+      ["a key that would be near", (store) => store.get("k0700/1"), null],
+    ];
+    let refused = 0;
+    const bench = filled();
+    const { database } = bench.storage;
+    for (const [what, read, truth] of answers) {
+      bench.crash();
+      database.exec(`BEGIN; ${query}`);
+      try {
+        expect(read(bench.store), what).toEqual(truth);
+      } catch (error) {
+        expect(error, what).toEqual(damage);
+        refused++;
+      }
+      database.exec("ROLLBACK");
     }
-    database.exec("ROLLBACK");
-  }
-  expect(refused).toBeGreaterThan(0);
-});
+    expect(refused).toBeGreaterThan(0);
+  },
+);
 
 test("reading a value from an entry that was corrupted after startup throws, and notifies the node", () => {
   const bench = filled();

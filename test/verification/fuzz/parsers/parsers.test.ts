@@ -10,7 +10,9 @@ test.each(PARSERS)("$name: mutated inputs are parsed correctly or rejected", asy
   expect(accepted).toBeLessThan(count);
 });
 
-test("the fuzzer catches a parser that trusts a length field, and prints a command that reproduces it", async () => {
+test("the fuzzer catches a parser that trusts a length field, and prints a command that reproduces it", {
+  tags: "long",
+}, async () => {
   const kept: ArrayBuffer[] = [];
   const check = (random: Random) => random.chance(0.02) && kept.push(new ArrayBuffer(2 ** 30)) > 0;
   const run = (first: number, count: number) =>
