@@ -65,7 +65,9 @@ test.each(["with", "without"])(
   },
 );
 
-test("a paginated search resumes where the last request stopped, and finds every match once", async () => {
+test("a paginated search resumes where the last request stopped, and finds every match once", {
+  tags: "long",
+}, async () => {
   const beginning = numbered(60, (number) => `needle${number}`);
   const { store } = benchWith([
     ...numbered(12_000, (number) => `b/${number}`),

@@ -29,7 +29,9 @@ test.each(STARTS)(
   },
 );
 
-test("the simulator goes through the same states whether it is played, single-stepped or rewound", () => {
+test("the simulator goes through the same states whether it is played, single-stepped or rewound", {
+  tags: "long",
+}, () => {
   const player = played("nodes=5", 7, 20);
   player.goTo(0);
   const states = Array.from({ length: 150 }, () => {

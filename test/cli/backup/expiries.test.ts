@@ -1,14 +1,17 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
 import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";
 import { expiring } from "../../shared/store/expiry/support.ts";
 
-const root = mkdtempSync(join(tmpdir(), "raft-lite-expiries-"));
+let root: string;
+beforeAll(() => {
+  root = mkdtempSync(join(tmpdir(), "raft-lite-expiries-"));
+});
 afterAll(() => rmSync(root, { recursive: true }));
 
 const rowsAt = async ({ url }: { url: string }) => (await fetch(`${url}/v1/kv/?recurse`)).json();

@@ -144,7 +144,9 @@ describe("`ec2 replace --keep-id`", () => {
 });
 
 describe("a node without data keeps its id only after an explicit --keep-id", () => {
-  test("`--keep-id` applies to one launch only, so a node that loses its data a second time cannot rejoin by itself", async () => {
+  test("`--keep-id` applies to one launch only, so a node that loses its data a second time cannot rejoin by itself", {
+    tags: "long",
+  }, async () => {
     const d = await wiped();
     await expectBack(d);
     expect((await d.replace("B")).error).toBeNull();
@@ -159,7 +161,9 @@ describe("a node without data keeps its id only after an explicit --keep-id", ()
     expect((await d.replace("B")).stdout).toContain("D is a member of the cluster, in the place of B.");
   });
 
-  test("if an instance launched with `--keep-id` terminates before joining, `ec2 up` relaunches it without the flag", async () => {
+  test("if an instance launched with `--keep-id` terminates before joining, `ec2 up` relaunches it without the flag", {
+    tags: "long",
+  }, async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
     await d.replace("B", { ...KEEP, wait: 60 });

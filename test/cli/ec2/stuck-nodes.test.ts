@@ -38,6 +38,7 @@ function expectRepaired(d: Deployment, ids: string, volumes: readonly string[]):
 
 test.each([{}, { instanceProfile: LAB_PROFILE, instanceType: "t2.small" }])(
   "`destroy` and the `up` that it advises give all nodes today's boot script and their old volumes: %o",
+  { tags: "long" },
   async (requested) => {
     const d = onCloud();
     if ("instanceProfile" in requested) forbidNewRoles(d.cloud);

@@ -17,7 +17,9 @@ const sources = (d: Deployment): string[] =>
   ingress(d.cloud).map((rule) => rule.replace(/^\S+ /, "").replace(/sg-\w+/, "itself"));
 
 describe("`ec2 up`", () => {
-  test("`ec2 up` creates three nodes in three zones, and a second run does nothing", async () => {
+  test("`ec2 up` creates three nodes in three zones, and a second run does nothing", {
+    tags: "long",
+  }, async () => {
     const d = onCloud();
     const first = await d.up();
     expect(first).toMatchObject({ code: 0, error: null });

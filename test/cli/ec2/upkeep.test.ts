@@ -45,7 +45,9 @@ describe("`ec2 replace`", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("each `ec2 replace` launches a new instance with a new idempotency token", async () => {
+  test("each `ec2 replace` launches a new instance with a new idempotency token", {
+    tags: "long",
+  }, async () => {
     const d = await running();
     const seen = new Set([instanceOf(d, "B").id]);
     for (let round = 0; round < 3; round++) {

@@ -1,14 +1,17 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NodeFlags } from "../../../cli/node/process-settings.ts";
 import { readProcessSettings } from "../../../cli/node/process-settings.ts";
 import { errorLine } from "../../../cli/support/output.ts";
 import { isUsageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "raft-lite-options-"));
+let directory: string;
+beforeAll(() => {
+  directory = mkdtempSync(join(tmpdir(), "raft-lite-options-"));
+});
 afterAll(() => rmSync(directory, { recursive: true }));
 
 const flags: NodeFlags = { id: "A", port: "8000", host: "0.0.0.0", log: "text" };

@@ -1,12 +1,15 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { followCredentials, readCredentials } from "../../../cli/node/credential-files.ts";
 import { readToken } from "../../../cli/support/secrets.ts";
 import { parseSecrets, parseTokens } from "../../../shared/http/access/credentials.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "raft-lite-secrets-"));
+let directory: string;
+beforeAll(() => {
+  directory = mkdtempSync(join(tmpdir(), "raft-lite-secrets-"));
+});
 afterAll(() => rmSync(directory, { recursive: true }));
 
 const read = (bytes: Uint8Array) => {

@@ -187,7 +187,9 @@ test("the socket timeout is cleared once a slow client has read its response", a
   await expect.poll(() => sockets[0]?.timeout, { timeout: 20_000 }).toBe(0);
 });
 
-test("a slow client can read the whole final response before the connection closes", async () => {
+test("a slow client can read the whole final response before the connection closes", {
+  tags: "long",
+}, async () => {
   const body = "x".repeat(8 << 20);
   const { dial } = await serve({ lingerMs: 10 }, body);
   const client = dial();
@@ -209,7 +211,9 @@ test("an empty line after a body does not end the connection", async () => {
   await client.receive(/left$/);
 });
 
-test("a pending request's body is not overwritten by data that arrives on other connections", async () => {
+test("a pending request's body is not overwritten by data that arrives on other connections", {
+  tags: "long",
+}, async () => {
   const asked: FastPathRequest[] = [];
   let answer = (): void => undefined;
   const mayAnswer = new Promise<void>((resolve) => {

@@ -9,6 +9,7 @@ const ALIVE = { status: 200, text: expect.stringContaining('{"ok":true,"node":"A
 
 test.for(["peers", "join"])(
   "/livez responds without a token while the nodes listed in %s are down",
+  { tags: "long" },
   async (option, { sandbox }) => {
     const absent = (await sandbox.ports(2)).map((port) => `127.0.0.1:${port}`);
     await using node = await startNode({
@@ -25,9 +26,9 @@ test.for(["peers", "join"])(
   },
 );
 
-test("an application's own /livez route serves authenticated requests, unless that route returns 404", async ({
-  sandbox,
-}) => {
+test("an application's own /livez route serves authenticated requests, unless that route returns 404", {
+  tags: "long",
+}, async ({ sandbox }) => {
   let status = 503;
   await using node = await startNode({
     ...LOCAL,
@@ -49,7 +50,9 @@ test("/livez responds even when the server has reached its connection limit", as
   expect((await call(`${server.url}/livez`)).text).toBe("served");
 });
 
-test("/livez returns 200 while a node with `autoJoin` waits for its peers", async ({ sandbox }) => {
+test("/livez returns 200 while a node with `autoJoin` waits for its peers", { tags: "long" }, async ({
+  sandbox,
+}) => {
   const peers = (await sandbox.ports(3)).map((port) => `127.0.0.1:${port}`);
   await using node = await startNode({ ...LOCAL, dataDir: sandbox.folder("A"), peers, autoJoin: true });
   expect((await call(`${node.url}/health`)).status).toBe(503);

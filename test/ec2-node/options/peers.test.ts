@@ -107,7 +107,7 @@ describe("an invalid peer is refused by name", () => {
   });
 });
 
-test("`parsePeers` returns peers or throws a usage error, for any input", () => {
+test("`parsePeers` returns peers or throws a usage error, for any input", { tags: "long" }, () => {
   const piece = fc.oneof(
     fc.string(),
     fc.string({ unit: "binary" }),

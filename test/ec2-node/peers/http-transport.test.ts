@@ -164,7 +164,7 @@ describe("HttpTransport", () => {
     await expect(harness.transport().post(address, "{}", 50)).rejects.toMatchObject({ failure: "timeout" });
   });
 
-  test("an endless reply is aborted", async () => {
+  test("an endless reply is aborted", { tags: "long" }, async () => {
     const piece = Buffer.alloc(1_048_576, 0x20);
     const address = await harness.http((_req, res) => {
       const more = (): void => {

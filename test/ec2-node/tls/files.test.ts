@@ -1,6 +1,6 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { chmodSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { afterAll, afterEach, expect, test, vi } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { writeCertificates } from "../../../cli/certs/certificate-directory.ts";
 import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
 import { identityOf, readTlsFiles } from "../../../ec2-node/tls/identity.ts";
@@ -8,13 +8,19 @@ import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { httpsAddress } from "../../../shared/protocol/https-address.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import { Sandbox } from "../../support/process/sandbox.ts";
+import type { TestSet } from "./support.ts";
 import { writeSet } from "./support.ts";
 
-const sandbox = new Sandbox();
+const ca = await createCa();
+const pem = await issueCertificate(ca, ["127.0.0.1"], 30);
+let sandbox: Sandbox;
+let files: TestSet["files"];
+beforeAll(async () => {
+  sandbox = new Sandbox();
+  ({ files } = await writeSet(sandbox.directory, ca));
+});
 afterAll(() => sandbox.dispose());
 afterEach(() => void vi.useRealTimers());
-const ca = await createCa();
-const { files, pem } = await writeSet(sandbox.directory, ca);
 const expired = await issueCertificate(ca, ["a"], -0.5);
 const encrypted = createPrivateKey(pem.key).export({
   type: "pkcs8",

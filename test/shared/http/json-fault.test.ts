@@ -15,7 +15,7 @@ test.each([
   expect(jsonFault(text).position).toBe(position);
 });
 
-test("a megabyte of brackets or escapes does not overflow the stack", () => {
+test("a megabyte of brackets or escapes does not overflow the stack", { tags: "long" }, () => {
   expect(jsonFault("[".repeat(1e6)).position).toBe(1e6);
   expect(jsonFault(`"${"\\n".repeat(5e5)}`).position).toBe(1e6 + 1);
 });

@@ -5,9 +5,9 @@ import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.
 
 const CLIENT = pathToFileURL(join(CHECKOUT, "exports/client-node.ts")).href;
 
-test("the Node client watches a key without `Promise.withResolvers`, which Node 20 lacks", async ({
-  sandbox,
-}) => {
+test("the Node client watches a key without `Promise.withResolvers`, which Node 20 lacks", {
+  tags: "long",
+}, async ({ sandbox }) => {
   const [port] = (await sandbox.ports(1)) as [number];
   await sandbox
     .node({ id: "A", port, words: [] })

@@ -8,6 +8,7 @@ const NO_TIMEOUT = ["--election-timeout", "590000-600000"];
 
 test.concurrent.for(["ABC", "CBA"])(
   "nodes started in the order %s form a cluster without waiting for an election timeout, and log it",
+  { tags: "long" },
   async (order, { sandbox }) => {
     const cluster = await sandbox.cluster("ABC", NO_TIMEOUT);
     for (const id of order) {

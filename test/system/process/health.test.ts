@@ -18,9 +18,9 @@ async function health(
   return `${(await running.ended()).code}: ${running.stdout}${running.stderr}`.trim();
 }
 
-test("`raft-lite health` reports only the given node, with the reason if it is unhealthy", async ({
-  sandbox,
-}) => {
+test("`raft-lite health` reports only the given node, with the reason if it is unhealthy", {
+  tags: "long",
+}, async ({ sandbox }) => {
   const absent = `127.0.0.1:${(await sandbox.ports(1))[0]}`;
   const options = (id: string) => ({ id, host: "127.0.0.1", port: 0, dataDir: sandbox.folder(id) });
   await using well = await startNode(options("A"));

@@ -64,9 +64,9 @@ describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
   });
 });
 
-test.concurrent("every node accepts each of the lab's command routes, fields and syntaxes", async ({
-  sandbox,
-}) => {
+test.concurrent("every node accepts each of the lab's command routes, fields and syntaxes", {
+  tags: "long",
+}, async ({ sandbox }) => {
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
@@ -116,9 +116,9 @@ test.concurrent("every node accepts each of the lab's command routes, fields and
   await two.process.line(`[Node ${two.id}] Apply → Set  y=a=b c`);
 });
 
-test.concurrent("with the header `raft-forward: never`, a follower rejects a command with the student lab's error format", async ({
-  sandbox,
-}) => {
+test.concurrent("with the header `raft-forward: never`, a follower rejects a command with the student lab's error format", {
+  tags: "long",
+}, async ({ sandbox }) => {
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();

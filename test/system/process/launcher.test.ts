@@ -295,7 +295,7 @@ describe("the launcher of the package", () => {
   );
 });
 
-describe.runIf(process.platform === "linux")("the launcher under npm", () => {
+describe.runIf(process.platform === "linux")("the launcher under npm", { tags: "long" }, () => {
   test.each(["SIGTERM", "SIGKILL"] as const)(
     "the program stops cleanly when npm is killed by %s",
     async (signal) => {

@@ -9,9 +9,9 @@ import { eventually, Reader } from "../../ec2-node/http/watch/support.ts";
 import { ask, writeSet } from "../../ec2-node/tls/support.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-test("a node streams a key's large values, locks and expiry over TLS, until it stops", async ({
-  sandbox,
-}) => {
+test("a node streams a key's large values, locks and expiry over TLS, until it stops", {
+  tags: "long",
+}, async ({ sandbox }) => {
   const authority = await createCa();
   const ca = authority.cert;
   const { files } = await writeSet(sandbox.directory, authority);

@@ -34,7 +34,7 @@ async function open() {
   return { world, admin, app: as("app"), backup: as("backup"), foreign, file, logged };
 }
 
-test("a token for app/ cannot read or write other keys through any route", async () => {
+test("a token for app/ cannot read or write other keys through any route", { tags: "long" }, async () => {
   const { world, app, foreign, logged } = await open();
   const own = await app.session();
   const { lastIndex } = world.leader.status.raft;
@@ -231,5 +231,8 @@ test(
       expect(await status("app", "PUT /v1/kv/app%2F..%2Fprivate", "3")).toBe(200);
       expect(await status("admin", "GET /v1/kv/private")).toBe(404);
       socket.destroy();
+      // A request that node:http serves shows that the channel reports them.
+      await (await fetch(`${node.url}/metrics`)).text();
+      expect(onNodeHttp).toHaveBeenCalledOnce();
     }),
 );

@@ -27,7 +27,7 @@ describe.each(FACES)("GET /v1/backup over %s", (_name, open) => {
   let face: Face | undefined;
   afterEach(() => face?.close());
 
-  test("a backup response contains all parts in order", async () => {
+  test("a backup response contains all parts in order", { tags: "long" }, async () => {
     const node = nodeWith(50);
     face = await open(node);
     const { status, headers, bytes } = await face.call("GET", "/v1/backup?timeout=2s");

@@ -135,7 +135,9 @@ describe("expiring keys at a follower", () => {
     ]);
   });
 
-  test("an expiry ends a blocking read, and a past moment deletes the key at once", async () => {
+  test("an expiry ends a blocking read, and a past moment deletes the key at once", {
+    tags: "long",
+  }, async () => {
     const caller = await Caller.open();
     const { index } = await caller.put("kv/a?expire-in=2s", "1");
     await caller.call("POST", "kv", { ops: [{ putExpiring: "past", value: "1", expiresAt: IN_2020 }] });

@@ -59,7 +59,7 @@ describe("watchers of one prefix share one scan", () => {
     ["recurse", 400],
     ["recurse", 3000],
     ["keys", 12_000],
-  ])("watchers of one prefix share one scan for ?%s of %i keys", async (form, count) => {
+  ])("watchers of one prefix share one scan for ?%s of %i keys", { tags: "long" }, async (form, count) => {
     const { bench, get, untilWaiting, read } = nodeWith(count, 100);
     const replies = Array.from({ length: 30 }, () => get(`p/?${form}&index=${bench.last}`));
     await untilWaiting(30);

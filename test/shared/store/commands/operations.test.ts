@@ -156,7 +156,9 @@ describe("the encoding", () => {
     expect([placed.valueOffsets[0], placed.valueLengths[0]]).toEqual([large.length - 1_048_576, 1_048_576]);
   });
 
-  test("the decoder accepts only canonical bytes, and rejects all others with a RaftLiteError", () => {
+  test("the decoder accepts only canonical bytes, and rejects all others with a RaftLiteError", {
+    tags: "long",
+  }, () => {
     const readable = (bytes: Uint8Array): void => {
       let decoded: Batch;
       try {

@@ -59,7 +59,9 @@ describe("read-ahead", () => {
     },
   );
 
-  test("after a restart, listing keys that are not yet in the key table reads each log entry about once", () => {
+  test("after a restart, listing keys that are not yet in the key table reads each log entry about once", {
+    tags: "long",
+  }, () => {
     const keys = hashedIds(3000);
     const bench = imported(keys, 300, 200, { dirtyKeys: 1e6, dirtyChanges: 1e6 });
     bench.crash();
@@ -82,7 +84,9 @@ describe("read-ahead", () => {
     expect(read.bytes).toBeLessThan(1.2 * logBytes(bench));
   });
 
-  test("listing keys imported in sorted order reads each log entry about once, even if other reads evict the cache", () => {
+  test("listing keys imported in sorted order reads each log entry about once, even if other reads evict the cache", {
+    tags: "long",
+  }, () => {
     const keys = hashedIds(6000).toSorted();
     const bench = imported(keys, 1500, 600);
     const read = countReads(bench.storage.sql);
