@@ -62,6 +62,8 @@ async function bundleProgram(): Promise<{ readonly code: string; readonly module
     cwd: ROOT,
     platform: "node",
     plugins: [plainMembers],
+    // Omit the comment that names each module's file. Stack traces have the functions' names.
+    experimental: { attachDebugInfo: "none" },
     // On a busy machine, rolldown would warn of slow plugins.
     checks: { bundlerTimings: false },
     onLog(level, log) {
