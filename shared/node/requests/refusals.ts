@@ -78,6 +78,12 @@ export function olderMembersError(): RaftLiteError {
   return new RaftLiteError("older-members", message, { status: 409, details: { outcome: "none" } });
 }
 
+/** Returns the error for a first expiring put whose timeout was too short for the leader to raise the level. */
+export function levelTimeoutError(leader: NodeId): RaftLiteError {
+  const message = "the leader did not enable expiry in time; the command was not carried out";
+  return new RaftLiteError("timeout", message, { status: 503, details: { outcome: "none", leader } });
+}
+
 /** Returns the error for an expiring put at a node whose program wraps the store, and does not run its expiries. */
 export function noExpiryError(): RaftLiteError {
   const message =

@@ -65,6 +65,19 @@ test("a store stays at level 6 until the first expiring put, which may come from
   expect(levels(world)).toEqual([8, 8, 8]);
 });
 
+test("a first expiring put whose timeout is shorter than a round trip times out, and blames no member", async () => {
+  const world = await cluster();
+  await world.run(5000);
+  const hurried = put(world.followers[0]!, "code", { inMs: HOUR }, 1);
+  await expect(world.answer(hurried)).rejects.toMatchObject({
+    code: "timeout",
+    status: 503,
+    details: { outcome: "none" },
+  });
+  await world.run(5000);
+  expect(holders(world, "code")).toBe("");
+});
+
 test("while an older member is up, every node refuses an expiring put, and the leader does so at once", async () => {
   const world = new World(["A", "B", "C"]);
   introduceAs(world, "C", RELEASE_5);

@@ -12,6 +12,7 @@ export function put(
   machine: Machine,
   keys: string | readonly string[],
   expiry?: PutOperation["expiry"],
+  timeoutMs = 10_000,
 ): Waiting<CommandOutcome> {
   const operations = [keys]
     .flat()
@@ -19,7 +20,7 @@ export function put(
       (key) => ({ type: "put", key, value: "v", flags: 0, cas: null, ...(expiry && { expiry }) }) as const,
     );
   const bytes = encodeOperations({ atomic: false, operations });
-  return new Waiting(machine.node.execute(OPERATIONS_SCHEMA, bytes, { timeoutMs: 10_000, forward: true }));
+  return new Waiting(machine.node.execute(OPERATIONS_SCHEMA, bytes, { timeoutMs, forward: true }));
 }
 
 /** The ids of the running members that have the key. */
