@@ -71,7 +71,7 @@ describe("the EC2 bundle's archive", () => {
 
   plainTest("the EC2 bundle includes the licence of every bundled package", () => {
     const licences = readFileSync(join(release, "THIRD-PARTY-LICENSES"), "utf8");
-    expect(licences.match(/^[a-z-]+ \d+\.\d+\.\d+$/gm)).toEqual(
+    expect(licences.match(/^[@\w./-]+ \d+\.\d+\.\d+$/gm)).toEqual(
       ["commander", "itty-router", "srvx"].map((name) => {
         const file = join(CHECKOUT, "node_modules", name, "package.json");
         return `${name} ${(JSON.parse(readFileSync(file, "utf8")) as { version: string }).version}`;

@@ -78,6 +78,14 @@ test("a first expiring put whose timeout is shorter than a round trip times out,
   expect(holders(world, "code")).toBe("");
 });
 
+test("a leader that has not heard a member's release refuses even such a put", async () => {
+  const world = await cluster();
+  world.machine("C").crash();
+  for (const one of world.machines.slice(0, 2)) await deploy(world, one, null);
+  await world.answer(world.machine("A").read());
+  await expect(world.answer(put(world.leader, "code", { inMs: HOUR }, 1))).rejects.toMatchObject(REFUSED);
+});
+
 test("while an older member is up, every node refuses an expiring put, and the leader does so at once", async () => {
   const world = new World(["A", "B", "C"]);
   introduceAs(world, "C", RELEASE_5);

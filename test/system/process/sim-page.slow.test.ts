@@ -226,7 +226,8 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
       await seen.page.getByLabel("Scenario").selectOption("Two against three");
       await seen.page.locator("h1").click();
       for (let presses = 0; presses < 6; presses++) await seen.page.keyboard.press("ArrowRight");
-      await seen.shows("scene 7 of");
+      // One press starts a scene, and the next ends it unless it has ended by itself.
+      await seen.shows(/scene [4-7] of/);
       await seen.press("State of B");
       expect(await axeFindings(seen)).toEqual([]);
       await seen.page.keyboard.press("Escape");
