@@ -5,16 +5,19 @@ import * as quotas from "@aws-sdk/client-service-quotas";
 import * as ssm from "@aws-sdk/client-ssm";
 import * as sts from "@aws-sdk/client-sts";
 import { mockClient } from "aws-sdk-client-mock";
+import { onTestFinished } from "vitest";
 
-/** Mocks of the SDK's clients. Each test sets their responses. */
-export const clouds = {
+const mockAll = () => ({
   ec2: mockClient(ec2.EC2Client),
   iam: mockClient(iam.IAMClient),
   s3: mockClient(s3.S3Client),
   ssm: mockClient(ssm.SSMClient),
   sts: mockClient(sts.STSClient),
   quotas: mockClient(quotas.ServiceQuotasClient),
-};
+});
+
+/** Mocks of the SDK's clients, from `fineAccount` until the end of the test. Each test sets their responses. */
+export let clouds: ReturnType<typeof mockAll>;
 
 /** An error as the SDK throws it. */
 export function refusal(name: string, message = name, status = 400): Error {
@@ -25,7 +28,9 @@ const ZONES = ["a", "b", "c"].map((letter) => `us-east-1${letter}`);
 
 /** Sets up the mocks as an empty, healthy account. */
 export function fineAccount(): void {
-  for (const cloud of Object.values(clouds)) cloud.reset();
+  clouds = mockAll();
+  // Test files share a process, and others use the real SDK.
+  for (const cloud of Object.values(clouds)) onTestFinished(() => cloud.restore());
   const { ec2: one } = clouds;
   const dry = refusal("DryRunOperation", "Request would have succeeded, but DryRun flag is set.", 412);
   clouds.sts
