@@ -83,7 +83,8 @@ export async function measureChanges(
   const writers = watched.map((site) =>
     putExpiring(site, over.signal).catch((error) => recorder.fail(`${besideExpiry}, ${site.name}`, error)),
   );
-  await sleep(SHORT_TTL_MS + warmUpMs / 3);
+  await sleep(SHORT_TTL_MS);
+  await recorder.prepare(besideExpiry, watched, (site) => change(site, warmUpOf(site.cluster, 2 * warmUpMs)));
   await recorder.measure(besideExpiry, watched, rounds, (site) => change(site, roundMs));
   over.abort();
   await Promise.all(writers);
