@@ -44,9 +44,6 @@ test.skipIf(whyNoHosts() !== null)(
   { timeout: 200_000 },
   async ({ sandbox }) => {
     const manual = new Manual(["machines"]);
-    // The package's tests cover these two blocks (test/package/tarball/tarball.test.ts).
-    expect(manual.script("1. Install the command")).toContain("npm pack");
-    expect(manual.script("1. Install the command")).toContain("npm install --global");
     const cloud = new Cloud(sandbox, "unused");
     cloud.addCheckout();
     const network = await (await Vpc.open(sandbox)).attach("all", "172.31.28.165");
