@@ -5,7 +5,7 @@ import { refuse } from "./flags.ts";
 import { plotOf } from "./plot.ts";
 import { ratioTablesOf } from "./ratios.ts";
 import type { Results } from "./results.ts";
-import { markdownTable, printTable } from "./tables.ts";
+import { markdownTable, printTable, withoutEmptyColumns } from "./tables.ts";
 
 const BEGIN = "<!-- begin: npm run bench -->";
 const END = "<!-- end: npm run bench -->";
@@ -38,9 +38,10 @@ function writeDocuments(checkout: string, measured: Results): void {
     if (from < 0 || to < from) throw new Error(`${file} has no place for figures: ${BEGIN} … ${END}`);
     return [file, `${page.slice(0, from + BEGIN.length)}\n\n${body}\n\n${page.slice(to)}`];
   };
+  const tables = tablesOf(results).map(withoutEmptyColumns).map(markdownTable);
   const documents: [string, string][] = [
     filled("README.md", summaryOf(results)),
-    filled("docs/benchmarks.md", [factsOf(results), ...tablesOf(results).map(markdownTable)].join("\n\n")),
+    filled("docs/benchmarks.md", [factsOf(results), ...tables].join("\n\n")),
     ["docs/performance.svg", plotOf(results)],
   ];
   for (const [file, text] of documents) writeFileSync(join(checkout, file), text);

@@ -86,7 +86,9 @@ const results: Results = {
   machine: {
     node: process.version,
     system: `${type()} ${release()}`,
-    processors: `${cpus().length} × ${cpus()[0]?.model.trim()}`,
+    processors: `${cpus().length} × ${cpus()[0]
+      ?.model.replace(/\((?:R|TM)\)| Processor| CPU| @.*/g, "")
+      .trim()}`,
   },
   systems: contenders.map(({ name, version }) => ({ name, version: version ?? null })),
   isQuick: quick,

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { factsOf, summaryOf, tablesOf } from "../../bench/comparison.ts";
 import type { Figures, Loads, Results } from "../../bench/results.ts";
+import { withoutEmptyColumns } from "../../bench/tables.ts";
 
 const SYSTEMS = [
   { name: "Raft Lite", version: null },
@@ -30,6 +31,14 @@ test("only a clear lead is bold", () => {
 test("bytes and wake-ups have their own units, and a tie at zero is no lead", () => {
   expect(cellsOf({ change: measured("bytes", 1200, 200) })).toEqual(["1,200 bytes", "**200 bytes**", "–"]);
   expect(cellsOf({ "idle instances": measured("wakeUps", 0, 0) })).toEqual(["0", "0", "–"]);
+});
+
+test("a published table omits a product without any figure", () => {
+  const [table] = tablesOf(resultsOf({ change: measured("bytes", 500, 450) })).map(withoutEmptyColumns);
+  expect(table).toMatchObject({
+    head: ["", "Raft Lite", "etcd"],
+    rows: [["a watched change: received", "500 bytes", "450 bytes"]],
+  });
 });
 
 test("Consul has no figure for a linearizable read over a distance", () => {
