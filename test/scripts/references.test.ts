@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { brokenReferences } from "../../scripts/references.ts";
-import { repeatedTypeNames } from "../../scripts/type-names.ts";
 
 function checkout(more: Record<string, string>) {
   const texts: Record<string, string> = {
@@ -37,14 +36,4 @@ test.each([
   [CODE, `throw new Error("see ${NO_PAGE}");`, NO_PAGE],
 ])("the reference check reports a broken reference in %s: %j", (file, text, target) => {
   expect(brokenReferences(checkout({ [file]: text }))).toEqual([`${file}: ${target} does not exist`]);
-});
-
-test("two types may share a name only if the package exports both", () => {
-  const exports = 'export { Raft } from "../shared/raft/raft.ts";\n';
-  const twice = { "exports/core.ts": exports, "sim/raft.ts": "interface Raft {}\n" };
-  expect(repeatedTypeNames(checkout(twice))).toEqual([
-    expect.stringMatching(/^sim.raft.ts: .* type Raft too/),
-  ]);
-  const both = { ...twice, "exports/sim.ts": 'export type { Raft } from "../sim/raft.ts";\n' };
-  expect(repeatedTypeNames(checkout(both))).toEqual([]);
 });

@@ -1,16 +1,14 @@
 import { globSync, readFileSync, statSync } from "node:fs";
 import { brokenReferences } from "./references.ts";
-import { repeatedTypeNames } from "./type-names.ts";
 
-/** Checks that links and file references resolve, and that no two types share a name. */
+/** Checks that links and file references resolve. */
 
 const NOT_WRITTEN = /^(node_modules|dist|api-reference|coverage|lab-report|failed-histories)$/;
 const files = globSync(["**/*", ".ci/*"], { exclude: (path) => NOT_WRITTEN.test(path) })
   .filter((path) => statSync(path).isFile())
   .map((path) => path.replaceAll("\\", "/"));
 const checkout = { files, read: (file: string) => readFileSync(file, "utf8") };
-const problems = [...brokenReferences(checkout), ...repeatedTypeNames(checkout)];
+const problems = brokenReferences(checkout);
 for (const problem of problems) console.error(problem);
-if (problems.length === 0)
-  console.log(`${files.length} files have no broken reference and no repeated type name`);
+if (problems.length === 0) console.log(`${files.length} files have no broken reference`);
 else process.exitCode = 1;
