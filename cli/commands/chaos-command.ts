@@ -36,6 +36,9 @@ const FAULTS = {
   reconnect: { field: "cut", word: "cut off" },
 } as const;
 
+/** The codes with which a node without a majority refuses a command. Which one it sends depends on when it steps down. */
+const NO_MAJORITY_CODES: ReadonlySet<unknown> = new Set(["timeout", "no-leader", "not-leader"]);
+
 type ChaosFlags = Partial<Record<"command" | "tokenFile" | "ca", string | undefined>>;
 
 /** `raft-lite chaos cut B`: injects or undoes a fault, in a cluster that allows fault injection. */
@@ -83,7 +86,7 @@ async function run(
   const staysDown = action === "crash" && (await stateOf(ask, target!)).stopped === true;
   await firstReached(urls, (url) => cause(ask, url, action));
   print([`${id} ${DONE[staysDown ? "stop" : action]}`]);
-  if (flags.command !== undefined) await sendAlone(ask, urls[0]!, withoutQuotes(flags.command));
+  if (flags.command !== undefined) await sendAlone(ask, target!, withoutQuotes(flags.command));
   if (action !== "crash" || staysDown)
     print([`To end it: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
 }
@@ -154,8 +157,13 @@ function noChaos(url: string): RaftLiteError {
  * Sends the command of `--command` to the node that was just cut off. The flag lets a user try a write on a cut-off leader,
  * which steps down within a second, before a separate command could be typed.
  */
-async function sendAlone(ask: Ask, url: string, cmd: string): Promise<void> {
+async function sendAlone(ask: Ask, { id, urls }: ChaosTarget, cmd: string): Promise<void> {
+  const url = urls[0]!;
   const reply = await ask(`${url}/command?timeout=1s`, { body: { cmd } });
   if (reply.status !== 200 && reply.status !== 503) throw failure(url, reply);
-  print([`${cmd}: ${reply.status === 200 ? "carried out" : failure(url, reply).message}`]);
+  // The node does not know that it is cut off, so its own message blames its peers.
+  const problem = fieldsOf(reply.body);
+  const detail = `${id} cannot reach a majority, because it is cut off`;
+  const explained = NO_MAJORITY_CODES.has(problem.code) ? { ...reply, body: { ...problem, detail } } : reply;
+  print([`${cmd}: ${reply.status === 200 ? "carried out" : failure(url, explained).message}`]);
 }

@@ -36,3 +36,23 @@ test("`raft-lite chaos` prints which fault it ended and which faults remain", as
   expect((await chaos("cut", "leader"))[0]).toMatch(/^[BC] is cut off/);
   expect(await chaos("reconnect")).toHaveLength(2);
 });
+
+test("`chaos cut --command` names the node that is cut off as the cause, and not its peers", async ({
+  sandbox,
+}) => {
+  const { urls } = await startCluster(sandbox);
+  const running = sandbox.raftLite("chaos", [
+    "chaos",
+    "cut",
+    "leader",
+    "--command",
+    "SET x=7",
+    "--url",
+    urls[0]!,
+  ]);
+  expect(await running.ended()).toMatchObject({ code: 0 });
+  const [id] = running.lines[0]!.split(" is cut off");
+  expect(running.lines[1]).toBe(
+    `SET x=7: ${id} cannot reach a majority, because it is cut off (it may have been carried out, or still be)`,
+  );
+});
