@@ -224,7 +224,7 @@ describe.skipIf(!has("promtool"))("promtool", () => {
     const input = await cluster.metricsText(await cluster.leader());
     const { status, stderr } = spawnSync("promtool", ["check", "metrics"], { input, encoding: "utf8" });
     expect([status, stderr]).toEqual([0, ""]);
-    const firstColumn = /### Metrics.*?\n##/s
+    const firstColumn = /### Metrics.*?(?:\n##|$)/s
       .exec(MANUAL)![0]
       .match(/^\|[^|]*/gm)!
       .join("");
