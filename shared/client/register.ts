@@ -11,6 +11,7 @@ import type { Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 import { getCall } from "./reads.ts";
 import { SessionRenewal, stopwatch } from "./renewal.ts";
+import type { SessionRequest } from "./session.ts";
 import {
   createSession,
   DEFAULT_TTL_MS,
@@ -107,7 +108,7 @@ export async function register(
  * Keeps one registration's key stored. Invariants:
  *
  * 1. One loop makes all writes, so values are stored in the order of the `set` calls.
- * 2. Each write is conditional on the entry that was read before it, so a late copy cannot evict a successor.
+ * 2. Each write is conditional on the entry that was read before it, or has a fence. So a late copy cannot evict a successor.
  * 3. An entry of another holder is replaced at most once, so two registrations never take turns.
  * 4. The key is deleted only by ending the session, which never touches a successor's key.
  */
@@ -117,7 +118,7 @@ class Registrar {
   failure: unknown;
   readonly #caller: Caller;
   readonly #key: string;
-  readonly #ttlMs: number;
+  readonly #terms: SessionRequest;
   readonly #end = new AbortController();
   readonly ended: AbortSignal = this.#end.signal;
   /** The newest value. Each `set` makes a new array, so identity tells whether one came during a write. */
@@ -137,7 +138,7 @@ class Registrar {
     this.#caller = caller;
     this.#key = key;
     this.#value = value;
-    this.#ttlMs = ttlMs;
+    this.#terms = { name: REGISTRATION_NAME, ttlMs, lockDelayMs: 0 };
     this.#finished = this.#run();
   }
 
@@ -189,7 +190,7 @@ class Registrar {
         this.failure = error;
         // Without a first session the cluster's address may be wrong, or its nodes too old for the TTL.
         if (this.#renewal === null || !mayPass(error)) this.#end.abort(error);
-        else askedMs = Math.min(this.#ttlMs, error.retryAfterMs);
+        else askedMs = Math.min(this.#terms.ttlMs, error.retryAfterMs);
       }
       // The end of a lock-delay wakes no blocking query, so it is polled for.
       await sleep(askedMs + backoffMs(pauses++), this.ended);
@@ -204,12 +205,14 @@ class Registrar {
     this.#checkHolder(found);
     const renewal = await this.#liveSession();
     const [value, waiting] = [this.#value, [...this.#waiting]];
-    const result = await this.#write(value, renewal.lease.session, found);
+    const isFenced = this.#wasOvertaken && found !== undefined;
+    const result = await this.#write(value, renewal.lease.session, found, isFenced);
     this.failure = undefined;
     this.#wasOvertaken = !result.ok && result.errors.some(({ operation }) => operation === 0);
     if (!result.ok) {
       const isSessionOver = hasInvalidSession(result);
-      if (isSessionOver) renewal.recordEnd();
+      // The session that has ended may be the fence.
+      if (isSessionOver && !isFenced) renewal.recordEnd();
       const isDelayed = !isSessionOver && result.errors.every(({ operation }) => operation > 0);
       if (isDelayed && this.state.name === "taking-over") this.state = { name: "delayed" };
       return isDelayed ? "delayed" : "again";
@@ -221,17 +224,25 @@ class Registrar {
     return "again";
   }
 
-  async #write(value: Uint8Array, session: string, found: Entry | undefined): Promise<TxnResult> {
-    const call = txnCall(writeOperations(this.#key, value, session, found, this.#wasOvertaken));
+  async #write(
+    value: Uint8Array,
+    session: string,
+    found: Entry | undefined,
+    isFenced: boolean,
+  ): Promise<TxnResult> {
+    const fence = isFenced ? await createSession(this.#caller, this.#terms, this.ended) : null;
+    const call = txnCall(writeOperations(this.#key, value, session, found, fence));
     try {
       // Unlike a lock's writes, this one has a call id. So a retry after a lost response learns that the take-over succeeded,
       // even if a successor has come since.
       return await perform({ ...this.#caller, retryUnknown: true }, call, this.ended);
     } catch (error) {
-      const isRefused = error instanceof ClientError && error.outcome === "none" && !this.ended.aborted;
+      const isRefused = error instanceof ClientError && error.outcome === "none";
       if (!isRefused && this.state.name !== "registered")
         this.state = { name: "in-doubt", createIndex: found?.createIndex ?? 0 };
       throw error;
+    } finally {
+      if (fence !== null) await destroySession(this.#caller, fence);
     }
   }
 
@@ -251,12 +262,11 @@ class Registrar {
   async #liveSession(): Promise<SessionRenewal> {
     if (this.#renewal !== null && this.#renewal.state !== "ended") return this.#renewal;
     const ageMs = stopwatch();
-    const terms = { name: REGISTRATION_NAME, ttlMs: this.#ttlMs, lockDelayMs: 0 };
-    const session = await createSession(this.#caller, terms, this.ended);
+    const session = await createSession(this.#caller, this.#terms, this.ended);
     const renewal: SessionRenewal = new SessionRenewal(
       this.#caller,
       { session, ageMs },
-      this.#ttlMs,
+      this.#terms.ttlMs,
       this.ended,
       () => {
         if (renewal !== this.#renewal) return;
@@ -285,29 +295,36 @@ class Registrar {
   }
 }
 
-/** The transaction that stores the value if the key is still as it was `found`. The first operation is that condition. */
+/**
+ * The transaction that stores the value if the key is still as it was `found`. The first operation is that condition.
+ *
+ * A busy writer of the key would outrun every check of the index. So with a `fence`, only the holder is checked. That holder
+ * may get the key again later, and a late copy would then evict it. The fence prevents that: it is a session that the
+ * transaction needs, and that is destroyed afterwards.
+ */
 function writeOperations(
   key: string,
   value: Uint8Array,
   session: string,
   found: Pick<Entry, "modifyIndex" | "session"> | undefined,
-  wasOvertaken = false,
+  fence: string | null,
 ): TxnOperation[] {
   const lock: TxnOperation = { verb: "lock", key, value, session };
   if (found === undefined) return [{ verb: "check-not-exists", key }, lock];
-  // A predecessor that keeps setting its value would outrun every check of the index. A successor has another session.
-  const check: TxnOperation =
-    wasOvertaken && found.session !== null && found.session !== session
-      ? { verb: "check-session", key, session: found.session }
-      : { verb: "check-index", key, index: found.modifyIndex };
   // The deletion frees the key from its holder. No reader sees it, because the transaction is atomic.
-  return found.session === session ? [check, lock] : [check, { verb: "delete", key }, lock];
+  const free: TxnOperation = { verb: "delete", key };
+  if (fence !== null) {
+    const check: TxnOperation = { verb: "check-session", key, session: found.session ?? "" };
+    return [check, free, { verb: "lock", key, value: "", session: fence }, free, lock];
+  }
+  const check: TxnOperation = { verb: "check-index", key, index: found.modifyIndex };
+  return found.session === session ? [check, lock] : [check, free, lock];
 }
 
 /** Returns a copy of the value's bytes. Throws now if no request could carry them, because that would end the registration. */
 function checkedValue(key: string, value: unknown): Uint8Array {
   const bytes = bytesOf(value);
-  txnCall(writeOperations(key, bytes, NO_SESSION, { modifyIndex: Number.MAX_SAFE_INTEGER, session: null }));
+  txnCall(writeOperations(key, bytes, NO_SESSION, { modifyIndex: 0, session: NO_SESSION }, NO_SESSION));
   return bytes;
 }
 

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { Client } from "../../../shared/client/client.ts";
 import { begin, partsOf, restored } from "../node/support/backups.ts";
+import { isQuiet } from "../node/support/quiet.ts";
 import { Waiting } from "../node/support/waiting.ts";
 import { breakOff, pause, twoClients } from "./lock-support.ts";
 
@@ -143,6 +144,31 @@ test("another client's put changes the value until the next `set`", async () => 
   expect(await text()).toBe("up");
 });
 
+test("`set` removes the expiry of another client's put, and after an expiry the value is put again", async () => {
+  const { client, other, get, world, text } = await stage();
+  const me = await get(client.register(KEY, "up"));
+  const createIndex = async () => (await get(other.get(KEY)))?.createIndex;
+  const first = await createIndex();
+  await get(other.put(KEY, "up", { expireInMs: 1_000 }));
+  await get(me.set("up"));
+  await world.run(2_000);
+  expect(await createIndex()).toBe(first);
+  await get(other.put(KEY, "edited", { expireInMs: 1_000 }));
+  await world.run(2_000);
+  expect([await text(), me.ended.aborted]).toEqual(["up", false]);
+  expect(await createIndex()).toBeGreaterThan(first!);
+});
+
+test("a registration keeps a cluster awake until its release", { tags: "long" }, async () => {
+  const { client, get, world } = await stage(["A", "B", "C"], "current", { limits: { quiesceAfterMs: 500 } });
+  const me = await get(client.register(KEY, "up"));
+  const endsAt = world.now + 8_000;
+  await world.until(() => world.machines.some(isQuiet) || world.now >= endsAt);
+  expect(world.machines.some(isQuiet)).toBe(false);
+  await get(me.release());
+  await world.until(() => world.machines.every(isQuiet), 3_000);
+});
+
 test("`register` waits out a lock-delay until its signal or timeout, and leaves no session if it gives up", {
   tags: "long",
 }, async () => {
@@ -164,16 +190,56 @@ test("`register` waits out a lock-delay until its signal or timeout, and leaves 
   expect([await text(), me.ended.aborted]).toEqual(["c", false]);
 });
 
-test("a predecessor that keeps setting its value does not hold up its successor", async () => {
-  const { client, other, get, world, link, send, text } = await stage();
-  link.send = (request) => pause(20).then(() => send(request));
-  const old = await get(other.register(KEY, "old"));
-  void (async () => {
-    for (let round = 0; round < 300; round++) await old.set(`old ${round}`).then(() => pause(10));
-  })().catch(() => {});
-  const me = new Waiting(client.register(KEY, "new"));
-  await world.run(300);
-  expect([me.isPending, await text(), old.ended.reason?.code]).toEqual([false, "new", "replaced"]);
+test.each(["registration", "put"])(
+  "a predecessor that keeps writing by %s does not hold up its successor",
+  async (kind) => {
+    const { client, other, get, world, link, send, sessions } = await stage();
+    link.send = (request) => pause(20).then(() => send(request));
+    const old = kind === "put" ? null : await get(other.register(KEY, "old"));
+    void (async () => {
+      for (let round = 0; round < 300; round++) {
+        await (old?.set(`old ${round}`) ?? other.put(KEY, `old ${round}`));
+        await pause(10);
+      }
+    })().catch(() => {});
+    const me = new Waiting(client.register(KEY, "new"));
+    await world.run(300);
+    expect([me.isPending, old?.ended.reason?.code]).toEqual([false, old ? "replaced" : undefined]);
+    expect(sessions()).toEqual([(await get(other.get(KEY)))?.session]);
+  },
+);
+
+test("a late copy of a take-over from a busy predecessor does not evict it when it has the key again", async () => {
+  const { client, get, world, link, send, text, nodes, other } = await stage(["A"], "earlier");
+  const oldLink = { send };
+  const old = await get(
+    new Client({ nodes, fetch: (request) => oldLink.send(request) }).register(KEY, "old"),
+  );
+  let copy: Request | undefined;
+  link.send = async (request) => {
+    if (!request.url.includes("/txn")) return await send(request);
+    if (copy === undefined) await old.set("busy");
+    else oldLink.send = breakOff;
+    copy = request.clone();
+    return await send(request);
+  };
+  // The predecessor's watch must not show it the take-over.
+  oldLink.send = (request) => (request.url.includes("wait=") ? breakOff() : send(request));
+  await get(client.register(KEY, "new"));
+  link.send = breakOff;
+  await get(other.delete(KEY));
+  oldLink.send = send;
+  await world.run(2_500);
+  expect(await text()).toBe("busy");
+  expect((await get(send(copy!))).status).toBe(409);
+  expect([await text(), old.ended.aborted]).toEqual(["busy", false]);
+});
+
+test("a `register` that times out before its write reports that nothing has changed", async () => {
+  const { client, get, intercept, send, sessions } = await stage();
+  intercept("/create", (request) => pause(600).then(() => send(request)));
+  const error = await get(client.register(KEY, "up", { timeoutMs: 500 }).catch((reason) => reason));
+  expect([error.code, error.outcome, sessions()]).toEqual(["timeout", "none", []]);
 });
 
 test("a `register` that times out during its write reports an unknown outcome", async () => {
