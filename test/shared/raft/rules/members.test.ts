@@ -50,6 +50,17 @@ test("a new leader changes no member before an entry of its own term is committe
   expect(node.view.configuration?.learners).toMatchObject([{ id: "D" }]);
 });
 
+test("a learner's acknowledgement does not count towards a commit", () => {
+  const node = leaderOfTwo();
+  node.step(join());
+  node.persist();
+  const { term, lastIndex, commitIndex } = node.view;
+  node.receive(ack("D", term, lastIndex));
+  expect(node.view.commitIndex).toBe(commitIndex);
+  node.receive(ack("A", term, lastIndex));
+  expect(node.view.commitIndex).toBe(lastIndex);
+});
+
 test("when a voter is replaced, the new node is promoted before the old voter is removed", () => {
   const node = leaderOfTwo();
   node.step(join({ replaces: "A" }));

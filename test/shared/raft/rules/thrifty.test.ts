@@ -103,6 +103,14 @@ test("if the only follower that gets entries at once stalls, one commit is delay
   expect([put(node, "B"), put(node, "B")]).toEqual(["AB", "B"]);
 });
 
+test("entries that are deferred for a follower do not count as acknowledged by it", () => {
+  const node = thrifty();
+  put(node, "AB");
+  expect([put(node, ""), put(node, "")]).toEqual(["A", "A"]);
+  expect(node.view.commitIndex).toBe(3);
+  expect(node.receive(ack("A", node.view.term, 4)).commit).toEqual({ first: 4, last: 4 });
+});
+
 test("a read's heartbeat round goes to all followers, including those whose entries are deferred", () => {
   const node = thrifty();
   put(node, "AB");
