@@ -5,6 +5,7 @@ import type { Import } from "../../../scripts/imports.ts";
 import { importsOf } from "../../../scripts/imports.ts";
 import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import { START_SCRIPT_PATH } from "../../support/class-guide.ts";
+import { CHECKOUT } from "../../support/process/sandbox.ts";
 import type { Project } from "./project.ts";
 
 /** The tests of the installed files. */
@@ -48,6 +49,11 @@ export function testContents(project: () => Project): void {
     expect(files().filter((file) => /(^|\/)(test|bench|scripts|examples)\//.test(file))).toEqual([
       START_SCRIPT_PATH,
     ]);
+  });
+
+  test("the package's manifest names no scripts, because npm would warn of `prepare` at an install", () => {
+    const manifest = JSON.parse(readFileSync(join(CHECKOUT, "package.json"), "utf8"));
+    expect(JSON.parse(read("package.json"))).toEqual({ ...manifest, scripts: undefined });
   });
 
   test("the package stays within its size limits", () => {
