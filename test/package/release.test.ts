@@ -8,11 +8,9 @@ test.each(["package.json", "package-lock.json"])("%s has the current release's v
   expect(JSON.parse(read(file)).version).toBe(RELEASE);
 });
 
-test.each([
-  "examples/seats/package.json",
-  "docs/guides/embedding.md",
-  "docs/start/first-object.md",
-  "docs/start/quick-start.md",
-])("%s refers to the current release's tarball", (file) => {
-  expect(new Set(read(file).match(/raft-lite-[\d.]+tgz/g))).toEqual(new Set([`raft-lite-${RELEASE}.tgz`]));
-});
+test.each(["examples/seats/package.json", "docs/start/install.md"])(
+  "%s refers to the current release's tarball",
+  (file) => {
+    expect(new Set(read(file).match(/raft-lite-[\d.]+tgz/g))).toEqual(new Set([`raft-lite-${RELEASE}.tgz`]));
+  },
+);

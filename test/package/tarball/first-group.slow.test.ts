@@ -1,6 +1,7 @@
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { expect } from "vitest";
+import { INSTALL } from "../../support/install-page.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { blocksOf } from "./blocks-of.ts";
 import { pack, run } from "./project.ts";
@@ -62,7 +63,7 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
     );
   };
 
-  const [, install, start, asAnn, startWithChaos, stopMember, makeKey, asBob, deploy, deployed] = blocksOf(
+  const [addTools, start, asAnn, startWithChaos, stopMember, makeKey, asBob, deploy, deployed] = blocksOf(
     TUTORIAL,
     "sh",
   );
@@ -82,7 +83,8 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
   };
 
   pack(tools);
-  shell(install!.replace("CHECKOUT", `"${tools}"`));
+  shell(INSTALL.project(tools));
+  shell(addTools!);
   write("wrangler.jsonc", blocksOf(TUTORIAL, "jsonc")[0]!);
   write("tsconfig.json", blocksOf(TUTORIAL, "json")[0]!);
   write("src/index.ts", firstWorker!);

@@ -1,7 +1,8 @@
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, delimiter, dirname, join } from "node:path";
+import { INSTALL } from "../../support/install-page.ts";
 import { CHECKOUT, PINNED_NODE } from "../../support/process/sandbox-test.ts";
 import { packedTarball } from "../support/packed-tarball.ts";
 
@@ -14,11 +15,6 @@ interface Runtime {
 
 /** The Node versions to test: the oldest that package.json supports, and those in RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0". */
 const VERSIONS = ["22.12.0", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
-
-/** The commands that the embedding guide lists before `npm install`. */
-const FIRST_STEPS = /^```sh\n(npm init.*?)npm install/ms.exec(
-  readFileSync(join(CHECKOUT, "docs/guides/embedding.md"), "utf8"),
-)![1]!;
 
 export const PINNED = "the pinned Node";
 export const RUNTIME_NAMES: readonly string[] = [...VERSIONS.map((version) => `Node ${version}`), PINNED];
@@ -74,7 +70,7 @@ export class Project {
 
   #install(directory: string, spec: string): void {
     run("mkdir", ["-p", directory], this.home);
-    run("sh", ["-ec", FIRST_STEPS], directory);
+    run("sh", ["-ec", INSTALL.emptyProject], directory);
     run("npm", ["install", "--no-audit", "--no-fund", "--prefer-offline", spec], directory);
   }
 

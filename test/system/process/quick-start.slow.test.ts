@@ -7,8 +7,8 @@ import { BIN, CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-
 import { until } from "../../support/process/until.ts";
 
 /**
- * Follows docs/start/quick-start.md from top to bottom on free ports, and compares the output that it shows. Only the lines
- * with npm are left out: the package tests install the package.
+ * Follows docs/start/quick-start.md from top to bottom on free ports, and compares the output that it shows. It runs
+ * no line with npm: the package tests install the package.
  */
 
 const PAGE = readFileSync(join(CHECKOUT, "docs/start/quick-start.md"), "utf8");
@@ -93,7 +93,7 @@ test.skipIf(IS_WINDOWS)("the quick start's commands and program print what it sh
   const RAFT_ADDRESS = /RAFT_ADDRESS=(\S+)/.exec(kill!)![1];
   expect(await outputOf(restart!, { RAFT_ADDRESS })).toEqual([expect.stringMatching(/^[ABC] is started$/)]);
 
-  const [, program, run, printed] = blocksOfStep(7);
+  const [program, run, printed] = blocksOfStep(7);
   writeFileSync(join(sandbox.directory, "app.mjs"), program!.replace("raft-lite/client/node", CLIENT));
   expectShown(await outputOf(run!), linesOf(printed!));
 });

@@ -1,0 +1,46 @@
+import { expect } from "vitest";
+import { blocksOf } from "../../package/tarball/blocks-of.ts";
+import { IS_WINDOWS } from "../../support/machine.ts";
+import { startCluster } from "../../support/process/cluster-page.ts";
+import { BIN, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+
+const blocks = blocksOf("README.md", "sh");
+
+test("the README's shell lines have no comments or single quotes, which cmd.exe would pass on as arguments", () => {
+  expect(blocks.join("")).not.toMatch(/[#']/);
+});
+
+test.skipIf(IS_WINDOWS)(
+  "the README's first use reads a key after the leader's death, and writes with curl",
+  async ({ sandbox }) => {
+    const { urls } = await startCluster(sandbox);
+    const outputOf = async (block: string) => {
+      const script = block
+        .replace(/127\.0\.0\.1:800(\d)/g, (_, at) => new URL(urls[at]!).host)
+        // The default addresses: all three nodes for `chaos`, and the first for `kv`.
+        .replaceAll("npx raft-lite chaos", `RAFT_ADDRESS=${urls.join(",")} $&`)
+        .replaceAll("npx raft-lite kv", `RAFT_ADDRESS=${urls[0]} $&`)
+        .replaceAll("npx raft-lite", `"${PINNED_NODE}" "${BIN}"`)
+        .replace(/^curl/gm, "curl -s")
+        // Neither program ends its output with a line break here.
+        .replace(/^(curl|.* kv get) .*$/gm, "$&; echo");
+      const terminal = sandbox.run(block, "sh", ["-ec", script]);
+      expect(await terminal.ended(60_000), terminal.transcript()).toMatchObject({ code: 0 });
+      return terminal.lines.filter((line) => line !== "");
+    };
+
+    const [, firstUse, withCurl] = blocks;
+    expect(await outputOf(firstUse!)).toEqual([
+      "green",
+      expect.stringMatching(/^[ABC] has crashed, and stays down$/),
+      expect.stringMatching(/^To end it/),
+      "green",
+      expect.stringMatching(/^[ABC] is started$/),
+    ]);
+    for (const url of urls) await until(`${url} is healthy`, async () => (await fetch(`${url}/health`)).ok);
+    const [written, status] = (await outputOf(withCurl!)).map((line) => JSON.parse(line));
+    expect(written).toMatchObject({ ok: true, result: "OK" });
+    expect(status).toMatchObject({ node: "B", log: expect.any(Array) });
+  },
+);
