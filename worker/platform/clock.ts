@@ -4,7 +4,7 @@ import type { Clock, Timer } from "../../shared/node/ports.ts";
 export interface PlatformTime {
   /** Returns `Date.now()`, which may jump forward or back. On Cloudflare it does not advance while code runs. */
   now(): number;
-  /** `setTimeout`. Returns a function that cancels the task. */
+  /** Runs `task` after at least `delayMs`. Returns a function that cancels the task. */
   after(delayMs: number, task: () => void): () => void;
 }
 

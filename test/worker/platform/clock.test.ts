@@ -12,15 +12,9 @@ afterEach(() => void vi.useRealTimers());
 /** Makes the wall clock jump by `byMs`. Pending timeouts keep their delays. */
 const step = (byMs: number) => vi.setSystemTime(Date.now() + byMs);
 
-function host() {
+function host(nextTurn = (task: () => void): void => void setTimeout(task, 0)) {
   const space = () => ({ used: 0, quota: 1, free: 1 });
-  return durableObjectHost(
-    {} as Transport,
-    () => {},
-    space,
-    { next: 1, record() {} },
-    (task) => void setTimeout(task, 0),
-  );
+  return durableObjectHost({} as Transport, () => {}, space, { next: 1, record() {} }, nextTurn);
 }
 
 it("while no timer is set, the monotonic clock follows the wall clock forward and never goes back", () => {
@@ -37,7 +31,7 @@ it("while no timer is set, the monotonic clock follows the wall clock forward an
 it.each([60, 400, 30_000, HOUR, -60, -30_000, -HOUR])(
   "wall clock jumps of %i ms do not move a deadline",
   (byMs) => {
-    const { clock, timer } = host();
+    const { clock, timer } = host((task) => task());
     const start = clock.now();
     const wake = vi.fn();
     let last = start;
@@ -74,6 +68,28 @@ it("timers that fire slightly late do not make the monotonic clock fall behind",
     vi.advanceTimersToNextTimer();
   }
   expect(clock.now()).toBe(Date.now());
+});
+
+it("a tick ends in a turn without a pending timeout, which would hold back a deployed clock", () => {
+  const turns: (() => void)[] = [];
+  const { clock, timer } = host((task) => void turns.push(task));
+  const start = clock.now();
+  const wake = vi.fn();
+  timer.set(start + 500, () => expect.unreachable());
+  vi.advanceTimersByTime(100);
+  expect(vi.getTimerCount()).toBe(0);
+  timer.set(start + 150, wake);
+  expect(vi.getTimerCount()).toBe(0);
+  step(5000);
+  turns.pop()!();
+  expect(clock.now() - start).toBe(100);
+  vi.advanceTimersByTime(100);
+  turns.pop()!();
+  expect([wake.mock.calls.length, turns]).toEqual([1, []]);
+  vi.advanceTimersByTime(100);
+  timer.clear();
+  turns.pop()!();
+  expect([vi.getTimerCount(), turns]).toEqual([0, []]);
 });
 
 it("clearing the deadline leaves no pending timeout", () => {

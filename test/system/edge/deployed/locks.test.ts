@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { createClient } from "../../../../shared/client/client.ts";
 import { call } from "../../../support/process/http.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { test } from "../../../support/process/sandbox-test.ts";
 import { checkShortLocks } from "../../../support/process/short-locks.ts";
 import { until } from "../../../support/process/until.ts";
@@ -72,7 +73,7 @@ test("a session that starts during lists keeps its lock for its whole TTL, and t
   expect(performance.now() - startedAt).toBeGreaterThan(2 * TTL_MS - 1250);
 });
 
-/** Stalls all Durable Objects of the test's only runtime while `during` runs. Their clocks then lag, and catch up. */
+/** Stalls all Durable Objects of the test's only runtime while `during` runs. Their wall clocks then lag. */
 async function stall(during: () => Promise<unknown>): Promise<void> {
   const pid = readdirSync("/proc/self/task")
     .flatMap((task) => readFileSync(`/proc/self/task/${task}/children`, "utf8").match(/\d+/g) ?? [])
@@ -83,28 +84,43 @@ async function stall(during: () => Promise<unknown>): Promise<void> {
 
 const testOnLinux = test.skipIf(process.platform !== "linux");
 
-testOnLinux.for(["A=do,B=do,C=do", "A=do"])(
-  "with the nodes %s, a session of 2 s that is renewed at the end of a stall outlives its holder's TTL",
-  async (RAFT_NODES, { sandbox }) => {
-    const edge = await MiniflareEdge.open(sandbox, { deployed: true, vars: { RAFT_NODES } });
-    const { url } = await edge.cluster.leader();
-    const put = (path: string, body = "") => call(`${url}/v1/${path}`, { method: "PUT", body });
-    // The first session raises the cluster's level, which takes time.
-    await put(`session/destroy/${JSON.parse((await put("session/create")).text).ID}`);
-    const createdAt = performance.now();
-    const { ID } = JSON.parse((await put("session/create", '{"TTL":"2s","ShortTTL":true}')).text);
-    let renewal: ReturnType<typeof put> | undefined;
+/** Opens a deployment, and returns the requests for sessions of 2 s. */
+async function shortSessions(sandbox: Sandbox, RAFT_NODES: string) {
+  const edge = await MiniflareEdge.open(sandbox, { deployed: true, vars: { RAFT_NODES } });
+  const { url } = await edge.cluster.leader();
+  const put = (path: string, body = "") => call(`${url}/v1/session/${path}`, { method: "PUT", body });
+  const create = () => put("create", '{"TTL":"2s","ShortTTL":true}');
+  const open = async (): Promise<string> => JSON.parse((await create()).text).ID;
+  // The first session raises the cluster's level, which takes time.
+  await put(`destroy/${await open()}`);
+  const hasNone = async () => (await call(`${url}/v1/session/list`)).text === "[]";
+  return { put, create, open, untilEnded: () => until("the session has ended", hasNone) };
+}
+
+testOnLinux.for([
+  { nodes: "A=do", what: "renewed", stallsMs: [1800, 1500, 1500] },
+  { nodes: "A=do", what: "created", stallsMs: [4000] },
+  { nodes: "A=do,B=do,C=do", what: "renewed", stallsMs: [1800] },
+  { nodes: "A=do,B=do,C=do", what: "created", stallsMs: [4000] },
+])(
+  "with the nodes $nodes, a session of 2 s that is $what at the end of stalls of $stallsMs ms has its full length",
+  async ({ nodes, what, stallsMs }, { sandbox }) => {
+    const { put, create, open, untilEnded } = await shortSessions(sandbox, nodes);
+    const id = await open();
+    let reply: ReturnType<typeof put> | undefined;
     let sentAt = 0;
-    // After a longer stall, the holder's TTL has passed.
-    await stall(async () => {
-      await sleep(createdAt + 1800 - performance.now());
-      sentAt = performance.now();
-      renewal = put(`session/renew/${ID}`);
-      await sleep(10);
-    });
-    expect(await renewal).toMatchObject({ status: 200 });
-    await until("the session has ended", async () => (await call(`${url}/v1/session/list`)).text === "[]");
-    expect(performance.now() - sentAt).toBeGreaterThan(2000);
+    for (const stallMs of stallsMs) {
+      await stall(async () => {
+        await sleep(stallMs);
+        sentAt = performance.now();
+        reply = what === "created" ? create() : put(`renew/${id}`);
+        await sleep(10);
+      });
+      expect(await reply).toMatchObject({ status: 200 });
+    }
+    await untilEnded();
+    // The timeout of an RPC can hold back the clock for one more tick.
+    expect(performance.now() - sentAt).toBeGreaterThan(2750);
   },
 );
 
