@@ -267,6 +267,14 @@ describe("deleting a group", () => {
     await second.release();
   });
 
+  it("a group cannot be deleted until a registration is released", async () => {
+    const stage = new Stage();
+    const me = await clientOf(stage).register("services/1", "up");
+    expect(problemOf(await stage.ask("/g/room", DELETE))).toBe("409 locks-held");
+    await me.release();
+    expect(await stage.ask("/g/room", DELETE)).toMatchObject({ status: 200 });
+  });
+
   it("a group cannot be deleted during a lock-delay", async () => {
     const stage = new Stage();
     const put = (route: string) => stage.ask(`/g/room/v1/${route}`, { method: "PUT" });
