@@ -62,6 +62,8 @@ export interface SeenSession {
   readonly name: string;
   /** The TTL as the client wrote it; empty if there is none. */
   readonly ttl: string;
+  /** 0 if there is no TTL. Absent before release 0.7. */
+  readonly ttlMs?: number;
   readonly lockDelayMs: number;
   readonly behavior: "release" | "delete";
   readonly leftMs: SeenLock["leftMs"];

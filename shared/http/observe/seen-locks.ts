@@ -52,8 +52,10 @@ export function sessionListRoute(context: HttpContext): RouteHandler {
       (session) => access.owns(session) || access.may("read", ""),
     );
     const end = after + PAGE_ITEMS;
-    for (const { id, name, ttl, ttlMs, lockDelayMs, behavior } of all.slice(after, end))
-      yield { id, name, ttl, lockDelayMs, behavior, leftMs: ttlMs > 0 ? timeLeftMs(node, id) : "unlimited" };
+    for (const { id, name, ttl, ttlMs, lockDelayMs, behavior } of all.slice(after, end)) {
+      const leftMs = ttlMs > 0 ? timeLeftMs(node, id) : "unlimited";
+      yield { id, name, ttl, ttlMs, lockDelayMs, behavior, leftMs };
+    }
     if (all.length > end) yield { next: String(end) };
   }
   return (request) => listReply(context, sessions(request.access, positionIn(request)));

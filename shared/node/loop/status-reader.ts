@@ -3,7 +3,7 @@ import type { NodeId } from "../../raft/types.ts";
 import { RELEASE } from "../../release.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { DiskStatus } from "../../text/disk-notice.ts";
-import type { Health, LazyStatus, LogLine, Metric, MetricFamily, PeerStatus } from "../api.ts";
+import type { Health, LazyStatus, LogLine, Metric, MetricFamily, PeerStatus, Summarize } from "../api.ts";
 import type { Uses } from "../context/node-context.ts";
 import { bytesLeft } from "../disk/disk-quota.ts";
 import type { GroupCommit } from "../disk/group-commit.ts";
@@ -51,16 +51,16 @@ export class StatusReader {
   }
 
   /** Returns the node's status. Its `log` is read from disk lazily. */
-  status(logLimit: number): LazyStatus {
+  status(logLimit: number, summarize?: Summarize): LazyStatus {
     try {
-      return this.#status(logLimit);
+      return this.#status(logLimit, summarize);
     } catch (error) {
       this.#context.fail(error);
       throw error;
     }
   }
 
-  #status(logLimit: number): LazyStatus {
+  #status(logLimit: number, summarize: Summarize | undefined): LazyStatus {
     const { id, log, raft, applier, tail, view, catchUp } = this.#context;
     const space = this.#space();
     const { directory, health, commits } = this.#peers;
@@ -74,7 +74,7 @@ export class StatusReader {
       state: view.role,
       term: view.term,
       leader: view.leader,
-      log: this.#linesOf(tail.commandsUpTo(shownIndex, logLimit)),
+      log: this.#linesOf(tail.commandsUpTo(shownIndex, logLimit), summarize),
       logStart: Math.max(log.start.commands, commands - logLimit),
       commitIndex: tail.ordinalAfter(view.commitIndex) - 1,
       raft: {
@@ -119,10 +119,13 @@ export class StatusReader {
     return { used: space.used, quota: space.quota, left, full, ...writes };
   }
 
-  *#linesOf(entries: Iterable<LogEntry>): Generator<LogLine, void> {
+  *#linesOf(entries: Iterable<LogEntry>, summarize: Summarize | undefined): Generator<LogLine, void> {
     const { reporter } = this.#context;
     try {
-      for (const entry of entries) yield { term: entry.term, cmd: reporter.describe(entry) };
+      for (const entry of entries) {
+        const { term, data } = entry;
+        yield { term, cmd: summarize?.(data.schema, data.bytes) ?? reporter.describe(entry) };
+      }
     } catch (error) {
       if (!isLogChanged(error)) this.#context.fail(error);
       throw error;
