@@ -8,6 +8,8 @@ import { Simulation } from "./simulation.ts";
 /** Free play begins shortly before the first election timeout can run out. */
 const FREE_START_MS = 400;
 
+const stopsIn = (scenes: readonly Scene[]): number => scenes.filter(({ playsOn }) => !playsOn).length;
+
 /** Lets the user play, single-step and rewind a simulation. Records the user's actions, so that they can be replayed. */
 export class Player {
   simulation!: Simulation;
@@ -26,6 +28,7 @@ export class Player {
   /** The node whose state is shown. */
   chosenNode: string | null = null;
   #moment!: SimMoment;
+  #stopCount = 0;
   #chosenPacket: number | null = null;
   /** The part of a millisecond that has passed since `simulation.now`. */
   #fractionMs = 0;
@@ -55,6 +58,7 @@ export class Player {
     while (rehearsal.isScripted && rehearsal.nextMs < MAX_RUN_MS) rehearsal.runTo(rehearsal.nextMs);
     this.firstMs = rehearsal.scenes[0]?.atMs ?? FREE_START_MS;
     this.sceneCount = rehearsal.scenes.length;
+    this.#stopCount = stopsIn(rehearsal.scenes);
     this.lastMs = moment.choices.at(-1)?.atMs ?? 0;
     this.hasTakenOver = false;
     this.notice = this.#chosenPacket = this.chosenNode = null;
@@ -90,6 +94,11 @@ export class Player {
   /** The current scene of the lesson. */
   get scene(): Scene | undefined {
     return this.simulation.isScripted && !this.hasTakenOver ? this.simulation.scenes.at(-1) : undefined;
+  }
+
+  /** The position in the lesson, as `scene 2 of 6`. A scene that plays on by itself has the number of the next one. */
+  get sceneLabel(): string {
+    return `scene ${stopsIn(this.simulation.scenes.slice(0, -1)) + 1} of ${this.#stopCount}`;
   }
 
   get isAtLastScene(): boolean {

@@ -166,6 +166,16 @@ test("by default, the simulator plays the first lesson until a leader is elected
   ]);
 });
 
+test("the simulator stays in scene 1 while the first lesson plays by itself", () => {
+  const player = new Player("", 5);
+  const labels = [player.sceneLabel];
+  for (let presses = 0; presses < 2; presses++) {
+    player.play(100_000);
+    labels.push(player.sceneLabel);
+  }
+  expect(labels).toEqual(["scene 1 of 6", "scene 1 of 6", "scene 2 of 6"]);
+});
+
 test("pressing Continue visits every scene of every lesson, and ends in free play", () => {
   const player = new Player("", 5);
   const seen = new Set<string>();

@@ -60,14 +60,13 @@ export function ScenarioNotes({ player: { scenario, simulation, hasTakenOver } }
 }
 
 export function SceneCard({ player, scene }: { readonly player: Player; readonly scene: Scene }): VNode {
-  const { simulation, scenario, sceneCount } = player;
+  const { simulation, scenario, sceneLabel } = player;
   const isCurrent = scene.atMs === simulation.now || scene.playsOn;
   const previous = simulation.scenes.at(-2);
   return (
     <div class={isCurrent ? "headline scene" : "headline scene told"} aria-live="polite">
       <div class="note">
-        Lesson {SCENARIOS.indexOf(scenario!) + 1} of {SCENARIOS.length}, scene {simulation.scenes.length} of{" "}
-        {sceneCount}
+        Lesson {SCENARIOS.indexOf(scenario!) + 1} of {SCENARIOS.length}, {sceneLabel}
       </div>
       <h1>{scene.title}</h1>
       {previous?.playsOn && <p>{previous.text}</p>}

@@ -29,6 +29,15 @@ export function SimPage({
   const { scene } = player;
   const { protocol, pathname } = location;
   const cluster = protocol !== "file:" && /\/sim\/?$/.test(pathname) && pathname.replace(/sim\/?$/, "");
+  const story = <StoryList timeline={player.simulation.chronicle.timeline} timeText={seconds} />;
+  const notes = (
+    <>
+      <NodeState {...controls} />
+      <Notices {...controls} />
+      <ScenarioNotes {...controls} />
+      <PacketInspector {...controls} />
+    </>
+  );
   return (
     <>
       <TopLine>
@@ -41,17 +50,20 @@ export function SimPage({
         class={scene ? "lesson" : "free"}
         data-state={player.isPlaying ? undefined : player.simulation.digest}
       >
-        <div class="column">
-          {scene ? <LessonStage {...controls} scene={scene} /> : <FreeStage {...controls} />}
-          {!scene && <Primer />}
-        </div>
-        <div class="column">
-          <NodeState {...controls} />
-          <Notices {...controls} />
-          <ScenarioNotes {...controls} />
-          <PacketInspector {...controls} />
-          <StoryList timeline={player.simulation.chronicle.timeline} timeText={seconds} />
-        </div>
+        {scene ? (
+          <LessonStage {...controls} scene={scene} story={story} notes={notes} />
+        ) : (
+          <>
+            <div class="column">
+              <FreeStage {...controls} />
+              <Primer />
+            </div>
+            <div class="column">
+              {notes}
+              {story}
+            </div>
+          </>
+        )}
       </main>
       <footer>
         <PlayBar {...controls} />

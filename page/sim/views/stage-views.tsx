@@ -23,14 +23,26 @@ interface StageParts extends Controls {
   readonly nodes: readonly ShownNode[];
 }
 
-/** The view during a lesson: the scene's text, the logs and the cluster picture. */
-export function LessonStage({ scene, ...controls }: Controls & { readonly scene: Scene }): VNode {
+interface LessonProps extends Controls {
+  readonly scene: Scene;
+  readonly story: VNode;
+  readonly notes: VNode;
+}
+
+/** The view during a lesson: the scene's text, the logs and the events, beside the cluster picture and the notes. */
+export function LessonStage({ scene, story, notes, ...controls }: LessonProps): VNode {
   const nodes = nodesOf(controls.player, true);
   return (
     <>
-      <SceneCard player={controls.player} scene={scene} />
-      <SimLogs {...controls} nodes={nodes} showsAll />
-      <SimPicture {...controls} nodes={nodes} showsAll />
+      <div class="column">
+        <SceneCard player={controls.player} scene={scene} />
+        <SimLogs {...controls} nodes={nodes} showsAll />
+        {story}
+      </div>
+      <div class="column">
+        <SimPicture {...controls} nodes={nodes} showsAll />
+        {notes}
+      </div>
     </>
   );
 }

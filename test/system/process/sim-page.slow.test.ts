@@ -140,10 +140,10 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     async ({ viewport, inSight }, { sandbox }) => {
       const seen = await openFile(sandbox, "seed=1", { viewport });
       for (const { name } of SCENARIOS) {
-        for (const { link, simulation, scene, sceneCount } of scenesOf(name)) {
+        for (const { link, simulation, scene, sceneLabel } of scenesOf(name)) {
           await seen.page.evaluate(`location.hash = ${JSON.stringify(link)}`);
           await seen.page.waitForSelector(`main[data-state="${simulation.digest}"]`);
-          await seen.shows(`scene ${simulation.scenes.length} of ${sceneCount}`);
+          await seen.shows(sceneLabel);
           expect(await seen.outOfSight(inSight), scene!.title).toEqual([]);
           const right = `Math.max(...[...document.querySelectorAll(".log li, .play-bar button")].map((one) => one.getBoundingClientRect().right))`;
           expect(await seen.page.evaluate(right), scene!.title).toBeLessThan(viewport.width);
@@ -176,11 +176,23 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
 
   test("the simulator shows the course's introduction until the reader continues", async ({ sandbox }) => {
     const seen = await openFile(sandbox, "");
-    await seen.shows(/scene 2 of.*With Raft, several computers.*That election took/);
+    await seen.shows(/scene 1 of.*With Raft, several computers.*That election took/);
     await seen.press("Play");
-    await seen.shows("scene 3 of");
+    await seen.shows("scene 2 of");
     expect(await seen.page.innerText(".scene")).not.toContain("With Raft");
   });
+
+  test.for([
+    { width: 1280, height: 800 },
+    { width: 390, height: 844 },
+  ])(
+    "the simulator opens with its newest event in sight, at a width of $width",
+    async (viewport, { sandbox }) => {
+      const seen = await openFile(sandbox, "", { viewport });
+      await seen.shows("That election took");
+      expect(await seen.outOfSight(".scene, .node, .picture, .story li:first-child")).toEqual([]);
+    },
+  );
 
   test("the simulator fits a 360 px wide screen in every lesson scene, under manual control, and with a long command", async ({
     sandbox,
