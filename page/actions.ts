@@ -78,13 +78,13 @@ export async function causeFault(
 }
 
 interface KeyToChange extends Pick<KeyPreview, "key" | "flags" | "exactFlags" | "modifyIndex" | "expiresAt"> {
-  /** For a new key, in place of `expiresAt`: a duration such as `5m`. The node checks it. */
+  /** In place of `expiresAt`: a duration such as `5m`. The node checks it. */
   readonly expireIn?: string | undefined;
 }
 
 /**
  * Sets a key, or deletes it if `value` is null, provided that the key has not changed since it was read. An absent key has
- * the index 0. A key that expires keeps its moment.
+ * the index 0. Without `expiresAt` and `expireIn`, the key does not expire.
  */
 export async function changeKey(
   node: SeenNode | undefined,

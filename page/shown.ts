@@ -12,6 +12,8 @@ export interface ShownNode {
   readonly isOutdated: boolean;
   readonly isCutOff: boolean;
   readonly isAsleep: boolean;
+  /** The node has a leader, but has lacked committed entries for an election timeout. */
+  readonly isCatchingUp?: boolean;
   /** The node's side of a partition, numbered from 1. */
   readonly group?: number;
   /** The leader's replication progress for this node. */
@@ -31,6 +33,27 @@ export interface ShownState {
   /** The index of the first entry of `log`. */
   readonly logStart: number;
   readonly log: readonly { readonly term: number; readonly cmd: string }[];
+}
+
+/** Returns the index after the last entry of the log. */
+export function endOf({ logStart, log }: ShownState): number {
+  return logStart + log.length;
+}
+
+/**
+ * Returns how many committed entries a node lacks, if its log ends before the cluster's commit index. Returns 0 for a node
+ * that keeps up with a leader: the nodes are polled at different times, so under load each of them would seem to be behind.
+ */
+export function entriesBehind(node: ShownNode, nodes: readonly ShownNode[]): number {
+  const { state, isLive, isCutOff, isCatchingUp } = node;
+  if (state === null || (isLive && state.leader !== null && !isCutOff && !isCatchingUp)) return 0;
+  const best = nodes.reduce((a, { state: b }) => (b && b.commitIndex > a.commitIndex ? b : a), state);
+  const missing = best.commitIndex + 1 - endOf(state);
+  // A deposed leader also lacks the entries that will replace its uncommitted ones.
+  const replaced = state.log.filter(
+    ({ term }, at) => term !== (best.log[state.logStart + at - best.logStart]?.term ?? term),
+  );
+  return missing > 0 ? missing + replaced.length : 0;
 }
 
 export type Sentence = readonly [what: string, why: string];

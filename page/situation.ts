@@ -115,7 +115,8 @@ function margin(
   if (spare < 0) return { title: "Writes wait.", text };
   if (spare === 0) return { title: "One more loss stops writes.", text };
   if (!leader && !isQuiet) return { title: "Writes wait for a leader.", text };
-  return { title: spare === 1 ? "Any one node may fail." : `Any ${spare} nodes may fail.`, text };
+  const loss = `the loss of ${spare === 1 ? "one node" : `${spare} nodes`}.`;
+  return { title: missing.length === 0 ? `Healthy: survives ${loss}` : `Still survives ${loss}`, text };
 }
 
 function absence(node: SeenNode): string {
@@ -149,6 +150,7 @@ export function shownNode(node: SeenNode): ShownNode {
     isOutdated: !isLive(node),
     isCutOff: isCutOff(node),
     isAsleep: isLive(node) && node.report.raft.quiet === true,
+    isCatchingUp: report?.raft.lacksEntries === true,
     waitsFor: waitsFor(node),
     silence: isLive(node) ? silenceOf(node) : 0,
     state: report,

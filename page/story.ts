@@ -1,6 +1,7 @@
 import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
 import type { NumberedEvent } from "../shared/node/observe/recent-events.ts";
+import type { Configuration } from "../shared/raft/types.ts";
 import { printable } from "../shared/text/printable.ts";
 import { CANDIDACIES, REFUSALS, STEPS_DOWN, votesText } from "./event-words.ts";
 import { linesOf, logEnd, votersOf } from "./seen-node.ts";
@@ -136,7 +137,7 @@ export class Story {
     const lines = linesOf(report, report.commitIndex + 1 - count, report.commitIndex + 1);
     const voters = votersOf(report);
     const what = `${named(lines, count)} ${count === 1 ? "is" : "are"} committed:`;
-    const why = `stored permanently, on at least ${majorityOf(voters)} of ${voters} nodes.`;
+    const why = `stored on the disks of at least ${majorityOf(voters)} of ${voters} nodes.`;
     this.#addEvent(now, report.term, [what, why], undefined, { kind: "effect", candidate: report.leader });
     this.#writes = { key: this.#count, count };
   }
@@ -238,17 +239,24 @@ function sentenceOf(
       return dropped(before, report);
     case "quiet":
       return event.leader === node ? ["The cluster goes to sleep:", "it has had no work for a while."] : null;
-    case "configuration": {
-      const ids = event.configuration.slots.map(({ id, address }) => id ?? address).sort();
-      return before?.state === "Leader"
-        ? ["The members change.", `The voters are ${nodesNamed(ids)}.`]
-        : null;
-    }
+    case "configuration":
+      return before?.state === "Leader" ? membersChange(event.configuration, before) : null;
     default:
       return UNTOLD.includes(event.type)
         ? null
         : ["reports:", printable(event.text.replace(/^\[.*?\] /, ""))];
   }
+}
+
+/** Returns null if the members stay the same, as when the first expiring put raises the cluster's feature level. */
+function membersChange({ slots, learners = [] }: Configuration, before: ObserveReply): Sentence | null {
+  const voters = slots.map(({ id, address }) => id ?? address).sort();
+  const oldLearners = before.observed?.learners ?? [];
+  const oldVoters = [before.node, ...before.raft.peers.map(({ id, address }) => id ?? address)]
+    .filter((id) => !oldLearners.includes(id))
+    .sort();
+  if (String(voters) === String(oldVoters) && learners.length === oldLearners.length) return null;
+  return ["The members change.", `The voters are ${nodesNamed(voters)}.`];
 }
 
 function dropped(before: ObserveReply | null, report: ObserveReply): Sentence {

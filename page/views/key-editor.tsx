@@ -79,12 +79,21 @@ function OpenKey({ watcher, name, box, read, reading, reopen, close }: OpenKeyPr
   const shown = keyText(name);
   const holder = lock?.holder ? `${shortened(lock.holder, 80)}, session` : "session";
   const held = lock && !isDeleted ? `This key is a lock that is held by ${holder} ${lock.session}.` : null;
-  const { form, note, send, leave } = useChange([box], close);
+  const [expiryBox, neverBox] = [`expiry of ${name}`, `no expiry of ${name}`];
+  const [removesExpiry, setRemovesExpiry] = useState(drafts.has(neverBox));
+  const chooseRemoval = (isChosen: boolean) => {
+    if (isChosen) drafts.set(neverBox, editableValue(""));
+    else drafts.delete(neverBox);
+    setRemovesExpiry(isChosen);
+  };
+  const { form, note, send, leave } = useChange([box, expiryBox, neverBox], close);
   const save = () => {
     if (editable === null) return;
     const value = restored(editable, (drafts.get(box) ?? editable).text);
+    const expireIn = removesExpiry ? undefined : expireInOf(expiryBox);
+    const change = { ...read, expireIn, expiresAt: removesExpiry || expireIn ? undefined : expiresAt };
     send(
-      value instanceof Error ? value : () => changeKey(watcher.receivers[0], read, value),
+      value instanceof Error ? value : () => changeKey(watcher.receivers[0], change, value),
       `Saved ${shown}.`,
     );
   };
@@ -108,13 +117,25 @@ function OpenKey({ watcher, name, box, read, reading, reopen, close }: OpenKeyPr
           {showsStored && <StoredValue stored={newest} isReplaceable={!isOutdated} />}
         </div>
       )}
+      {editable && !removesExpiry && <ExpiryBox id={expiryBox} />}
       {held && <b>{held}</b>}
       {expiresAt !== undefined && !isOutdated && (
         <p>
-          The key expires {moment(expiresAt)}.{editable && " Save keeps that moment."}
+          The key expires {moment(expiresAt)}.
+          {editable && !removesExpiry && !expireInOf(expiryBox) && " Save keeps that time."}
         </p>
       )}
-      {expiresAt === undefined && editable?.hadExpiry && (
+      {editable && (expiresAt !== undefined || removesExpiry) && (
+        <label class="choice">
+          <input
+            type="checkbox"
+            checked={removesExpiry}
+            onChange={({ currentTarget }) => chooseRemoval(currentTarget.checked)}
+          />
+          Remove the expiry
+        </label>
+      )}
+      {expiresAt === undefined && editable?.hadExpiry && !expireInOf(expiryBox) && (
         <p>The expiry is gone, so Save stores the key permanently.</p>
       )}
       {isOutdated && (
@@ -179,7 +200,7 @@ export function NewKey({
     if (key instanceof Error) return send(key);
     if (value instanceof Error) return send(value);
     if (key === folder || key === "") return send(new Error("The key needs a name."));
-    const expireIn = drafts.get(expiryBox)?.text.replaceAll(" ", "") || undefined;
+    const expireIn = expireInOf(expiryBox);
     const create = () => changeKey(watcher.receivers[0], { key, flags: 0, modifyIndex: 0, expireIn }, value);
     send(create, `Created ${keyText(key)}.`, { folder: folderOf(key) });
   };
@@ -191,14 +212,24 @@ export function NewKey({
       <TextBox id={valueBox} editable={empty}>
         Value
       </TextBox>
-      <TextBox id={expiryBox} editable={empty} isLine elementId="editor-expiry">
-        Expires in (optional), such as 30s, 5m or 24h
-      </TextBox>
+      <ExpiryBox id={expiryBox} />
       <FormEnd canSave note={note} leave={leave}>
         <p class="note">A slash in the key makes a folder.</p>
       </FormEnd>
     </form>
   );
+}
+
+function ExpiryBox({ id }: { readonly id: string }): VNode {
+  return (
+    <TextBox id={id} editable={editableValue("")} isLine elementId="editor-expiry">
+      Expires in (optional), such as 30s, 5m or 24h
+    </TextBox>
+  );
+}
+
+function expireInOf(box: string): string | undefined {
+  return drafts.get(box)?.text.replaceAll(" ", "") || undefined;
 }
 
 interface FormEndProps extends Pick<ChangeControls, "note" | "leave"> {
@@ -251,9 +282,15 @@ function TextBox({
   children,
 }: TextBoxProps): VNode {
   const box = useRef<HTMLInputElement & HTMLTextAreaElement>(null);
+  const grow = () => {
+    const { scrollHeight, clientHeight, offsetHeight, style } = box.current!;
+    if (!isLine && scrollHeight > clientHeight)
+      style.setProperty("--content", `${scrollHeight + offsetHeight - clientHeight}px`);
+  };
   useLayoutEffect(() => {
     box.current!.value = (drafts.get(id) ?? editable).text;
     if (!isLine) box.current!.setSelectionRange(0, 0);
+    grow();
   }, []);
   const Box = isLine ? "input" : "textarea";
   const element = elementId ?? `editor-${Box}`;
@@ -274,7 +311,10 @@ function TextBox({
         autocorrect="off"
         spellcheck={false}
         readOnly={isReadOnly}
-        onInput={() => drafts.set(id, { ...editable, text: box.current!.value })}
+        onInput={() => {
+          drafts.set(id, { ...editable, text: box.current!.value });
+          grow();
+        }}
       />
       {notes.length > 0 && <p class="note">{notes.join(" ")}</p>}
     </div>

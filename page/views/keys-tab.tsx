@@ -15,6 +15,9 @@ import { AllLocks, Sessions } from "./locks.tsx";
 import { Disks, Margin, Silence } from "./notices.tsx";
 import { useList } from "./use-list.ts";
 
+/** The folder of the client library's keys (shared/protocol/own-keys.ts). */
+const OWN_FOLDER = ".raft-lite/";
+
 interface TabProps {
   readonly watcher: Watcher;
   readonly place: Place;
@@ -32,7 +35,7 @@ export function KeysTab({ watcher, place }: TabProps): VNode {
         <p role="alert">This tab needs a node of release 0.4 or later, and the browser reaches none.</p>
       )}
       <KeyBrowser watcher={watcher} place={place} />
-      <AllLocks watcher={watcher} />
+      <AllLocks watcher={watcher} waiters={situation?.leader?.report.locks?.waiters} />
       <Sessions watcher={watcher} />
     </>
   );
@@ -95,13 +98,14 @@ function KeyBrowser({ watcher, place }: TabProps): VNode {
           </tr>
         </thead>
         <tbody>
-          {list.items.map((item) =>
+          {ownKeysLast(list.items).map((item) =>
             "folder" in item ? (
               <tr key={item.folder}>
                 <td>
                   <NameLink name={item.folder} place={place} to={{ folder: item.folder }} />
+                  {item.folder === OWN_FOLDER && <i class="note"> internal</i>}
                 </td>
-                <td class="note">folder</td>
+                <td />
                 <td class="size" />
                 <td />
               </tr>
@@ -139,6 +143,13 @@ function KeyBrowser({ watcher, place }: TabProps): VNode {
       />
     </section>
   );
+}
+
+/** Moves the client library's keys to the end of the page. In byte order they would come before the user's keys. */
+function ownKeysLast(items: readonly (KeyPreview | SeenFolder)[]): (KeyPreview | SeenFolder)[] {
+  const rank = (item: KeyPreview | SeenFolder) =>
+    Number(("folder" in item ? item.folder : item.key).startsWith(OWN_FOLDER));
+  return [...items].sort((a, b) => rank(a) - rank(b));
 }
 
 function emptyText({ folder, search, after }: Place): string {

@@ -2,6 +2,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { printable } from "../../shared/text/printable.ts";
 import type { ShownNode, ShownState } from "../shown.ts";
+import { endOf, entriesBehind } from "../shown.ts";
 import { NodeBadge } from "./badge.tsx";
 import { termClass } from "./term-class.ts";
 
@@ -11,6 +12,8 @@ const COLUMNS = 50;
 const CHARACTERS = { min: 11, max: 18 };
 /** In pixels, as in the style sheets: a character, an entry's border, padding and gap, and a whole dense column. */
 const WIDTHS = { character: 8, frame: 24, dense: 44 };
+/** How many of its own entries a node shows if it is behind all columns. The rest of its row says how far. */
+const ENTRIES_FAR_BEHIND = 3;
 
 interface LogsProps {
   readonly nodes: readonly ShownNode[];
@@ -29,8 +32,6 @@ interface LogsProps {
   readonly children?: ComponentChildren;
 }
 
-const endOf = ({ logStart, log }: ShownState): number => logStart + log.length;
-
 /** Shows each node's log in a row, with the entries aligned by index. */
 export function Logs({
   nodes,
@@ -46,16 +47,21 @@ export function Logs({
   const isAtEnd = useRef(true);
   const longest = Math.max(
     CHARACTERS.min,
-    ...nodes.flatMap(({ state }) => state?.log.slice(-COLUMNS).map(({ cmd }) => cmd.length) ?? []),
+    ...nodes.flatMap(
+      ({ state }) => state?.log.slice(-COLUMNS).map(({ cmd }) => partsOf(cmd).name.length) ?? [],
+    ),
   );
   const wanted = isDense ? WIDTHS.dense : Math.min(longest, CHARACTERS.max) * WIDTHS.character + WIDTHS.frame;
   const lastLayout = useRef("");
   // The room also changes with the window and with the nodes' buttons, so it is measured after every render.
   useLayoutEffect(() => {
     const wide = box.current!;
-    const width = columnWidth(wide, wanted);
-    if (lastLayout.current === `${end} ${width}`) return;
-    lastLayout.current = `${end} ${width}`;
+    const log = wide.querySelector<HTMLElement>(".log");
+    const left = log === null ? 0 : log.offsetLeft - wide.offsetLeft;
+    const width = columnWidth(wide.clientWidth - left, wanted);
+    if (lastLayout.current === `${end} ${left} ${width}`) return;
+    lastLayout.current = `${end} ${left} ${width}`;
+    wide.style.setProperty("--log-left", `${left}px`);
     wide.style.setProperty("--column", `${width}px`);
     // Scroll to the newest entry, unless the user has scrolled back.
     if (isAtEnd.current) wide.scrollTo({ left: wide.scrollWidth });
@@ -64,6 +70,7 @@ export function Logs({
     const { scrollLeft, clientWidth, scrollWidth } = box.current!;
     isAtEnd.current = scrollLeft + clientWidth > scrollWidth - 20;
   };
+  const behind = nodes.map((node) => entriesBehind(node, nodes));
   return (
     <div
       class={isDense ? "logs dense" : "logs"}
@@ -108,8 +115,10 @@ export function Logs({
                   isMarked={(index) => marks?.has(`#${index}`) || marks?.has(`${node.id}#${index}`)}
                   first={Math.max(firstIndex, end - COLUMNS)}
                   firstIndex={firstIndex}
+                  isBehind={behind[at]! > 0}
                 />
               )}
+              <Behind count={behind[at]!} />
             </section>
           ))}
         </div>
@@ -119,10 +128,7 @@ export function Logs({
 }
 
 /** Widens a column until a whole number of them fills the room for the logs, so that no entry is cut at the left edge. */
-function columnWidth(box: HTMLElement, wanted: number): number {
-  const log = box.querySelector<HTMLElement>(".log");
-  if (log === null) return wanted;
-  const room = box.clientWidth - (log.offsetLeft - box.offsetLeft);
+function columnWidth(room: number, wanted: number): number {
   return room / Math.max(2, Math.floor(room / wanted));
 }
 
@@ -161,6 +167,21 @@ function Facts({
   );
 }
 
+function Behind({ count }: { readonly count: number }): VNode | null {
+  if (count === 0) return null;
+  return (
+    <p class="behind" style={{ "--count": count }}>
+      {count.toLocaleString("en")} {count === 1 ? "entry" : "entries"} behind
+    </p>
+  );
+}
+
+/** Splits the size or count off a text such as `PUT app/color (5 bytes)`, which leaves the cell's room to the key. */
+function partsOf(cmd: string): { readonly name: string; readonly details: string } {
+  const [, name = cmd, details = ""] = /^((?:PUT|TXN|BATCH) .*)( \(\d+ [a-z, ]+\))$/s.exec(cmd) ?? [];
+  return { name, details };
+}
+
 /** Shows one log from the index `first`. A log that ends before that index shows its own newest entries instead. */
 function Log({
   state,
@@ -168,15 +189,18 @@ function Log({
   isMarked,
   first,
   firstIndex,
+  isBehind,
 }: {
   readonly state: ShownState;
   readonly progress: ShownNode["progress"];
   readonly isMarked: (index: number) => boolean | undefined;
   readonly first: number;
   readonly firstIndex: number;
+  readonly isBehind: boolean;
 }): VNode {
   const { log, logStart, commitIndex } = state;
-  const from = endOf(state) > first ? Math.max(first, logStart) : logStart;
+  const end = endOf(state);
+  const from = Math.max(logStart, end > first ? first : end - (isBehind ? ENTRIES_FAR_BEHIND : COLUMNS));
   if (log.length === 0)
     return (
       <p class="note">{from === firstIndex ? "The log is empty." : "The older entries were compacted."}</p>
@@ -195,6 +219,7 @@ function Log({
     >
       {log.slice(from - logStart).map(({ term, cmd }, at) => {
         const index = from + at;
+        const { name, details } = partsOf(cmd);
         return (
           <li
             key={at}
@@ -206,7 +231,8 @@ function Log({
           >
             <code>
               {cmd.startsWith("SET ") && <span class="verb">SET </span>}
-              {printable(cmd.replace(/^SET /, ""))}
+              {printable(name.replace(/^SET /, ""))}
+              {details && <span class="spoken">{details}</span>}
             </code>{" "}
             <small>
               <span>#{index}</span>
@@ -215,6 +241,7 @@ function Log({
                 <span class="word">term </span>
                 {term}
               </span>
+              {details.includes("expires") && " · expires"}
             </small>{" "}
             {index > commitIndex && <span class="spoken">not committed </span>}
           </li>

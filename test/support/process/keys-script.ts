@@ -25,7 +25,7 @@ export async function editsExpiringKeys(seen: ClusterPage, url: string): Promise
   await seen.shows(`expires ${expiresAt!.getDate()} `, KEYS);
 
   await seen.press("Edit code");
-  await seen.shows("Save keeps that moment.", KEYS);
+  await seen.shows("Save keeps that time.", KEYS);
   await box("Value").fill('"'.repeat(750_001));
   await save("the limit is 750,000 for a key that expires");
   await box("Value").fill('"'.repeat(750_000));
@@ -42,6 +42,21 @@ export async function editsExpiringKeys(seen: ClusterPage, url: string): Promise
   await seen.press("Read it again");
   await seen.shows("The expiry is gone, so Save stores the key permanently.", KEYS);
   await seen.press("Cancel");
+
+  await client.put("code", "4711");
+  const expiry = async () => (await client.get("code"))!.expiresAt;
+  for (const hours of [1, 2]) {
+    await seen.press("Edit code");
+    await box("Expires in").fill(`${hours}h`);
+    await save("Saved code.");
+    expect(Math.round((Number(await expiry()) - Date.now()) / 3_600_000)).toBe(hours);
+  }
+  await seen.press("Edit code");
+  await seen.page.getByRole("checkbox", { name: "Remove the expiry" }).check();
+  await seen.tab("Cluster");
+  await seen.tab("Keys");
+  await save("Saved code.");
+  expect([await expiry(), (await client.get("code"))!.text()]).toEqual([undefined, "4711"]);
 }
 
 /** Edits unusual keys and values in the Keys tab. Used for both hosts. `url` is a node's URL. */

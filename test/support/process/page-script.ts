@@ -10,7 +10,7 @@ import { until } from "./until.ts";
 const KEYS = "Keys and values";
 
 export async function writesAndEdits(seen: ClusterPage, url: string): Promise<void> {
-  await seen.shows("Any one node may fail.");
+  await seen.shows("Healthy: survives the loss of one node.");
   await seen.shows(/won term \d+ with the votes of nodes [ABC]/);
   await seen.send("SET x=5");
   for (const id of "ABC") await seen.shows(/Term \d.*Commit 0.*SET x=5/, `Node ${id}`);
@@ -36,6 +36,7 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   await seen.shows("of another", KEYS);
   await seen.tab("Cluster");
   await seen.shows(/Until\s*x\s*replica-2\s*\d+ s from now, unless renewed$/, "Locks");
+  await seen.shows("LOCK x", "Node A");
   await seen.tab("Keys");
   await seen.press("Edit x");
   await value.fill("too late");
@@ -79,7 +80,7 @@ export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string
   // On a busy machine a leader may step down before the write comes. The answer says so, and the user tries again.
   const strand = (cut: () => Promise<string>) =>
     until("a leader that is cut off has taken a write", async () => {
-      await seen.shows("Any one node may fail.");
+      await seen.shows("Healthy: survives the loss of one node.");
       const answer = await cut();
       if (answer.includes("reaches no leader")) return null;
       const id = answer.replace(/^Node /, "")[0];
@@ -107,7 +108,7 @@ export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string
   await seen.shows(/cut off.*SET typed=3.*not committed/, `Node ${cut}`);
   await seen.leader(cut);
   expect(await chaos("reconnect", cut)).toBe(`${cut} is connected again\n`);
-  await seen.shows("Any one node may fail.");
+  await seen.shows("Healthy: survives the loss of one node.");
 }
 
 export async function crashes(seen: ClusterPage): Promise<void> {
@@ -119,7 +120,7 @@ export async function crashes(seen: ClusterPage): Promise<void> {
   await seen.page.keyboard.press("Enter");
   await seen.tells(`${old} crashes.`);
   await seen.tells(/leads term.*asks for votes/);
-  await seen.shows("Any one node may fail.");
+  await seen.shows("Healthy: survives the loss of one node.");
 
   // Crash A, the node that served the page.
   await seen.press("Crash A");

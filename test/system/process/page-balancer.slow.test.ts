@@ -49,7 +49,7 @@ describe.skipIf(CHROMIUM === null)("the page behind a load balancer", () => {
     };
     await seen.page.getByLabel("Token").fill("sesame");
     await seen.press("Open");
-    await seen.shows("Any one node may fail");
+    await seen.shows("Healthy: survives the loss of one node");
     backends.push(...urls.slice(1));
     expect(await historyAfterPolls()).not.toContain("stops answering");
 

@@ -8,24 +8,27 @@ const PHONE = { viewport: { width: 360, height: 700 } };
 const LONG = "W".repeat(70);
 
 describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
-  test("the page lists a lock's waiters in order until each gets the lock", async ({ sandbox }) => {
+  test("both tabs list a lock's waiters beside the lock, in order, until each gets the lock", async ({
+    sandbox,
+  }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
     const lock = (holder: string) => createClient({ nodes: urls }).lock(LONG, { holder, ttlMs: 60_000 });
     const seen = await ClusterPage.open(browser, urls[0]!, PHONE);
-    const cells = () => seen.region("Waiters").getByRole("cell").allInnerTexts();
+    const cells = async () => (await seen.region("Locks").getByRole("cell").allInnerTexts()).slice(0, 3);
     const first = await lock("first");
     const second = lock("second");
-    await seen.shows("second", "Waiters");
+    await seen.shows("second", "Locks");
     const third = lock(`<hr>${LONG}`);
-    await seen.shows("<hr>", "Waiters");
-    expect(await cells()).toEqual([LONG, "second", LONG, `<hr>${LONG}`]);
-    expect(await seen.tooWide()).toEqual([]);
+    for (const tab of ["Cluster", "Keys"]) {
+      await seen.tab(tab);
+      await expect.poll(cells, { timeout: 10_000 }).toEqual([LONG, "first", `second\n<hr>${LONG}`]);
+      expect(await seen.tooWide()).toEqual([]);
+    }
 
     await first.release();
-    await seen.shows("second", "Locks");
-    expect(await cells()).toEqual([LONG, `<hr>${LONG}`]);
+    await expect.poll(cells, { timeout: 10_000 }).toEqual([LONG, "second", `<hr>${LONG}`]);
     await (await second).release();
-    await seen.region("Waiters").waitFor({ state: "detached" });
+    await seen.region("Locks").filter({ hasNotText: "Waiters" }).waitFor();
     await (await third).release();
     expect(seen.errors).toEqual([]);
   });
