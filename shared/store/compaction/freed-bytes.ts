@@ -8,7 +8,7 @@ const ROW_BYTES = 32;
 export class FreedBytes {
   bytes = 0;
   /**
-   * The part of `bytes` that was freed after `KeySpace.release` began to prepare a compaction. That is too late for this
+   * The part of `bytes` that was freed after `Reclaimer.release` began to prepare a compaction. That is too late for this
    * compaction to reclaim, so the count restarts from this value.
    */
   late = 0;
