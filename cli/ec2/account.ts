@@ -97,7 +97,11 @@ export class Account {
   }
 
   /** As `call`, but resolves with undefined for an error whose code is one of `codes`. */
-  ask<T>(codes: RegExp, request: () => Promise<T>, options: AwsCallOptions = {}): Promise<T | undefined> {
+  callIgnoring<T>(
+    codes: RegExp,
+    request: () => Promise<T>,
+    options: AwsCallOptions = {},
+  ): Promise<T | undefined> {
     const ignore = (error: unknown): undefined => {
       if (!codes.test(awsCode(error))) throw error;
     };

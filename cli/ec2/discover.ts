@@ -111,7 +111,7 @@ export async function findRecord(account: Account): Promise<ClusterRecord | null
 
 /** Returns the value of an SSM parameter, or undefined if the parameter does not exist. */
 export async function findParameter(account: Account, input: GetParameterRequest) {
-  const found = await account.ask(/^ParameterNotFound$/, () => account.ssm.getParameter(input));
+  const found = await account.callIgnoring(/^ParameterNotFound$/, () => account.ssm.getParameter(input));
   return found?.Parameter?.Value;
 }
 
@@ -172,7 +172,7 @@ async function findBucket(account: Account): Promise<FoundResources["bucket"]> {
   const subject = `the bucket ${bucket.Bucket}, which may be another account's`;
   const head = await account.call(() => account.s3.headBucket(bucket).catch(ignoreAbsence), { subject });
   if (head === undefined) return null;
-  const tagging = await account.ask(/^NoSuchTagSet|^NoSuchBucket$/, () =>
+  const tagging = await account.callIgnoring(/^NoSuchTagSet|^NoSuchBucket$/, () =>
     account.s3.getBucketTagging(bucket),
   );
   const pages = await Array.fromAsync(account.s3.paginateListObjectsV2({ ...bucket, Prefix: "bundles/" }));
@@ -200,10 +200,10 @@ async function findIdentity(account: Account): Promise<FoundIdentity> {
 
 async function findRole(account: Account): Promise<Named<{ policy: string | null }>> {
   const { role, policy } = account.names;
-  const found = await account.ask(/^NoSuchEntity/, () => account.iam.getRole({ RoleName: role }));
+  const found = await account.callIgnoring(/^NoSuchEntity/, () => account.iam.getRole({ RoleName: role }));
   if (found === undefined) return NOTHING;
   if (!isOwn(account, found.Role?.Tags)) return { own: null, foreign: [`the IAM role ${role}`] };
-  const document = await account.ask(/^NoSuchEntity/, () =>
+  const document = await account.callIgnoring(/^NoSuchEntity/, () =>
     account.iam.getRolePolicy({ RoleName: role, PolicyName: policy }),
   );
   const text = document?.PolicyDocument;
@@ -212,7 +212,7 @@ async function findRole(account: Account): Promise<Named<{ policy: string | null
 
 async function findProfile(account: Account): Promise<Named<{ hasRole: boolean }>> {
   const { profile, role } = account.names;
-  const found = await account.ask(/^NoSuchEntity/, () =>
+  const found = await account.callIgnoring(/^NoSuchEntity/, () =>
     account.iam.getInstanceProfile({ InstanceProfileName: profile }),
   );
   if (found === undefined) return NOTHING;

@@ -38,7 +38,7 @@ async function askNode(
     if (output === null) throw error;
     const members = parseJson(output);
     if (Array.isArray(members)) return members;
-    throw new RaftLiteError("unreachable", `${id} does not tell its members`);
+    throw new RaftLiteError("unreachable", `${id} cannot list members`);
   });
 }
 

@@ -108,7 +108,7 @@ export async function requireOffered(
 
 /** The processor architecture of an instance type, in the names of Amazon Linux's images. */
 export async function architectureOf(account: Account, instanceType: string): Promise<"x86_64" | "arm64"> {
-  const found = await account.ask(/^InvalidInstanceType|^InvalidParameterValue$/, () =>
+  const found = await account.callIgnoring(/^InvalidInstanceType|^InvalidParameterValue$/, () =>
     account.ec2.describeInstanceTypes({ InstanceTypes: [instanceType as never] }),
   );
   const [type] = found?.InstanceTypes ?? [];

@@ -15,7 +15,7 @@ export async function deleteInterface(
   { account }: ApplyContext,
   { interfaceId }: StepOf<"delete-interface">,
 ): Promise<void> {
-  await account.ask(
+  await account.callIgnoring(
     /^InvalidNetworkInterfaceID\.NotFound$/,
     () => account.ec2.deleteNetworkInterface({ NetworkInterfaceId: interfaceId }),
     { ...IN_USE, subject: `the network interface ${interfaceId}` },
@@ -26,17 +26,21 @@ export async function deleteVolume(
   { account }: ApplyContext,
   { volumeId }: StepOf<"delete-volume">,
 ): Promise<void> {
-  await account.ask(/^InvalidVolume\.NotFound$/, () => account.ec2.deleteVolume({ VolumeId: volumeId }), {
-    ...IN_USE,
-    subject: `the volume ${volumeId}`,
-  });
+  await account.callIgnoring(
+    /^InvalidVolume\.NotFound$/,
+    () => account.ec2.deleteVolume({ VolumeId: volumeId }),
+    {
+      ...IN_USE,
+      subject: `the volume ${volumeId}`,
+    },
+  );
 }
 
 export async function deleteGroup(
   { account }: ApplyContext,
   { groupId }: StepOf<"delete-group">,
 ): Promise<void> {
-  await account.ask(
+  await account.callIgnoring(
     /^InvalidGroup(Id)?\.NotFound$/,
     () => account.ec2.deleteSecurityGroup({ GroupId: groupId }),
     { ...IN_USE, subject: `the security group ${groupId}, while something else uses it` },
@@ -45,10 +49,10 @@ export async function deleteGroup(
 
 export async function deleteProfile({ account }: ApplyContext): Promise<void> {
   const { profile, role } = account.names;
-  await account.ask(/^NoSuchEntity/, () =>
+  await account.callIgnoring(/^NoSuchEntity/, () =>
     account.iam.removeRoleFromInstanceProfile({ InstanceProfileName: profile, RoleName: role }),
   );
-  await account.ask(
+  await account.callIgnoring(
     /^NoSuchEntity/,
     () => account.iam.deleteInstanceProfile({ InstanceProfileName: profile }),
     { notYet: /^DeleteConflict/ },
@@ -57,13 +61,15 @@ export async function deleteProfile({ account }: ApplyContext): Promise<void> {
 
 export async function deleteRole({ account }: ApplyContext): Promise<void> {
   const { role } = account.names;
-  const found = await account.ask(/^NoSuchEntity/, () => account.iam.listRolePolicies({ RoleName: role }));
+  const found = await account.callIgnoring(/^NoSuchEntity/, () =>
+    account.iam.listRolePolicies({ RoleName: role }),
+  );
   for (const name of found?.PolicyNames ?? []) {
-    await account.ask(/^NoSuchEntity/, () =>
+    await account.callIgnoring(/^NoSuchEntity/, () =>
       account.iam.deleteRolePolicy({ RoleName: role, PolicyName: name }),
     );
   }
-  await account.ask(/^NoSuchEntity/, () => account.iam.deleteRole({ RoleName: role }), {
+  await account.callIgnoring(/^NoSuchEntity/, () => account.iam.deleteRole({ RoleName: role }), {
     notYet: /^DeleteConflict/,
   });
 }
@@ -72,7 +78,7 @@ export async function deleteRole({ account }: ApplyContext): Promise<void> {
 export async function deleteBucket({ account }: ApplyContext): Promise<void> {
   const { bucket } = account;
   for (;;) {
-    const page = await account.ask(/^NoSuchBucket$/, () => account.s3.listObjectVersions(bucket));
+    const page = await account.callIgnoring(/^NoSuchBucket$/, () => account.s3.listObjectVersions(bucket));
     const objects = [...(page?.Versions ?? []), ...(page?.DeleteMarkers ?? [])].map(
       ({ Key = "", VersionId }) => (VersionId === undefined ? { Key } : { Key, VersionId }),
     );
@@ -89,7 +95,7 @@ export async function deleteBucket({ account }: ApplyContext): Promise<void> {
       );
     }
   }
-  await account.ask(/^NoSuchBucket$/, () => account.s3.deleteBucket(bucket), {
+  await account.callIgnoring(/^NoSuchBucket$/, () => account.s3.deleteBucket(bucket), {
     notYet: /^(BucketNotEmpty|OperationAborted)$/,
   });
 }
@@ -98,5 +104,7 @@ export async function deleteParameter(
   { account }: ApplyContext,
   which: "secret" | "record" | "ca" | "certificate",
 ): Promise<void> {
-  await account.ask(/^ParameterNotFound$/, () => account.ssm.deleteParameter({ Name: account.names[which] }));
+  await account.callIgnoring(/^ParameterNotFound$/, () =>
+    account.ssm.deleteParameter({ Name: account.names[which] }),
+  );
 }

@@ -30,7 +30,9 @@ export async function writeRecord(
   const parameter = { Name: account.names.record, Value: JSON.stringify(record), Type: "String" as const };
   // AWS accepts tags only when a parameter is created.
   const input = isNew ? { ...parameter, Tags: tags(account) } : { ...parameter, Overwrite: true };
-  const written = await account.ask(/^ParameterAlreadyExists$/, () => account.ssm.putParameter(input));
+  const written = await account.callIgnoring(/^ParameterAlreadyExists$/, () =>
+    account.ssm.putParameter(input),
+  );
   if (written === undefined) throw changedMeanwhile(account);
   work.found.record = record;
 }
@@ -60,7 +62,7 @@ export async function createSecret({ account }: ApplyContext): Promise<void> {
 /** Creates an encrypted SSM parameter. Returns false if it already exists. */
 export async function createEncrypted(account: Account, Name: string, Value: string): Promise<boolean> {
   const put = () => account.ssm.putParameter({ Name, Value, Type: "SecureString", Tags: tags(account) });
-  return (await account.ask(/^ParameterAlreadyExists$/, put)) !== undefined;
+  return (await account.callIgnoring(/^ParameterAlreadyExists$/, put)) !== undefined;
 }
 
 export async function createBucket({ account }: ApplyContext): Promise<void> {
@@ -122,7 +124,7 @@ export async function createRole({ account }: ApplyContext): Promise<void> {
     Description: `Instances of the raft-lite cluster ${account.cluster} in ${account.region}`,
     Tags: tags(account),
   };
-  const made = await account.ask(/^EntityAlreadyExists/, () => account.iam.createRole(role));
+  const made = await account.callIgnoring(/^EntityAlreadyExists/, () => account.iam.createRole(role));
   if (made === undefined) {
     const { Role } = await account.call(() => account.iam.getRole({ RoleName }), IAM_NOT_YET);
     if (!isOwn(account, Role?.Tags)) throw nameTaken(`the IAM role ${RoleName}`);
@@ -137,7 +139,7 @@ export async function writeRolePolicy({ account }: ApplyContext): Promise<void> 
 
 export async function createProfile({ account }: ApplyContext): Promise<void> {
   const InstanceProfileName = account.names.profile;
-  const made = await account.ask(/^EntityAlreadyExists/, () =>
+  const made = await account.callIgnoring(/^EntityAlreadyExists/, () =>
     account.iam.createInstanceProfile({ InstanceProfileName, Tags: tags(account) }),
   );
   if (made === undefined) {

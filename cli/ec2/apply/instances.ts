@@ -138,7 +138,9 @@ export async function terminateInstances(
 ): Promise<void> {
   const { account } = work;
   const InstanceIds = step.instances.map(({ id }) => id);
-  await account.ask(/^InvalidInstanceID\.NotFound$/, () => account.ec2.terminateInstances({ InstanceIds }));
+  await account.callIgnoring(/^InvalidInstanceID\.NotFound$/, () =>
+    account.ec2.terminateInstances({ InstanceIds }),
+  );
   await waitUntilGone(work, InstanceIds);
 }
 
@@ -155,7 +157,7 @@ export async function waitForInstance(
 ): Promise<void> {
   const wantsGone = states.includes("terminated");
   const readState = async (): Promise<InstanceStateName | undefined> => {
-    const found = await account.ask(/^InvalidInstanceID\.NotFound$/, () =>
+    const found = await account.callIgnoring(/^InvalidInstanceID\.NotFound$/, () =>
       account.ec2.describeInstances({ InstanceIds: [id] }),
     );
     const { State, StateReason } = found?.Reservations?.[0]?.Instances?.[0] ?? {};

@@ -17,7 +17,7 @@ import { tagged } from "./work.ts";
 export async function createGroup(work: ApplyContext, { vpcId }: StepOf<"create-group">): Promise<string> {
   const { account } = work;
   const { group } = account.names;
-  const made = await account.ask(/^InvalidGroup\.Duplicate$/, () =>
+  const made = await account.callIgnoring(/^InvalidGroup\.Duplicate$/, () =>
     account.ec2.createSecurityGroup({
       GroupName: group,
       Description: `Nodes of the raft-lite cluster ${account.cluster}`,
@@ -49,7 +49,7 @@ async function existingGroup({ account }: ApplyContext, vpcId: string): Promise<
 export async function openPort(work: ApplyContext, { rule }: StepOf<"open-port">): Promise<void> {
   const { account } = work;
   const group = requireGroup(work.found);
-  await account.ask(
+  await account.callIgnoring(
     /^InvalidPermission\.Duplicate$/,
     () =>
       account.ec2.authorizeSecurityGroupIngress({
@@ -64,7 +64,7 @@ export async function openPort(work: ApplyContext, { rule }: StepOf<"open-port">
 export async function closePort(work: ApplyContext, { rule }: StepOf<"close-port">): Promise<void> {
   const { account } = work;
   const group = requireGroup(work.found);
-  await account.ask(/^InvalidPermission\.NotFound$/, () =>
+  await account.callIgnoring(/^InvalidPermission\.NotFound$/, () =>
     account.ec2.revokeSecurityGroupIngress(permission(rule, group.id)),
   );
   const rules = group.rules.filter((one) => !isDeepStrictEqual(one, rule));
@@ -122,7 +122,7 @@ async function makeInterface(work: ApplyContext, node: NodeName): Promise<FoundI
       return NetworkInterface?.NetworkInterfaceId;
     },
     find: async (id) => {
-      const found = await account.ask(/^InvalidNetworkInterfaceID\.NotFound$/, () =>
+      const found = await account.callIgnoring(/^InvalidNetworkInterfaceID\.NotFound$/, () =>
         account.ec2.describeNetworkInterfaces({ NetworkInterfaceIds: [id] }),
       );
       // Set `node` explicitly. `readInterface` takes it from the tags, which AWS may not show yet for a new interface.
@@ -183,11 +183,11 @@ export async function releaseAddress(
   const { account } = work;
   const AssociationId = work.found.addresses.find((one) => one.allocationId === allocationId)?.associationId;
   if (AssociationId != null) {
-    await account.ask(/^InvalidAssociationID\.NotFound$/, () =>
+    await account.callIgnoring(/^InvalidAssociationID\.NotFound$/, () =>
       account.ec2.disassociateAddress({ AssociationId }),
     );
   }
-  await account.ask(
+  await account.callIgnoring(
     /^InvalidAllocationID\.NotFound$/,
     () => account.ec2.releaseAddress({ AllocationId: allocationId }),
     { notYet: /^InvalidIPAddress\.InUse$/ },

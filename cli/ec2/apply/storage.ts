@@ -39,7 +39,7 @@ export async function createVolume(work: ApplyContext, { node }: StepOf<"create-
       return VolumeId;
     },
     find: async (id) => {
-      const found = await account.ask(/^InvalidVolume\.NotFound$/, () =>
+      const found = await account.callIgnoring(/^InvalidVolume\.NotFound$/, () =>
         account.ec2.describeVolumes({ VolumeIds: [id] }),
       );
       const living = found?.Volumes?.find((one) => !isDeleted(one));
@@ -91,7 +91,7 @@ export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-
     if (Volumes[0]?.State === "available") {
       // Check the instance again, so that the error names it if it has terminated meanwhile.
       if (++attempts > 1) await untilReady();
-      await account.ask(
+      await account.callIgnoring(
         // Ignore these errors. Either a concurrent run has attached the volume, and the next poll sees that, or the volume
         // or instance is not ready, and the next poll retries.
         /^(VolumeInUse|IncorrectState|IncorrectInstanceState)$/,

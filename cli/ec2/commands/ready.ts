@@ -69,7 +69,9 @@ export async function awaitHealth(
 
 async function consoleTail(account: Account, InstanceId: string): Promise<string[]> {
   const read = (Latest: boolean) =>
-    account.ask(/^UnsupportedOperation$/, () => account.ec2.getConsoleOutput({ InstanceId, Latest }));
+    account.callIgnoring(/^UnsupportedOperation$/, () =>
+      account.ec2.getConsoleOutput({ InstanceId, Latest }),
+    );
   try {
     // Only Nitro instances provide the latest console output. Other instances provide a copy from shortly after their start.
     const output = (await read(true)) ?? (await read(false));

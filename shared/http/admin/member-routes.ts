@@ -14,6 +14,6 @@ export function removeMemberRoute(context: RouteContext): RouteHandler {
 }
 
 async function answer({ node, host }: RouteContext, request: RoutedRequest, remove: string | null) {
-  if (node.members === undefined) throw httpError(501, "no-members", "this node does not tell its members");
+  if (node.members === undefined) throw httpError(501, "no-members", "this node cannot list members");
   return jsonReply(host, await node.members(remove, requestOptions(request).timeoutMs));
 }
