@@ -20,6 +20,10 @@ const urls = { second: "", third: "" };
 /** Addresses that are only compared. Nothing connects to them. */
 const NOWHERE = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "127.0.0.1:4"] as const;
 
+/** A is the only voter, so a short election timeout only shortens its start. */
+const timings = { heartbeatMs: 20, electionTimeoutMinMs: 100, electionTimeoutMaxMs: 150 };
+const startA = (directory: string) => startNode({ id: "A", port: 0, dataDir: at(directory), timings });
+
 async function restore(from: string, to: string): Promise<void> {
   await backUpDirectory(at("file"), at(from), { replace: true });
   await restoreDirectory(at("file"), { directory: at(to), id: "A", address: "http://127.0.0.1:8000" });
@@ -28,21 +32,21 @@ async function restore(from: string, to: string): Promise<void> {
 /** Copies directory `from`, and has a node join that copy. */
 async function grow(from: string, to: string, id: keyof typeof urls): Promise<void> {
   cpSync(at(from), at(to), { recursive: true });
-  await using node = await startNode({ id: "A", port: 0, dataDir: at(to) });
+  await using node = await startA(to);
   await using other = await startNode({ id, port: 0, dataDir: at(id), join: [node.url], learner: true });
   urls[id] = other.url;
   await until(`${id} has joined`, async () => (await call(`${other.url}/v1/kv/x`)).status === 200);
 }
 
 beforeAll(async () => {
-  const node = await startNode({ id: "A", port: 0, dataDir: at("ordinary") });
+  const node = await startA("ordinary");
   await node.execute("SET x=1");
   await node.stop();
   await restore("ordinary", "alone");
   await grow("alone", "two", "second");
   await grow("two", "three", "third");
   cpSync(at("three"), at("shrunk"), { recursive: true });
-  await using shrunk = await startNode({ id: "A", port: 0, dataDir: at("shrunk") });
+  await using shrunk = await startA("shrunk");
   expect((await call(`${shrunk.url}/v1/members/third`, { method: "DELETE" })).status).toBe(200);
   await restore("three", "again");
 }, 120_000);

@@ -16,7 +16,7 @@ let original: MemoryFile[] = [];
 
 /** Search the seeds for a three-node run of suitable length, because a fixed seed's run changes with the simulator. */
 beforeAll(async () => {
-  for (let seed = 2; original.length === 0; seed++) {
+  for (let seed = 3; original.length === 0; seed++) {
     const files = await simulated(seed);
     const isFit = ["A", "B", "C"].every((node) => ofNode(files, node).length > 4);
     if (isFit && files.length < 40 && !files.some(({ node }) => node > "C")) original = files;
