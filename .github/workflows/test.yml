@@ -13,10 +13,44 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  # The whole gate, .ci/run, needs root on Debian. This job runs the part of it that needs only Node.
+  # Every suite that needs only Node. `.ci/run --all` adds those that need root or other programs.
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    name: ${{ matrix.run }} (${{ matrix.os }}, Node ${{ matrix.node }})
+    runs-on: ${{ matrix.os }}
+    # The tests have not yet run on a real macOS or Windows.
+    continue-on-error: ${{ !startsWith(matrix.os, 'ubuntu') }}
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04]
+        node: [24]
+        run:
+          - npm run check
+          - npm test
+          - npm run test:long
+          - npm run sim -- --seeds 100
+          - npm run test:sweeps
+          - npm run fuzz
+          - npm run test:edge
+          - npm run test:compat
+          - npm run test:package
+          - npm run histories -- --count 4
+          - npm run histories -- --count 2 --bundled
+          - npm run histories -- --count 2 --edge
+          - npm run histories -- --count 2 --edge --deployed
+          - npm run histories -- --count 2 --mixed
+          - npm run histories -- --count 1 --groups
+          - npm run test:slow -- $SLOW_FILES --shard 1/3
+          - npm run test:slow -- $SLOW_FILES --shard 2/3
+          - npm run test:slow -- $SLOW_FILES --shard 3/3
+        include:
+          # This Node and its own npm run the install. The scripts then run under the Node that `npm ci` has installed.
+          - { os: ubuntu-24.04, node: 20, run: npm test }
+          - { os: ubuntu-24.04, node: 20, run: "npm run test:package" }
+          - { os: ubuntu-24.04, node: 22, run: npm test }
+          - { os: macos-15, node: 24, run: npm test }
+          - { os: windows-2025, node: 24, run: npm test }
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
@@ -25,8 +59,13 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
         with:
-          node-version: 24
+          node-version: ${{ matrix.node }}
           cache: npm
-      - run: npm ci && npm test
-      - run: npm run test:long
-      - run: npm run check
+      - run: npm ci
+      # The omitted files need Python, nginx or the tools of file systems. Other tests skip themselves if a program is missing.
+      - name: List the slow tests that need only Node
+        if: contains(matrix.run, 'SLOW_FILES')
+        run: |
+          omitted='/(lab-(class|entries|figure-2|judges|report|students)|nginx|boot-volume)\.slow'
+          echo "SLOW_FILES=$(git ls-files 'test/*.slow.test.ts' | grep -Ev "$omitted" | xargs)" >> "$GITHUB_ENV"
+      - run: ${{ matrix.run }}
