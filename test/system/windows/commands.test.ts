@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect } from "vitest";
 import { quotedForWindows, removalLine } from "../../../cli/support/shell-text.ts";
 import { probe } from "../../../ec2-node/peers/probe.ts";
+import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
@@ -57,7 +58,23 @@ describe.skipIf(!hasWine)("on Windows", () => {
     return { run, port, url: urlOf(port) };
   }
 
-  test("the README's steps work on Windows: start, write, partition, kill, CTRL+C and reset", async ({
+  test("the README's first use works in cmd.exe", async ({ sandbox }) => {
+    const ports = await sandbox.ports(3);
+    wine.raftLite(sandbox, "start", "--port", `${ports[0]}`);
+    for (const port of ports) await healthy(port);
+    const outputs: string[] = [];
+    for (const line of blocksOf("README.md", "sh")[1]!.trim().split("\n")) {
+      const local = line.replace(/(?<=127\.0\.0\.1:)800(\d)/g, (_, at) => `${ports[at]}`);
+      const urls = (line.includes(" chaos ") ? ports : ports.slice(0, 1)).map(urlOf);
+      // Redirect in cmd.exe, because under Wine `kv get` cannot fstat a file that a Unix process has opened.
+      await wine.typed(sandbox, `set "RAFT_ADDRESS=${urls.join(",")}" && ${local} > output`).succeeds();
+      outputs.push(readFileSync(join(sandbox.directory, "output"), "utf8"));
+    }
+    expect(outputs.filter((output) => output.trim() === "green")).toHaveLength(2);
+    for (const port of ports) await healthy(port);
+  });
+
+  test("the lab's steps work on Windows: start, write, partition, kill, CTRL+C and reset", async ({
     sandbox,
   }) => {
     const ports = await sandbox.ports(3);
