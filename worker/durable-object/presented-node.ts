@@ -43,7 +43,8 @@ export function presented(
     exchange: (body) => node.exchange(body),
     single: (type, body) => node.single(type, body),
     status: (logLimit) => shown(node.status(logLimit)),
-    lazyStatus: (logLimit, summarize) => shown(node.lazyStatus(logLimit, summarize)),
+    lazyStatus: (logLimit) => shown(node.lazyStatus(logLimit)),
+    summarizedStatus: (logLimit, summarize) => shown(node.summarizedStatus(logLimit, summarize)),
     members: async (remove, timeoutMs) => {
       const members = await node.members(remove, timeoutMs).catch(explain);
       return members.map(withShownAddress);
