@@ -19,6 +19,8 @@ export interface FlightRecorderOptions {
   readonly segmentBytes?: number;
   /** Time between a failure and the next attempt. */
   readonly retryMs?: number;
+  /** How long `close` waits for the disk at most. */
+  readonly closeWithinMs?: number;
 }
 
 export interface FlightRecorder extends NodeRecorder {
@@ -31,7 +33,6 @@ const SEGMENT_BYTES = 4_000_000;
 const RETRY_MS = 5000;
 /** Records of the node's progress are batched for this long, so there are at most ten a second under any load. */
 const GATHER_MS = 100;
-/** How long `close` waits for the disk at most. */
 const CLOSE_WITHIN_MS = 300;
 
 /**
@@ -88,7 +89,8 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
 
   async function close(): Promise<void> {
     clearTimeout(timer);
-    const timeout = new Promise<void>((resolve) => setTimeout(resolve, CLOSE_WITHIN_MS).unref());
+    const { closeWithinMs = CLOSE_WITHIN_MS } = options;
+    const timeout = new Promise<void>((resolve) => setTimeout(resolve, closeWithinMs).unref());
     await Promise.race([finish(), timeout]);
   }
 
