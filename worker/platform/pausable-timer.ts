@@ -27,9 +27,11 @@ export class PausableTimer implements Timer {
     this.#timer.clear();
   }
 
-  resume(): void {
+  /** Fires at once if the deadline has passed, because the next pause could come before a later turn, again and again. */
+  resume(now: number): void {
     this.#isPaused = false;
-    this.#timer.set(this.#at, this.#fire);
+    if (this.#at <= now) this.#fire();
+    else this.#timer.set(this.#at, this.#fire);
   }
 
   readonly #fire = (): void => {

@@ -92,6 +92,14 @@ it("a tick ends in a turn without a pending timeout, which would hold back a dep
   expect([vi.getTimerCount(), turns]).toEqual([0, []]);
 });
 
+it("the timer fires although every turn takes longer than a tick", () => {
+  const { clock, timer } = host((task) => void setTimeout(task, 150));
+  const wake = vi.fn();
+  timer.set(clock.now() + 200, wake);
+  vi.advanceTimersByTime(5000);
+  expect(wake).toHaveBeenCalledOnce();
+});
+
 it("clearing the deadline leaves no pending timeout", () => {
   const { clock, timer } = host();
   for (const end of [() => timer.clear(), () => timer.set(Number.POSITIVE_INFINITY, () => {})]) {
