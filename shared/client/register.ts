@@ -15,6 +15,7 @@ import type { SessionRequest } from "./session.ts";
 import {
   createSession,
   DEFAULT_TTL_MS,
+  destroyCall,
   destroySession,
   MAX_TTL_MS,
   MIN_TTL_MS,
@@ -242,8 +243,23 @@ class Registrar {
         this.state = { name: "in-doubt", createIndex: found?.createIndex ?? 0 };
       throw error;
     } finally {
-      if (fence !== null) await destroySession(this.#caller, fence);
+      if (fence !== null) await this.#destroyFence(fence);
     }
+  }
+
+  /** Retries until the fence is gone, because the outage that fails this call may also have delayed a copy of the write. */
+  async #destroyFence(fence: string): Promise<void> {
+    for (let pauses = 0; !this.ended.aborted; pauses++) {
+      try {
+        await perform(this.#caller, destroyCall(fence), this.ended);
+        return;
+      } catch (error) {
+        this.failure = error;
+        if (!mayPass(error)) this.#end.abort(error);
+      }
+      await sleep(backoffMs(pauses), this.ended);
+    }
+    await destroySession(this.#caller, fence);
   }
 
   /** Throws `replaced` if `found` may be a successor's. */

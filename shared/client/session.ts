@@ -82,8 +82,11 @@ export function renewSession(caller: Caller, id: string, signal: AbortSignal): P
 
 /** Never rejects: a session that cannot be destroyed ends by its TTL. */
 export async function destroySession(caller: Caller, id: string): Promise<void> {
-  const call = sessionCall(`destroy/${id}`, "", ({ status }) => (status === 200 ? { value: true } : null));
-  await perform({ ...caller, timeoutMs: TIDY_MS }, call).catch(() => undefined);
+  await perform({ ...caller, timeoutMs: TIDY_MS }, destroyCall(id)).catch(() => undefined);
+}
+
+export function destroyCall(id: string): ClientCall<true> {
+  return sessionCall<true>(`destroy/${id}`, "", ({ status }) => (status === 200 ? { value: true } : null));
 }
 
 function sessionCall<Value>(path: string, body: string, read: ClientCall<Value>["read"]): ClientCall<Value> {

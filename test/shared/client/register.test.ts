@@ -235,6 +235,35 @@ test("a late copy of a take-over from a busy predecessor does not evict it when 
   expect([await text(), old.ended.aborted]).toEqual(["busy", false]);
 });
 
+test.each(["current", "earlier"] as const)(
+  "a `set` that was delayed in a partition does not bring back its value after a lost race (%s release)",
+  { tags: "long" },
+  async (release) => {
+    const { client, other, get, world, link, send, text, sessions } = await stage(["A"], release);
+    const me = await get(client.register(KEY, "0", { ttlMs: 60_000 }));
+    let hasRaced = false;
+    let copy: Request | undefined;
+    link.send = async (request) => {
+      if (!request.url.includes("/txn")) return await send(request);
+      if (hasRaced) {
+        copy = request;
+        link.send = breakOff;
+        return breakOff();
+      }
+      hasRaced = true;
+      await other.put(KEY, "edited");
+      return await send(request);
+    };
+    me.set("1").catch(() => {});
+    await world.run(20_000);
+    link.send = send;
+    await get(me.set("2"));
+    link.send = breakOff;
+    await get(send(copy!));
+    expect([await text(), sessions().length]).toEqual(["2", 1]);
+  },
+);
+
 test("a `register` that times out before its write reports that nothing has changed", async () => {
   const { client, get, intercept, send, sessions } = await stage();
   intercept("/create", (request) => pause(600).then(() => send(request)));
