@@ -125,6 +125,28 @@ export async function stateOf(
   return reply?.status === 200 ? fieldsOf(reply.body) : {};
 }
 
+/**
+ * Returns `node` with its injected faults. A node that was started by hand cannot relay to a stopped one, so the other nodes
+ * are tried as relays too.
+ */
+export async function withState(
+  ask: Ask,
+  node: ChaosTarget,
+  nodes: readonly ChaosTarget[],
+  isNeeded: boolean,
+): Promise<ChaosTarget & { readonly state: Partial<ChaosState> }> {
+  const direct = { ...node, state: await stateOf(ask, node, isNeeded) };
+  if ("stopped" in direct.state) return direct;
+  const others = nodes.filter((other) => other !== node);
+  const relayed = await Promise.all(
+    others.map(async (other) => {
+      const through = { id: node.id, urls: [node.urls[0]!, `${other.urls[0]}/${node.id}`] };
+      return { ...through, state: await stateOf(ask, through) };
+    }),
+  );
+  return relayed.find(({ state }) => "stopped" in state) ?? direct;
+}
+
 export async function answers(ask: Ask, { urls }: ChaosTarget): Promise<boolean> {
   const reply = await ask(`${urls[0]}/status?log=0`, { method: "GET" }).catch(() => null);
   return reply?.status === 200;

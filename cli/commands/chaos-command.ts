@@ -8,7 +8,7 @@ import { CHAOS_ACTIONS } from "../../shared/protocol/chaos.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
 import type { Ask, ChaosTarget } from "../chaos/targets.ts";
-import { answers, atGivenUrls, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
+import { answers, atGivenUrls, findCluster, findTarget, stateOf, withState } from "../chaos/targets.ts";
 import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
 import { firstReached, requestJson } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
@@ -123,19 +123,19 @@ async function endFault(
   line: (...words: string[]) => string,
 ): Promise<string[]> {
   const { field, word } = FAULTS[action];
-  const states = await Promise.all(nodes.map((node) => stateOf(ask, node, target === null)));
-  const faulty = nodes.filter((_, at) => states[at]![field] === true);
-  if (target === null && states.every((state) => !(field in state))) throw noChaos(nodes[0]!.urls[0]!);
+  const known = await Promise.all(nodes.map((node) => withState(ask, node, nodes, target === null)));
+  const faulty = known.filter(({ state }) => state[field] === true);
+  if (target === null && known.every(({ state }) => !(field in state))) throw noChaos(nodes[0]!.urls[0]!);
   if (target === null && faulty.length === 0) return [`No node is ${word}`];
   const lines: string[] = [];
-  for (const node of target === null ? faulty : [target]) {
+  for (const node of target === null ? faulty : known.filter(({ id }) => id === target.id)) {
     // Decide whether the action changes anything, to choose the message. `chaos start` also restarts a process that exited
     // without an injected fault.
     const isNeeded = faulty.includes(node) || (action === "start" && !(await answers(ask, node)));
     await firstReached(node.urls, (url) => cause(ask, url, action));
     lines.push(`${node.id} ${isNeeded ? DONE[action] : `is not ${word}`}`);
   }
-  const left = target === null ? [] : faulty.filter((node) => node !== target);
+  const left = target === null ? [] : faulty.filter(({ id }) => id !== target.id);
   return [...lines, ...left.map(({ id }) => `${id} is still ${word}. To end it: ${line(action, id)}`)];
 }
 

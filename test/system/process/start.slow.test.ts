@@ -152,6 +152,23 @@ describe.concurrent("`start`", () => {
     await again.ended(STOPPED_WITHIN_MS);
   });
 
+  test("`chaos start` finds a stopped node through one that was started by hand", async ({ sandbox }) => {
+    const { running, port, cluster } = await start(sandbox);
+    await cluster.nodes[0]!.insist("SET x=5");
+    const pids = spawnSync("pgrep", ["-f", `node --id A --port ${port} `], { encoding: "utf8" }).stdout;
+    for (const pid of pids.trim().split("\n")) process.kill(Number(pid), "SIGKILL");
+    const printed = (await running.line(/^ {2}npx raft-lite node --id A /)).trim();
+    const again = sandbox.run("A, by hand", "sh", ["-c", `exec ${printed}`], { cwd: CHECKOUT });
+    await again.line(`[Node A] Started on port ${port}`);
+    await cluster.converged();
+    const chaos = (...words: string[]) =>
+      sandbox.raftLite("chaos", ["chaos", ...words, "--url", `127.0.0.1:${port}`]);
+    await chaos("stop", "B").line("B has crashed, and stays down");
+    await running.line("[Node B] Crashed on request (kill -9)");
+    await chaos("start").line("B is started");
+    await cluster.converged();
+  });
+
   test("`start` exits with 1 when no node is left", async ({ sandbox }) => {
     const { words, directory } = await place(sandbox);
     const running = sandbox.raftLite("start", ["start", ...words, "--nodes", "1"]);
