@@ -60,7 +60,7 @@ export const REGISTRATION_NAME = "registration";
 type RegistrarState =
   /** The key has not been stored yet, and a write replaces what is there. */
   | { readonly name: "taking-over" }
-  /** The same, but a write has met a lock-delay. */
+  /** The same, but a write has met a lock-delay, and no later one can have replaced an entry. */
   | { readonly name: "delayed" }
   /** A take-over of the entry with this `createIndex` (0: none) may have been executed. */
   | { readonly name: "in-doubt"; readonly createIndex: number }
@@ -207,6 +207,7 @@ class Registrar {
     const renewal = await this.#liveSession();
     const [value, waiting] = [this.#value, [...this.#waiting]];
     const isFenced = this.#wasOvertaken && found !== undefined;
+    if (found !== undefined && this.state.name === "delayed") this.state = { name: "taking-over" };
     const result = await this.#write(value, renewal.lease.session, found, isFenced);
     this.failure = undefined;
     this.#wasOvertaken = !result.ok && result.errors.some(({ operation }) => operation === 0);
