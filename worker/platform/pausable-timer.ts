@@ -35,7 +35,7 @@ export class PausableTimer implements Timer {
   }
 
   readonly #fire = (): void => {
-    this.#at = Number.POSITIVE_INFINITY;
+    this.clear();
     this.#wake();
   };
 }

@@ -100,6 +100,22 @@ it("the timer fires although every turn takes longer than a tick", () => {
   expect(wake).toHaveBeenCalledOnce();
 });
 
+it("the timer fires once although two ticks end in the same turn", () => {
+  const turns: (() => void)[] = [];
+  const { clock, timer } = host((task) => void turns.push(task));
+  const wake = vi.fn();
+  timer.set(clock.now() + 500, wake);
+  vi.advanceTimersByTime(110);
+  timer.clear();
+  timer.set(clock.now() + 110, wake);
+  vi.advanceTimersByTime(130);
+  for (let round = 0; round < 10; round++) {
+    for (const task of turns.splice(0)) task();
+    vi.advanceTimersByTime(50);
+  }
+  expect(wake).toHaveBeenCalledOnce();
+});
+
 it("clearing the deadline leaves no pending timeout", () => {
   const { clock, timer } = host();
   for (const end of [() => timer.clear(), () => timer.set(Number.POSITIVE_INFINITY, () => {})]) {
