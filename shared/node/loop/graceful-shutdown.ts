@@ -39,17 +39,22 @@ export class GracefulShutdown {
     for (const resolve of waiting) resolve();
   }
 
-  /** At a leader: transfers leadership and waits for a successor, if there can be one. */
-  async handOver(): Promise<void> {
-    const { raft } = this.#context;
+  /**
+   * At a leader: transfers leadership and waits for a candidate, if there can be one. Returns the time that is left for the
+   * candidate's election.
+   */
+  async handOver(): Promise<number> {
+    const { raft, clock } = this.#context;
     if (raft.quiet) await this.#awaitPeerContact();
     this.#context.enqueue({ type: "transfer" });
+    const end = clock.now() + HAND_OVER_MS;
     await this.#until(HAND_OVER_MS, () => raft.role !== "Leader" || !this.#hasSuccessor());
+    return raft.role === "Leader" ? 0 : Math.max(0, end - clock.now());
   }
 
-  /** Waits until the pending client requests are answered. */
-  drain(): Promise<void> {
-    return this.#until(DRAIN_MS, () => this.#clients.waiting === 0);
+  /** Waits until the pending client requests are answered. They may need `electionMs` more, until a successor leads. */
+  drain(electionMs: number): Promise<void> {
+    return this.#until(electionMs + DRAIN_MS, () => this.#clients.waiting === 0);
   }
 
   /** Waits until the write in flight is durable. */
