@@ -60,7 +60,7 @@ export const REGISTRATION_NAME = "registration";
 type RegistrarState =
   /** The key has not been stored yet, and a write replaces what is there. */
   | { readonly name: "taking-over" }
-  /** The same, but a write has met a lock-delay, and no later one can have replaced an entry. */
+  /** The same, but a write has met a lock-delay. */
   | { readonly name: "delayed" }
   /** A take-over of the entry with this `createIndex` (0: none) may have been executed. */
   | { readonly name: "in-doubt"; readonly createIndex: number }
@@ -89,13 +89,14 @@ export async function register(
     if (!(await registrar.untilStored(limit))) {
       signal?.throwIfAborted();
       const [what, within] = [`the key ${JSON.stringify(key)}`, `within ${timeoutMs} ms`];
-      if (registrar.state.name === "delayed")
-        throw notDone(409, "lock-taken", `the lock-delay of ${what} did not end ${within}`);
+      const [status, code] = registrar.state.name === "delayed" ? [409, "lock-taken"] : [503, "timeout"];
       // A write that is under way may have replaced the previous value. The release waits for its end.
       await release();
+      if (registrar.state.name === "delayed")
+        throw notDone(status, code, `the lock-delay of ${what} did not end ${within}`);
       const [message, cause] = [`no answer about ${what} ${within}`, registrar.failure];
-      if (registrar.state.name === "taking-over") throw notDone(503, "timeout", message, cause);
-      throw new UnknownOutcomeError("timeout", message, { status: 503, cause });
+      if (registrar.state.name === "taking-over") throw notDone(status, code, message, cause);
+      throw new UnknownOutcomeError(code, message, { status, cause });
     }
   } catch (error) {
     await release();
@@ -207,7 +208,6 @@ class Registrar {
     const renewal = await this.#liveSession();
     const [value, waiting] = [this.#value, [...this.#waiting]];
     const isFenced = this.#wasOvertaken && found !== undefined;
-    if (found !== undefined && this.state.name === "delayed") this.state = { name: "taking-over" };
     const result = await this.#write(value, renewal.lease.session, found, isFenced);
     this.failure = undefined;
     this.#wasOvertaken = !result.ok && result.errors.some(({ operation }) => operation === 0);

@@ -177,6 +177,7 @@ test("`register` waits out a lock-delay until its signal or timeout, and leaves 
   const delayEndsAt = world.now + 6_000;
   await expect(get(client.register(KEY, "a", { timeoutMs: 500 }))).rejects.toMatchObject({
     code: "lock-taken",
+    outcome: "none",
   });
   const stop = new AbortController();
   setTimeout(() => stop.abort("enough"), 500);
@@ -279,24 +280,24 @@ test("a `register` that times out during its write reports an unknown outcome", 
   expect(error).toMatchObject({ code: "timeout", outcome: "unknown" });
 });
 
-test.each([
-  ["a holder", { code: "timeout", outcome: "unknown" }],
-  ["no key", { code: "lock-taken", outcome: "none" }],
-])("a `register` that times out during a write after a lock-delay, and found %s", async (found, expected) => {
-  const { client, other, get, link, send, destroy } = await stage();
-  await destroy((await get(other.lock(KEY, { lockDelayMs: 300 }))).session);
-  let writes = 0;
-  link.send = async (request) => {
-    const response = await send(request);
-    if (!request.url.includes("/txn")) return response;
-    if (++writes > 1) return await pause(60_000).then(breakOff);
-    await pause(400);
-    if (found === "a holder") await other.lock(KEY);
-    return response;
-  };
-  const error = await get(client.register(KEY, "up", { timeoutMs: 1_500 }).catch((reason) => reason));
-  expect([error, writes]).toMatchObject([expected, 2]);
-});
+test.each(["a holder", "no key"])(
+  "a `register` that times out during a write after a lock-delay reports an unknown outcome (it found %s)",
+  async (found) => {
+    const { client, other, get, link, send, destroy } = await stage();
+    await destroy((await get(other.lock(KEY, { lockDelayMs: 300 }))).session);
+    let writes = 0;
+    link.send = async (request) => {
+      const response = await send(request);
+      if (!request.url.includes("/txn")) return response;
+      if (++writes > 1) return await pause(60_000).then(breakOff);
+      await pause(400);
+      if (found === "a holder") await other.lock(KEY);
+      return response;
+    };
+    const error = await get(client.register(KEY, "up", { timeoutMs: 1_500 }).catch((reason) => reason));
+    expect([error, writes]).toMatchObject([{ code: "lock-taken", outcome: "unknown" }, 2]);
+  },
+);
 
 test("a withdrawn token ends the registration", async () => {
   const { client, get, world, link } = await stage();
