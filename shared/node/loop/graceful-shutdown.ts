@@ -12,6 +12,8 @@ const DRAIN_MS = 500;
  * effects were not stored.
  */
 const LAST_WRITE_MS = 1000;
+/** The limit of all steps together. It leaves the host time to close its server, within the two seconds of a clean stop. */
+const SHUTDOWN_MS = 1650;
 
 /** The steps of a graceful shutdown. Each waits until its condition holds after a turn, or until it times out. */
 export class GracefulShutdown {
@@ -19,6 +21,8 @@ export class GracefulShutdown {
   readonly #clients: Pick<ClientRequests, "waiting">;
   readonly #groupCommit: GroupCommit;
   #deadline = Number.POSITIVE_INFINITY;
+  /** When all steps time out; null before the first step. */
+  #lastDeadline: number | null = null;
   #waiting: (() => void)[] = [];
 
   constructor(context: ShutdownContext, clients: Pick<ClientRequests, "waiting">, groupCommit: GroupCommit) {
@@ -78,7 +82,8 @@ export class GracefulShutdown {
 
   async #until(limitMs: number, isTrue: () => boolean): Promise<void> {
     const { clock } = this.#context;
-    const end = clock.now() + limitMs;
+    this.#lastDeadline ??= clock.now() + SHUTDOWN_MS;
+    const end = Math.min(clock.now() + limitMs, this.#lastDeadline);
     this.#deadline = end;
     // Schedule only one loop turn, which arms the timer. Scheduling turns inside the `while` would be a busy wait.
     this.#context.schedule();
