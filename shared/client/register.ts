@@ -89,7 +89,8 @@ export async function register(
     if (!(await registrar.untilStored(limit))) {
       signal?.throwIfAborted();
       const [what, within] = [`the key ${JSON.stringify(key)}`, `within ${timeoutMs} ms`];
-      const [status, code] = registrar.state.name === "delayed" ? [409, "lock-taken"] : [503, "timeout"];
+      const [status, code] =
+        registrar.state.name === "delayed" ? ([409, "lock-taken"] as const) : ([503, "timeout"] as const);
       // A write that is under way may have replaced the previous value. The release waits for its end.
       await release();
       if (registrar.state.name === "delayed")
