@@ -50,9 +50,9 @@ export class HostedNode<Machine extends StateMachine> extends EmbeddedNode<Machi
   }
 
   /**
-   * Hands leadership over, answers what can be answered and closes everything, within two seconds. Call it at SIGTERM
-   * and SIGINT; a process that is killed instead loses nothing that was acknowledged. May be called again. Rejects when
-   * the disk failed.
+   * Hands leadership over, answers what can be answered and closes everything, within two seconds unless the disk
+   * stalls. Call it at SIGTERM and SIGINT; a process that is killed instead loses nothing that was acknowledged. May be
+   * called again. Rejects when the disk failed.
    */
   stop(): Promise<void> {
     this.#stopped ??= this.#running.stop().finally(this.#atStop);
