@@ -96,15 +96,28 @@ export async function register(
       if (registrar.state.name === "delayed")
         throw notDone(status, code, `the lock-delay of ${what} did not end ${within}`);
       const [message, cause] = [`no answer about ${what} ${within}`, registrar.failure];
-      if (registrar.state.name === "taking-over") throw notDone(status, code, message, cause);
-      throw new UnknownOutcomeError(code, message, { status, cause });
+      throw notDone(status, code, message, cause);
     }
   } catch (error) {
     await release();
-    throw error;
+    const mayHaveStored = registrar.state.name === "in-doubt" || registrar.state.name === "registered";
+    throw mayHaveStored ? withUnknownOutcome(error, key, signal) : error;
   }
   const set = (next: string | Uint8Array): Promise<void> => registrar.set(next);
   return disposable({ key, ended: registrar.ended, set, release });
+}
+
+/** The error of a `register` that failed after a write that may have replaced the key's previous value. */
+function withUnknownOutcome(error: unknown, key: string, signal: AbortSignal | undefined): unknown {
+  const doubt = `the previous value of ${JSON.stringify(key)} may have been replaced`;
+  if (signal?.aborted && error === signal.reason)
+    return new UnknownOutcomeError("aborted", `the call was aborted; ${doubt}`, {
+      status: 503,
+      cause: error,
+    });
+  if (!(error instanceof ClientError) || error.outcome !== "none") return error;
+  const { code, message, status, attempts, details, cause } = error;
+  return new UnknownOutcomeError(code, `${message}; ${doubt}`, { status, attempts, details, cause });
 }
 
 /**

@@ -299,6 +299,36 @@ test.each(["a holder", "no key"])(
   },
 );
 
+test("a `register` that is aborted during its write reports an unknown outcome", async () => {
+  const { client, other, get, intercept, send, text } = await stage();
+  await get(other.put(KEY, "plain"));
+  const stop = new AbortController();
+  intercept("/txn", async (request) => {
+    await send(request);
+    stop.abort("enough");
+    return await pause(60_000).then(breakOff);
+  });
+  const error = await get(client.register(KEY, "up", { signal: stop.signal }).catch((reason) => reason));
+  expect(error).toMatchObject({ code: "aborted", outcome: "unknown", cause: "enough" });
+  expect(await text()).toBeUndefined();
+});
+
+test("a `register` that is refused for good after a write without a response reports an unknown outcome", async () => {
+  const { client, other, get, link, send } = await stage();
+  await get(other.put(KEY, "plain"));
+  let hasWritten = false;
+  link.send = async (request) => {
+    if (request.url.includes("/txn")) {
+      hasWritten = true;
+      return await send(request).then(breakOff);
+    }
+    if (!hasWritten) return await send(request);
+    return Response.json({ code: "unauthorized", outcome: "none" }, { status: 401 });
+  };
+  const error = await get(client.register(KEY, "up").catch((reason) => reason));
+  expect(error).toMatchObject({ code: "unauthorized", status: 401, outcome: "unknown" });
+});
+
 test("a withdrawn token ends the registration", async () => {
   const { client, get, world, link } = await stage();
   const me = await get(client.register(KEY, "up"));
