@@ -21,6 +21,10 @@ const WAL_LIMIT_BYTES = 32 * 1024;
 const STEPS = 140;
 /** To run more seeds: RAFT_POWER_LOSS_SEEDS=500 npx vitest run test/ec2-node/disk/power-loss.slow.test.ts */
 const SEEDS = Number(process.env.RAFT_POWER_LOSS_SEEDS ?? 10);
+/** Each kind of event in `Coverage` must occur more often than this. */
+const RARE = 5;
+/** Run while an event is still rare. A seed has one failed start on average, so ten seeds have too few in one run of twenty. */
+const SPARE_SEEDS = 20;
 /** Each deliberately broken storage (mutant) must be caught within this number of seeds. */
 const MUTANT_SEEDS = 60;
 
@@ -279,11 +283,12 @@ async function runSeed(seed: number, broken?: Broken): Promise<Coverage> {
 describe("a power failure at any moment", () => {
   it("a power failure keeps every acknowledged transaction, and keeps later ones atomic and in order", async () => {
     const total = nothingYet();
-    for (const seed of seeds(SEEDS)) {
+    for (const [done, seed] of seeds(SEEDS + SPARE_SEEDS).entries()) {
+      if (done >= SEEDS && Object.values(total).every((count) => count > RARE)) break;
       const coverage = await runSeed(seed);
       for (const name of Object.keys(total) as (keyof Coverage)[]) total[name] += coverage[name];
     }
-    for (const [name, count] of Object.entries(total)) expect(count, name).toBeGreaterThan(5);
+    for (const [name, count] of Object.entries(total)) expect(count, name).toBeGreaterThan(RARE);
   }, 600_000);
 
   const mutants: readonly [title: string, broken: Broken][] = [
