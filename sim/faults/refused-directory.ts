@@ -1,6 +1,7 @@
 import { CrashingStorage } from "../cluster/crashing-storage.ts";
 import type { SimulatedCluster } from "../cluster/machine.ts";
 import { SimulatedMachine } from "../cluster/machine.ts";
+import type { Cut } from "../cluster/network.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { RefusedObserver } from "../invariants/refused-observer.ts";
 import type { Random } from "../random.ts";
@@ -20,6 +21,11 @@ const joinedPollMs = 0.5;
  * are reachable.
  */
 const refusedWithinMs = 10_000;
+/**
+ * A lull cuts off quiet nodes even while other faults are held, and a long one can hide all peers from the impostor. So such
+ * partitions are healed during this last part of `refusedWithinMs`.
+ */
+const reachableForMs = 5000;
 /** After this time without injected faults, every member has recorded the current incarnation of every other member. */
 const recordedWithinMs = 3000;
 const meanLifeMs = 2000;
@@ -50,6 +56,7 @@ export function refuseDirectory(
   const { machines, scheduler, network, monitor, counts } = cluster;
   const original = random.pick(machines);
   let knowsRefusal = false;
+  let leaderCut: Cut | null = null;
   const begin = kind === "wiped disk" ? () => replaceWhenCalm(0, () => new CrashingStorage()) : copy;
   if (kind === "wiped disk" && random.chance(0.5)) {
     faults.hold();
@@ -89,6 +96,7 @@ export function refuseDirectory(
     const followers = machines.filter((one) => one.process !== null && one !== leader && one !== original);
     if (followers.length > 0) {
       const cut = isolated(leader.id);
+      leaderCut = cut;
       const heal = () => {
         if (knowsRefusal || cluster.faultsHaveEnded) network.cuts.delete(cut);
         else scheduler.after(pollMs, heal);
@@ -172,7 +180,11 @@ export function refuseDirectory(
       });
     } else if (scheduler.now > until) {
       monitor.report("refused-directory-stays-out", `${machine.id} was not told that it is refused`);
-    } else scheduler.after(pollMs, () => awaitRefusal(machine, observer, until));
+    } else {
+      if (scheduler.now > until - reachableForMs)
+        for (const cut of network.cuts) if (cut !== leaderCut) network.cuts.delete(cut);
+      scheduler.after(pollMs, () => awaitRefusal(machine, observer, until));
+    }
   }
 
   function readLater(machine: SimulatedMachine): void {

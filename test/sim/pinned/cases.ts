@@ -325,6 +325,12 @@ const FOUNDERS_IN_TURN: PinnedCase = {
   },
 };
 
+/** Too rare for a search. It fails if a lull's partitions are not healed for the clone (sim/faults/refused-directory.ts). */
+const CLONE_IN_LULL: PinnedCase = {
+  ...LOST_FOUNDER,
+  name: "all holds with the seed in which a long lull cut a clone off from all peers",
+};
+
 export const CASES: readonly PinnedCase[] = [
   ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
   { ...breaks("node-refusal-by-later-run", "none-means-none", PLAIN), canShow: repeatsCalls },
@@ -361,6 +367,7 @@ export const CASES: readonly PinnedCase[] = [
   WIPED_JOIN_ADDRESS,
   LATE_FOUNDING,
   FOUNDERS_IN_TURN,
+  CLONE_IN_LULL,
   ANSWER_AT_OLD_ADDRESS,
   ABANDONED_FOUNDING,
 ];
