@@ -9,12 +9,13 @@ export type Wire = "open" | "silent";
 /** A TCP proxy in front of one port. It carries the RPCs of one direction, and their responses. */
 export class TcpProxy {
   readonly url: string;
+  /** Set whenever the node behind the proxy says who it is, in a response. */
+  hasIntroduced = false;
   readonly #server: Server;
   readonly #pairs = new Set<{ readonly near: Socket; readonly far: Socket }>();
   #wire: Wire = "open";
   #delayMs = 0;
   #passed = 0;
-  #hasIntroduced = false;
   #watch: (sent: string) => void = () => {};
 
   private constructor(server: Server, port: number) {
@@ -44,7 +45,7 @@ export class TcpProxy {
       there.pass(this.#delayMs, () => this.#write(far, chunk));
     });
     far.on("data", (chunk: Buffer) => {
-      this.#hasIntroduced ||= this.#wire === "open" && chunk.includes("storeId");
+      this.hasIntroduced ||= this.#wire === "open" && chunk.includes("storeId");
       back.pass(this.#delayMs, () => this.#write(near, chunk));
     });
     for (const [one, other, line] of [
@@ -75,11 +76,6 @@ export class TcpProxy {
   /** The number of chunks forwarded in either direction. */
   get passed(): number {
     return this.#passed;
-  }
-
-  /** Whether the node behind the proxy has said who it is, in a response. */
-  get hasIntroduced(): boolean {
-    return this.#hasIntroduced;
   }
 
   /** Delays all data by `ms` in each direction from now on, preserving its order. */

@@ -8,10 +8,10 @@ import { until } from "./until.ts";
 export interface WiredCluster {
   readonly cluster: Cluster;
   /**
-   * Starts the nodes, and waits until each has reached the others through its proxies. Before that, a node takes a cut for
-   * a wrong peer list, and finds the peer at its own port.
+   * Starts or restarts nodes, by default all, and waits until each has reached the others through its proxies. Before that,
+   * a node takes a cut for a wrong peer list, and finds the peer at its own port.
    */
-  start(): Promise<void>;
+  start(nodes?: readonly ProcessNode[]): Promise<void>;
   /** Cuts both directions between two nodes: what is sent vanishes. */
   cut(one: ProcessNode, other: ProcessNode): void;
   heal(): void;
@@ -35,9 +35,13 @@ export async function wired(
   const cluster = new Cluster(nodes);
   return {
     cluster,
-    async start() {
-      cluster.start();
-      await until("a response on each wire", () => [...wires.values()].every((wire) => wire.hasIntroduced));
+    async start(starting = nodes) {
+      const outgoing = starting.flatMap((from) =>
+        cluster.others(from).map((to) => wires.get(from.id + to.id)!),
+      );
+      for (const wire of outgoing) wire.hasIntroduced = false;
+      for (const node of starting) node.start();
+      await until("a response on each wire", () => outgoing.every((wire) => wire.hasIntroduced));
     },
     cut(one, other) {
       wires.get(one.id + other.id)?.silence();

@@ -21,7 +21,7 @@ test.skipIf(process.platform === "win32")(
       const leader = await cluster.leader();
       await leader.kill();
       await cluster.leader();
-      leader.start();
+      await start([leader]);
     };
     const isolate = async () => {
       const leader = await cluster.leader();

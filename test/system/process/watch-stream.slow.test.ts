@@ -34,8 +34,8 @@ function follow(sandbox: Sandbox, client: Client): number[] {
 test("watchers reach the newest state through a kill, a partition, a frozen node and a buffering proxy", async ({
   sandbox,
 }) => {
-  const { cluster, cut, heal } = await wired(sandbox, "ABC", DEFAULT_TIMING);
-  cluster.start();
+  const { cluster, start, cut, heal } = await wired(sandbox, "ABC", DEFAULT_TIMING);
+  await start();
   await (await cluster.leader()).insist("SET x=0");
   const nodes = cluster.nodes.map(({ url }) => url);
   const proxies = await Promise.all(nodes.map((url) => bufferingProxy(url, false)));
@@ -59,7 +59,7 @@ test("watchers reach the newest state through a kill, a partition, a frozen node
   const faults: ((node: ProcessNode) => Promise<() => unknown>)[] = [
     async (node) => {
       await node.kill();
-      return () => node.start();
+      return () => start([node]);
     },
     async (node) => {
       const reader = streamAt(node);
@@ -79,7 +79,7 @@ test("watchers reach the newest state through a kill, a partition, a frozen node
       const recover = await fault(node);
       await change(cluster.others(node)[0]!);
       await command.line(`put\tx\t${value}`);
-      recover();
+      await recover();
       await cluster.converged();
     }
   }
