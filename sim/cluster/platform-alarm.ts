@@ -58,8 +58,8 @@ export class PlatformAlarm {
     this.#globals(() => this.#instance.follow(reason, node.lastEntryTime));
   }
 
-  followProgram(time: number | null): void {
-    this.#globals(() => this.#instance.setProgramTime(time));
+  followProgram(time: number | null, node: RaftNode): void {
+    this.#globals(() => this.#instance.setProgramTime(time, node.lastEntryTime));
   }
 
   #schedule(minMs = 0): void {

@@ -166,7 +166,7 @@ export class SimulatedDurableObject<
       onAlarmTime: (time) => {
         if (process !== this.process) return;
         this.#world.monitor.does(this.id, "alarm time", { time, now: process.clock.wallTime() });
-        this.alarm.followProgram(time);
+        this.alarm.followProgram(time, process.node!);
       },
     };
   }

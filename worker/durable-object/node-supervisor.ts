@@ -343,7 +343,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     // The node started quiesced, assuming that the stored alarm was for the user's `alarmAt` or an expiry. If the alarm
     // turns out to be the node's own wake-up, its peers expect it to run, so wake it now. In a hibernating cluster the node
     // waits for that alarm instead.
-    if (this.#alarm.setProgramTime(time) && !node.hibernates) node.wake();
+    if (this.#alarm.setProgramTime(time, node.lastEntryTime) && !node.hibernates) node.wake();
   }
 
   /**

@@ -169,6 +169,15 @@ describe("the application's alarm time in a Durable Object", () => {
     expect(pauses).toEqual([10, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600, 3600]);
   });
 
+  it("an alarm backoff found at startup ends if an entry was appended since it began", () => {
+    const due = now - 120 * MINUTE;
+    const quiet = alarmOver(now + 60 * MINUTE, true);
+    quiet.alarm.setProgramTime(due, due);
+    const active = alarmOver(now + 60 * MINUTE, true);
+    active.alarm.setProgramTime(due, now - 1000);
+    expect([quiet.writes, active.writes]).toEqual([[], [10_000]]);
+  });
+
   it("an alarm backoff that began while the clock was ahead is discarded, even after an eviction", () => {
     const due = now;
     const { alarm, writes } = alarmOver();
