@@ -313,7 +313,7 @@ test("a `register` that is aborted during its write reports an unknown outcome",
   expect(await text()).toBeUndefined();
 });
 
-test("a `register` that is refused for good after a write without a response reports an unknown outcome", async () => {
+test("a `register` that is refused permanently after a write without a response reports an unknown outcome", async () => {
   const { client, other, get, link, send } = await stage();
   await get(other.put(KEY, "plain"));
   let hasWritten = false;
