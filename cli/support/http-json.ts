@@ -1,7 +1,7 @@
 import { readAll } from "../../ec2-node/http/read-all.ts";
 import { sendRequest } from "../../ec2-node/tls/send-request.ts";
 import { tlsProblem } from "../../ec2-node/tls/tls-problem.ts";
-import { Limit } from "../../shared/client/limit.ts";
+import { Deadline } from "../../shared/client/deadline.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { parseJson } from "../../shared/util/json.ts";
 import { trustedCa } from "./trusted-ca.ts";
@@ -42,7 +42,7 @@ export async function requestJson(
   }: JsonRequest,
 ): Promise<JsonReply> {
   const text = body === undefined ? "" : JSON.stringify(body);
-  const limit = new Limit(timeoutMs, signal);
+  const deadline = new Deadline(timeoutMs, signal);
   try {
     const options = {
       method,
@@ -50,7 +50,7 @@ export async function requestJson(
       agent: false,
       ca: trustedCa(),
       ...(acceptsAnyCertificate && { rejectUnauthorized: false }),
-      signal: limit.signal,
+      signal: deadline.signal,
       headers: {
         accept: "application/json",
         ...(text !== "" && { "content-type": "application/json", "content-length": Buffer.byteLength(text) }),
@@ -67,7 +67,7 @@ export async function requestJson(
   } catch (error) {
     throw unreachable(url, error, timeoutMs);
   } finally {
-    limit.dispose();
+    deadline.dispose();
   }
 }
 

@@ -90,6 +90,16 @@ describe("forbidden imports", () => {
     ["shared/http/handler.ts", value("../client/client.ts"), "may not import shared/client/client.ts"],
     ["shared/client/client.ts", type("../http/replies.ts"), "may not import shared/http/replies.ts"],
     ["shared/client/client.ts", type("../node/node.ts"), "may not import shared/node/node.ts"],
+    [
+      "shared/client/transport/perform.ts",
+      type("../calls/entry.ts"),
+      "lies in a higher layer of shared/client",
+    ],
+    [
+      "shared/client/session/register.ts",
+      value("../lock/lock.ts"),
+      "lies in a higher layer of shared/client",
+    ],
     ["shared/errors.ts", value("./raft/types.ts"), "may not import shared/raft/types.ts"],
     ["shared/util/json.ts", value("../raft/types.ts"), "may not import shared/raft/types.ts"],
     ["shared/util/json.ts", value("../protocol/ids.ts"), "lies in a higher layer"],

@@ -1,4 +1,4 @@
-import { backoffMs } from "../limit.ts";
+import { backoffMs } from "../deadline.ts";
 import type { SocketEnd } from "./socket.ts";
 
 const FIRST_PAUSE_MS = 30_000;

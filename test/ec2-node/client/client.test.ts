@@ -10,7 +10,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
 import { poolTransport } from "../../../ec2-node/client/pool-transport.ts";
 import { createClient } from "../../../exports/client-node.ts";
-import { Limit } from "../../../shared/client/limit.ts";
+import { Deadline } from "../../../shared/client/deadline.ts";
 
 const STORED = JSON.stringify({ ok: true, results: [{ ok: true, ModifyIndex: 7 }] });
 const store: RequestListener = (_request, response) => response.end(STORED);
@@ -32,10 +32,10 @@ async function tlsServer(host: string) {
   return { ca: ca.cert, handler, server: createTlsServer(await issueCertificate(ca, [host], 1), handler) };
 }
 
-function limitOf(ms: number): Limit {
-  const limit = new Limit(ms);
-  onTestFinished(() => limit.dispose());
-  return limit;
+function deadlineIn(ms: number): Deadline {
+  const deadline = new Deadline(ms);
+  onTestFinished(() => deadline.dispose());
+  return deadline;
 }
 
 test("the client sends its path prefix, token and body, and reads a chunked response after 103 Early Hints", async () => {
@@ -98,7 +98,7 @@ test.each<[string, (socket: Socket) => void]>([
       const transport = poolTransport(undefined);
       // The second request reuses the connection, and the third opens one.
       for (const type of ["reply", "lost", "lost"]) {
-        expect(await transport(url, { method, target: "/" }, limitOf(20_000), vi.fn())).toMatchObject({
+        expect(await transport(url, { method, target: "/" }, deadlineIn(20_000), vi.fn())).toMatchObject({
           type,
         });
         await new Promise((resolve) => setImmediate(resolve));
@@ -112,7 +112,7 @@ test("the transport reports a request as unsent if the connection is refused", a
   const server = createServer();
   const { url } = await listen(server);
   await once(server.close(), "close");
-  const sent = poolTransport(undefined)(url, { method: "POST", target: "/" }, limitOf(20_000), vi.fn());
+  const sent = poolTransport(undefined)(url, { method: "POST", target: "/" }, deadlineIn(20_000), vi.fn());
   expect(await sent).toMatchObject({ type: "unsent", cause: { code: "ECONNREFUSED" } });
 });
 
@@ -121,7 +121,7 @@ test("a request that timed out during the handshake is not sent afterwards", asy
   const gate = createTcpServer();
   const { url } = await listen(gate, "https");
   const connected = once(gate, "connection");
-  const sent = poolTransport(ca)(url, { method: "POST", target: "/" }, limitOf(20), vi.fn());
+  const sent = poolTransport(ca)(url, { method: "POST", target: "/" }, deadlineIn(20), vi.fn());
   expect(await sent).toMatchObject({ type: "unsent" });
   const [socket] = await connected;
   server.emit("connection", socket);
@@ -152,7 +152,7 @@ test("a server with another authority's or another host's certificate gets no re
   const { ca, server, handler } = await tlsServer("other.test");
   const { url } = await listen(server, "https");
   for (const trusted of [ca, (await createCa()).cert]) {
-    const sent = poolTransport(trusted)(url, { method: "POST", target: "/" }, limitOf(20_000), vi.fn());
+    const sent = poolTransport(trusted)(url, { method: "POST", target: "/" }, deadlineIn(20_000), vi.fn());
     expect(await sent).toMatchObject({
       type: "unsent",
       cause: { message: expect.stringMatching(/certificate/) },

@@ -12,7 +12,7 @@ import { HttpTransport, parseTarget } from "../../../ec2-node/peers/transport.ts
 import { fetchTrusting } from "../../../ec2-node/tls/fetch-trusting.ts";
 import { connect, createClient } from "../../../exports/client-node.ts";
 import { createClient as createPortableClient } from "../../../shared/client/client.ts";
-import { Limit } from "../../../shared/client/limit.ts";
+import { Deadline } from "../../../shared/client/deadline.ts";
 import { connectionOf } from "../../../shared/client/object/connect.ts";
 
 const STORED = JSON.stringify({ ok: true, results: [{ ok: true, ModifyIndex: 7 }] });
@@ -33,9 +33,9 @@ async function recorder() {
 }
 
 function dispatch(url: string, headers: Record<string, string>) {
-  const limit = new Limit(10_000);
-  onTestFinished(() => limit.dispose());
-  return poolTransport(undefined)(url, { method: "GET", target: "/", headers }, limit, () => {});
+  const deadline = new Deadline(10_000);
+  onTestFinished(() => deadline.dispose());
+  return poolTransport(undefined)(url, { method: "GET", target: "/", headers }, deadline, () => {});
 }
 
 test.each<[string, (url: string) => Promise<unknown>]>([

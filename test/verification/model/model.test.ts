@@ -4,7 +4,7 @@ import { explore } from "./explore.ts";
 import { scopes } from "./scopes.ts";
 
 test.each(["elections with pre-votes", "reads at a replaced leader"] as const)(
-  'the model checker finds no invariant violation in the scope "%s" (model.slow.test.ts runs all scopes)',
+  'the model checker finds no invariant violation in the scope "%s" (model.sweep.test.ts runs all scopes)',
   { tags: "long" },
   (name) => {
     const { violation, complete } = explore(Raft, scopes[name]);
