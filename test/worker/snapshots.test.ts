@@ -62,13 +62,13 @@ test("installing a snapshot replaces a Durable Object's tables with the sender's
     const { start } = (frames[0] as { head: SnapshotHead }).head;
     const { end } = frames.at(-1) as { end: SnapshotEnd };
     storage.transactionSync(() => {
-      tables.replaceOwn(end.tables);
+      tables.install(end.tables);
       recordInstalledSnapshot(storage.sql, { ...end, start });
     });
     const { log, store } = open(storage, "receiver");
     expect(log).toMatchObject({ applied: 3000, clusterId: "cluster", storeId: "store of receiver" });
     expect(keysOf(store)).toEqual(sent.keys);
-    while (tables.areOldLeft) storage.transactionSync(() => tables.removeSomeOld());
+    while (tables.hasObsolete) storage.transactionSync(() => tables.removeObsoleteStep());
     const left = storage.sql
       .exec("SELECT name FROM sqlite_master WHERE name GLOB 'raft_scratch_*'")
       .toArray();
@@ -94,7 +94,7 @@ test("a snapshot transfers every kind of custom table between Durable Objects", 
     prepare(storage, "receiver");
     const tables = new IncomingTables(storage.sql, () => true);
     for (const rows of sent.rows) storage.transactionSync(() => tables.add(decodeRows(rows)));
-    storage.transactionSync(() => tables.replaceOwn(sent.tables, sent.schema));
+    storage.transactionSync(() => tables.install(sent.tables, sent.schema));
     openApplier(storage, openLog(storage, "receiver"), new Statements());
     await storage.sync();
     expect(dumpTables(storage.sql)).toEqual(sent.dump);

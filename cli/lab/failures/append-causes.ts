@@ -9,10 +9,13 @@ import { entryText, logText, seconds } from "../words.ts";
 import { causeOfError, isError } from "./handler-causes.ts";
 
 /**
- * Explains a replication failure: finds the first write that a follower lacks or has at the wrong index, and examines the
- * leader's AppendEntries to that follower.
+ * Explains a replication failure from the leader's AppendEntries. Looks for these symptoms in order, and explains the first:
+ *
+ * 1. A follower lacks a write, or has it at the wrong index.
+ * 2. A follower accepted an AppendEntries beyond the end of its log.
+ * 3. A follower has all writes, but its commitIndex is behind the leader's.
  */
-export function faultyAppend(cluster: LabCluster): Cause | undefined {
+export function causeOfFailedReplication(cluster: LabCluster): Cause | undefined {
   const { observer, writes, connectedIds, lastCommand } = cluster;
   const nodes = IDS.flatMap((id) => (connectedIds.includes(id) && observer.last.get(id)) || []);
   const leader = nodes
@@ -20,42 +23,51 @@ export function faultyAppend(cluster: LabCluster): Cause | undefined {
     .sort((a, b) => (b.term ?? 0) - (a.term ?? 0))[0];
   if (leader === undefined || observer.traffic.ofType("append").length === 0) return undefined;
   // Examine followers with a conflicting entry first. The others may only be lagging.
-  const conflicts = (node: Sample) => Number(entriesOf(node).some((one) => lacks(leader, ...one)));
+  const conflictRank = (node: Sample) => Number(entriesOf(node).some((entry) => lacks(leader, ...entry)));
   const followers = nodes
     .filter((node) => node !== leader && node.log !== null)
-    .sort((a, b) => conflicts(b) - conflicts(a));
+    .sort((a, b) => conflictRank(b) - conflictRank(a));
+  // Only RPCs from this leader's term that were sent before the follower was sampled can explain its state.
   const appendsTo = (node: Sample) =>
     observer.traffic
       .appendsTo(node.id)
       .filter(
         ({ from, request, atMs }) => atMs <= node.atMs && from === leader.id && request.term === leader.term,
       );
+
+  // 1. A missing or misplaced write. In an inferred log, only the write's presence is checked.
   for (const { command } of [...writes, ...(lastCommand ? [lastCommand] : [])]) {
     const index = indexOf(leader, command);
-    const node = followers.find((one) =>
-      one.isLogInferred ? indexOf(one, command) === null : indexOf(one, command) !== index,
+    const node = followers.find((follower) =>
+      follower.isLogInferred ? indexOf(follower, command) === null : indexOf(follower, command) !== index,
     );
     if (index === null || node === undefined) continue;
-    const carrying = observer.traffic.ofType("append").filter((rpc) => placeIn(rpc, command) !== null);
-    const sent = carrying.findLast(({ from }) => from === leader.id) ?? carrying.at(-1);
-    return causeOfGap(cluster, {
+    const rpcsWithWrite = observer.traffic
+      .ofType("append")
+      .filter((rpc) => indexInRpc(rpc, command) !== null);
+    const sent = rpcsWithWrite.findLast(({ from }) => from === leader.id) ?? rpcsWithWrite.at(-1);
+    return causeOfMissingWrite(cluster, {
       leader,
       node,
       command,
       index,
-      place: sent ? placeIn(sent, command) : null,
+      rpcIndex: sent ? indexInRpc(sent, command) : null,
       rpcs: appendsTo(node),
     });
   }
+
+  // 2. A log that is too short.
   for (const node of followers) {
     const cause = causeOfShortLog(cluster, node, appendsTo(node));
     if (cause !== undefined) return cause;
   }
-  const behind = followers.find(
+
+  // 3. A stale commitIndex.
+  const lagging = followers.find(
     ({ commitIndex, isLogInferred }) => !isLogInferred && (commitIndex ?? 0) < (leader.commitIndex ?? 0),
   );
   const isCommitted = lastCommand === null || writes.some(({ command }) => command === lastCommand.command);
-  return behind && isCommitted ? causeOfOldCommit(cluster, behind, appendsTo(behind)) : undefined;
+  return lagging && isCommitted ? causeOfStaleCommitIndex(cluster, lagging, appendsTo(lagging)) : undefined;
 }
 
 /**
@@ -66,17 +78,17 @@ export function causeOfUnansweredWrite(cluster: LabCluster): Cause | undefined {
   const { observer, lastCommand } = cluster;
   if (lastCommand === null) return undefined;
   const { command, exchange } = lastCommand;
-  const carrying = observer.traffic.ofType("append").filter((rpc) => carries(rpc, command));
-  const confirmed = carrying.findLast(({ reply }) => reply?.isYes);
+  const rpcsWithWrite = observer.traffic.ofType("append").filter((rpc) => carries(rpc, command));
+  const confirmed = rpcsWithWrite.findLast(({ reply }) => reply?.isYes);
   if (confirmed !== undefined) {
     const text = `At ${seconds(confirmed.endMs)} ${confirmed.to} confirmed ${command}, which made a majority with ${exchange.to}.`;
     return { text, rpcs: [confirmed] };
   }
-  const last = carrying.at(-1);
+  const last = rpcsWithWrite.at(-1);
   if (last === undefined) return undefined;
   const text = unconfirmedText(
     command,
-    carrying.filter(({ to }) => to === last.to),
+    rpcsWithWrite.filter(({ to }) => to === last.to),
   );
   if (isError(last)) return causeOfError(cluster, last, text);
   return {
@@ -88,18 +100,20 @@ export function causeOfUnansweredWrite(cluster: LabCluster): Cause | undefined {
 
 interface MissingWrite {
   readonly leader: Sample;
+  /** The follower that lacks the write, or has it at the wrong index. */
   readonly node: Sample;
   readonly command: string;
   /** The position of the write in the leader's log, from 0. */
   readonly index: number;
-  /** The write's index in the program's own numbering. */
-  readonly place: number | null;
+  /** The write's index according to the RPCs, in the program's own numbering; null if unknown. */
+  readonly rpcIndex: number | null;
   /** The RPCs from this leader to the node. */
   readonly rpcs: readonly EndedRpc[];
 }
 
-function causeOfGap(cluster: LabCluster, gap: MissingWrite): Cause {
-  const { leader, node, command, place, rpcs } = gap;
+/** Finds the step at which the replication of a write to one follower failed. */
+function causeOfMissingWrite(cluster: LabCluster, missing: MissingWrite): Cause {
+  const { leader, node, command, rpcIndex, rpcs } = missing;
   const last = rpcs.at(-1);
   if (last === undefined) {
     return {
@@ -108,26 +122,28 @@ function causeOfGap(cluster: LabCluster, gap: MissingWrite): Cause {
     };
   }
   const { route, prevLogIndex } = last.request;
-  const carrying = rpcs.filter((rpc) => carries(rpc, command));
-  const confirmed = carrying.find(({ reply }) => reply?.isYes);
-  if (confirmed !== undefined) return causeOfMisplacement(gap, confirmed);
-  const unchecked = rpcs.find(
-    ({ request, reply }) => reply?.isYes && place !== null && (request.prevLogIndex ?? -2) >= place,
+  const rpcsWithWrite = rpcs.filter((rpc) => carries(rpc, command));
+  const confirmed = rpcsWithWrite.find(({ reply }) => reply?.isYes);
+  if (confirmed !== undefined) return causeOfMisplacement(missing, confirmed);
+  // A follower that accepts a prevLogIndex at or after the missing write has skipped the consistency check (paper 5.3).
+  const wronglyAccepted = rpcs.find(
+    ({ request, reply }) => reply?.isYes && rpcIndex !== null && (request.prevLogIndex ?? -2) >= rpcIndex,
   );
-  if (unchecked !== undefined) {
+  if (wronglyAccepted !== undefined) {
     return {
       rule: "logs-match",
-      text: `At ${seconds(unchecked.endMs)} ${node.id} accepted AppendEntries with prevLogIndex ${unchecked.request.prevLogIndex}, although it lacked ${command}, which is at ${place}. Without a refusal, ${leader.id} had no reason to send that entry.`,
-      rpcs: [unchecked],
+      text: `At ${seconds(wronglyAccepted.endMs)} ${node.id} accepted AppendEntries with prevLogIndex ${wronglyAccepted.request.prevLogIndex}, although it lacked ${command}, which is at ${rpcIndex}. Without a refusal, ${leader.id} had no reason to send that entry.`,
+      rpcs: [wronglyAccepted],
       hint: `In the handler of ${route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. That holds for heartbeats too. The refusal makes the leader go back.`,
     };
   }
-  if (carrying.length > 0) return causeOfRefusal(cluster, gap, carrying);
+  if (rpcsWithWrite.length > 0) return causeOfRefusal(cluster, missing, rpcsWithWrite);
+  // The leader reached the follower, but never sent the write.
   const refused = rpcs.filter(isRefused).length;
   const text = `${leader.id} made ${rpcs.length} calls to ${node.id}, and none carried ${command}. ${node.id} refused ${refused || "none"}.`;
   if (rpcs.slice(-2).every(isError)) return causeOfError(cluster, last, text);
   return {
-    text: `${text} The last had ${placeText(prevLogIndex)}.`,
+    text: `${text} The last had ${prevLogIndexText(prevLogIndex)}.`,
     rpcs: [last],
     hint:
       refused > 0
@@ -140,9 +156,9 @@ function causeOfGap(cluster: LabCluster, gap: MissingWrite): Cause {
 function causeOfMisplacement({ node, command, index }: MissingWrite, rpc: EndedRpc): Cause {
   const { request, endMs } = rpc;
   const confirmed = `At ${seconds(endMs)} ${node.id} confirmed ${command} for index ${index}`;
-  const own = indexOf(node, command);
+  const actualIndex = indexOf(node, command);
   const kept = node.log?.[index - node.logStart];
-  if (own === null && kept !== undefined) {
+  if (actualIndex === null && kept !== undefined) {
     return {
       rule: "logs-match",
       text: `${confirmed}, but kept ${entryText(kept)} there.`,
@@ -152,7 +168,7 @@ function causeOfMisplacement({ node, command, index }: MissingWrite, rpc: EndedR
   }
   return {
     rule: "logs-match",
-    text: `${confirmed}, but ${own === null ? "did not append it" : `appended it at ${own}`}. The call had ${placeText(request.prevLogIndex)}.`,
+    text: `${confirmed}, but ${actualIndex === null ? "did not append it" : `appended it at ${actualIndex}`}. The call had ${prevLogIndexText(request.prevLogIndex)}.`,
     rpcs: [rpc],
     hint: `In the handler of ${request.route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. Put the entries directly after that one, not at the end of the log.`,
   };
@@ -162,30 +178,30 @@ function causeOfMisplacement({ node, command, index }: MissingWrite, rpc: EndedR
 function causeOfRefusal(
   cluster: LabCluster,
   { leader, node, command }: MissingWrite,
-  carrying: readonly EndedRpc[],
+  rpcsWithWrite: readonly EndedRpc[],
 ): Cause {
-  const last = carrying.at(-1)!;
+  const last = rpcsWithWrite.at(-1)!;
   const { route, term, prevLogIndex, entries } = last.request;
-  const refusals = unconfirmedText(command, carrying);
+  const refusals = unconfirmedText(command, rpcsWithWrite);
   if (isError(last)) return causeOfError(cluster, last, refusals);
-  const text = `${refusals} The last call had ${placeText(prevLogIndex)}, while ${node.id} had ${logText(node.log ?? [])}.`;
+  const text = `${refusals} The last call had ${prevLogIndexText(prevLogIndex)}, while ${node.id} had ${logText(node.log ?? [])}.`;
   const cause = (hint: string) => ({ text, rpcs: [last], hint });
   if ((last.reply?.term ?? 0) > (term ?? 0))
     return cause(
       `Look where the leader reads the reply of ${route}. A higher term in it must make it a follower.`,
     );
-  const skipped = cluster.observer.inference.entriesBefore(last.request);
+  const entriesBefore = cluster.observer.inference.entriesBefore(last.request);
   // Check whether prevLogIndex is so high that the RPC's last entry would lie beyond the leader's own log.
-  const end = leader.isLogInferred
+  const leaderLogLength = leader.isLogInferred
     ? cluster.observer.inference.commands.length
     : logEnd(leader) - cluster.dummyEntries;
-  const distinct = leader.isLogInferred ? new Set(entries.map(({ cmd }) => cmd)).size : entries.length;
-  if (skipped !== null && skipped + distinct > end) {
+  const entriesSent = leader.isLogInferred ? new Set(entries.map(({ cmd }) => cmd)).size : entries.length;
+  if (entriesBefore !== null && entriesBefore + entriesSent > leaderLogLength) {
     return cause(
       `Look where the leader builds its calls to ${route}. prevLogIndex and prevLogTerm must name the entry before the first that the call carries, not the leader's newest.`,
     );
   }
-  if (skipped === 0 || (prevLogIndex === null && logEnd(node) === 0)) {
+  if (entriesBefore === 0 || (prevLogIndex === null && logEnd(node) === 0)) {
     return cause(
       `The handler of ${route} must accept entries for the start of the log: there is no entry before them to compare. Find the test that refuses this request.`,
     );
@@ -215,16 +231,18 @@ function causeOfShortLog(
   };
 }
 
-function unconfirmedText(command: string, carrying: readonly EndedRpc[]): string {
-  const { from, to } = carrying.at(-1)!;
-  const refused = carrying.filter(isRefused).length;
+function unconfirmedText(command: string, rpcsWithWrite: readonly EndedRpc[]): string {
+  const { from, to } = rpcsWithWrite.at(-1)!;
+  const refused = rpcsWithWrite.filter(isRefused).length;
   const how =
-    refused === 0 ? "" : `: it refused ${refused === carrying.length ? "every call" : `${refused} calls`}`;
-  return `${from} sent ${command} to ${to} ${carrying.length === 1 ? "once" : `${carrying.length} times`}, and ${to} never confirmed it${how}.`;
+    refused === 0
+      ? ""
+      : `: it refused ${refused === rpcsWithWrite.length ? "every call" : `${refused} calls`}`;
+  return `${from} sent ${command} to ${to} ${rpcsWithWrite.length === 1 ? "once" : `${rpcsWithWrite.length} times`}, and ${to} never confirmed it${how}.`;
 }
 
 /** Explains a follower that has all entries, but does not report them as committed. */
-function causeOfOldCommit(
+function causeOfStaleCommitIndex(
   cluster: LabCluster,
   { id, commitIndex }: Sample,
   rpcs: readonly EndedRpc[],
@@ -232,6 +250,7 @@ function causeOfOldCommit(
   const last = rpcs.at(-1);
   if (last === undefined) return undefined;
   const { route, leaderCommit } = last.request;
+  // Count the consecutive refusals and errors at the end.
   const refused = rpcs.length - 1 - rpcs.findLastIndex((rpc) => !isRefused(rpc) && !isError(rpc));
   if (refused > 1) {
     const text = `${id} refused the last ${refused} AppendEntries of ${last.from}, although it has all entries. So it does not learn what is committed.`;
@@ -265,11 +284,11 @@ function carries({ request }: EndedRpc, command: string): boolean {
 }
 
 /** Returns a write's index according to an AppendEntries, or null if the RPC lacks the write or a prevLogIndex. */
-function placeIn({ request }: EndedRpc, command: string): number | null {
+function indexInRpc({ request }: EndedRpc, command: string): number | null {
   const at = request.entries.findIndex((entry) => isCommand(entry, command));
   return at < 0 || request.prevLogIndex === null ? null : request.prevLogIndex + 1 + at;
 }
 
-function placeText(prevLogIndex: number | null): string {
+function prevLogIndexText(prevLogIndex: number | null): string {
   return prevLogIndex === null ? "no prevLogIndex" : `prevLogIndex ${prevLogIndex}`;
 }

@@ -5,7 +5,7 @@ import type { EndedRpc } from "../rpcs/traffic.ts";
 import type { Cause, LabViolation, RuleName } from "../rules.ts";
 import { RULES } from "../rules.ts";
 import type { Program } from "../scenario.ts";
-import { causeOfUnansweredWrite, faultyAppend } from "./append-causes.ts";
+import { causeOfFailedReplication, causeOfUnansweredWrite } from "./append-causes.ts";
 import { failingHandler } from "./handler-causes.ts";
 import { causeInOutput, guessedRequest } from "./side-causes.ts";
 import { appendOfOldTerm, leaderThatStays } from "./term-causes.ts";
@@ -23,23 +23,23 @@ import {
 type CauseFinder = (cluster: LabCluster) => Cause | undefined;
 
 /**
- * Like `faultyAppend`, for violations of safety rules. A missing entry only partly explains such a violation. So unless the
- * cause names a rule itself, its hint is dropped, and the report shows the violated rule's general hint.
+ * Like `causeOfFailedReplication`, for violations of safety rules. A missing entry only partly explains such a violation.
+ * Unless the cause names a rule itself, its hint is dropped, and the report shows the violated rule's general hint.
  */
 const unsafeAppend: CauseFinder = (cluster) => {
-  const cause = faultyAppend(cluster);
+  const cause = causeOfFailedReplication(cluster);
   return cause === undefined || cause.rule !== undefined ? cause : { ...cause, hint: undefined };
 };
 
 const FINDERS: Partial<Record<RuleName, readonly CauseFinder[]>> = {
   "one-leader": [doubleVote, voteOfCandidate, voteForOldLog, leaderWithoutVote],
   "elects-leader": [doubleVote, leaderThatStays, failingHandler, splitVote, failedElections],
-  serves: [faultyAppend, causeOfUnansweredWrite],
+  serves: [causeOfFailedReplication, causeOfUnansweredWrite],
   "majority-commits": [unsafeAppend],
   "leader-is-complete": [voteForOldLog],
   "keeps-committed": [appendOfOldTerm, voteForOldLog, unsafeAppend],
   "logs-match": [appendOfOldTerm, voteForOldLog, unsafeAppend],
-  "catches-up": [voteForOldLog, faultyAppend],
+  "catches-up": [voteForOldLog, causeOfFailedReplication],
 };
 
 const ABOUT_VOTES: readonly RuleName[] = ["one-leader", "elects-leader", "leader-is-complete"];

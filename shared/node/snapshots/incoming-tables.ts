@@ -33,24 +33,24 @@ const PREFIX = `${SCRATCH_PREFIX}incoming_`;
 const STAGE = "stage";
 const DEFINITION = "SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ?";
 /**
- * A snapshot's state machine tables are filled in steps. This many steps run at once, which is enough for a small state. The
- * rest run when the state machine is next opened.
+ * A snapshot's state machine tables are filled in steps. This many steps run during `install`, enough for a small state.
+ * The rest run when the state machine is next opened.
  */
-const FIRST_STEPS = 24;
+const EAGER_INSTALL_STEPS = 24;
 
 /**
- * The tables of an incoming snapshot, stored beside the node's own. They replace those when the snapshot is complete.
+ * The tables of an incoming snapshot, stored alongside the live tables, which they replace once the snapshot is complete.
  * Until then the node keeps its log, and votes according to it.
  */
 export class IncomingTables {
   readonly #sql: SqlStorage;
   readonly #stateTables: StateTables;
-  readonly #begun = new Set<string>();
-  readonly #old: OldTables;
-  /** The columns received so far, for each of the state machine's own tables. */
-  readonly #staged = new Map<string, Set<string>>();
-  /** The last rows that were added to a built-in table, as `shapeOf` describes them. More of these need no check. */
-  #addedShape = "";
+  readonly #created = new Set<string>();
+  readonly #obsolete: OldTables;
+  /** The columns received so far, for each user table. */
+  readonly #stagedColumns = new Map<string, Set<string>>();
+  /** The `shapeOf` the rows last added to a built-in table. Further rows of the same shape skip the check. */
+  #checkedShape = "";
   /**
    * Temporary snapshot tables left over from before the restart. They are renamed for removal only later, inside a
    * transaction. A rename drops and recreates the user's triggers and views, and a crash in between would lose them.
@@ -64,7 +64,7 @@ export class IncomingTables {
   constructor(sql: SqlStorage, stateTables: StateTables = []) {
     this.#sql = sql;
     this.#stateTables = stateTables;
-    this.#old = new OldTables(sql);
+    this.#obsolete = new OldTables(sql);
     const legacy = tableNames(sql)
       .filter((name) => isLegacyScratch(name) && !isNamedBy(stateTables, name))
       // Skip tables that a foreign key refers to: emptying one would change its child tables, or fail.
@@ -76,52 +76,52 @@ export class IncomingTables {
   }
 
   /** Whether any incoming table has been created. */
-  get areBegun(): boolean {
-    return this.#begun.size > 0;
+  get hasIncoming(): boolean {
+    return this.#created.size > 0;
   }
 
   /** Whether obsolete tables remain to be emptied: those of earlier snapshots, or the node's replaced tables. */
-  get areOldLeft(): boolean {
-    return this.#old.areLeft || this.#leftovers.length > 0;
+  get hasObsolete(): boolean {
+    return this.#obsolete.areLeft || this.#leftovers.length > 0;
   }
 
   /** Removes part of the obsolete tables, in the caller's transaction. */
-  removeSomeOld(): void {
+  removeObsoleteStep(): void {
     this.#retireLeftovers();
-    this.#old.removeSome();
+    this.#obsolete.removeSome();
   }
 
   #retireLeftovers(): void {
-    for (const name of this.#leftovers.splice(0)) if (hasTable(this.#sql, name)) this.#old.add(name);
+    for (const name of this.#leftovers.splice(0)) if (hasTable(this.#sql, name)) this.#obsolete.add(name);
   }
 
   /**
    * Throws `snapshot-unknown` if the rows have a table or column that this node lacks, as in a snapshot from a newer
-   * release. With `mayLack`, the state machine's own tables are exempt, because they may not have been created here yet.
+   * release. With `allowMissing`, user tables are exempt, because they may not have been created here yet.
    */
-  check(rows: TableRows, mayLack = false): void {
+  check(rows: TableRows, allowMissing = false): void {
     const { table, columns } = rows;
     if (columns.length > MAX_COLUMNS) throw unknownError(`${columns.length} columns in table ${table}`);
-    if (isOwn(rows) && isReserved(table)) throw unknownError(`table ${table}`);
-    const isKnown = isOwn(rows)
-      ? mayLack || rows.isTagged === true || hasSqlState(this.#sql)
-      : this.#begun.has(table) && shapeOf(rows) === this.#addedShape;
+    if (isUserTable(rows) && isReserved(table)) throw unknownError(`table ${table}`);
+    const isKnown = isUserTable(rows)
+      ? allowMissing || rows.isTagged === true || hasSqlState(this.#sql)
+      : this.#created.has(table) && shapeOf(rows) === this.#checkedShape;
     if (!isKnown) this.#checkDefined(table, columns);
   }
 
   /**
-   * Like `check`, for the snapshot's end frame, after all rows were added. `mayLack`: the state machine is not running here,
-   * and creates its tables later.
+   * Like `check`, for the snapshot's end frame, after all rows were added. Pass `allowMissing` if the state machine is not
+   * running here and will create its tables later.
    */
-  checkEnd({ tables, schema }: SnapshotEnd, mayLack = false): void {
-    for (const table of this.#staged.keys())
+  checkEnd({ tables, schema }: SnapshotEnd, allowMissing = false): void {
+    for (const table of this.#stagedColumns.keys())
       if (!tables.includes(table)) throw unknownError(`table ${table}`);
     for (const table of tables) {
       const isDefined = defines(schema, table);
       if (isReserved(table) && (isDefined || !isBuiltIn(table))) throw unknownError(`table ${table}`);
-      if (isDefined || (mayLack && !isBuiltIn(table))) continue;
+      if (isDefined || (allowMissing && !isBuiltIn(table))) continue;
       if (schema !== undefined && !isBuiltIn(table)) throw unknownError(`table ${table}`);
-      this.#checkDefined(table, [...(this.#staged.get(table) ?? [])]);
+      this.#checkDefined(table, [...(this.#stagedColumns.get(table) ?? [])]);
     }
   }
 
@@ -138,21 +138,21 @@ export class IncomingTables {
    */
   add(rows: TableRows): void {
     const { table, columns } = rows;
-    if (isOwn(rows)) {
-      stageRows(this.#sql, this.#begin(STAGE), rows);
-      this.#staged.set(table, new Set([...(this.#staged.get(table) ?? []), ...columns]));
+    if (isUserTable(rows)) {
+      stageRows(this.#sql, this.#ensureTable(STAGE), rows);
+      this.#stagedColumns.set(table, new Set([...(this.#stagedColumns.get(table) ?? []), ...columns]));
     } else {
-      insertRows(this.#sql, this.#begin(table), rows);
-      this.#addedShape = shapeOf(rows);
+      insertRows(this.#sql, this.#ensureTable(table), rows);
+      this.#checkedShape = shapeOf(rows);
     }
   }
 
   /** Creates the incoming table with this node's definition, unless it exists. Returns its name. */
-  #begin(table: string): string {
+  #ensureTable(table: string): string {
     const name = `${PREFIX}${table}`;
-    if (this.#begun.has(table)) return name;
+    if (this.#created.has(table)) return name;
     this.#retireLeftovers();
-    this.#begun.add(table);
+    this.#created.add(table);
     if (table === STAGE) createStage(this.#sql, name);
     else {
       // Reuse the existing table's CREATE statement with the new name. The old name may be in quotes, because SQLite quotes
@@ -168,26 +168,26 @@ export class IncomingTables {
    * remaining rows when the state machine is next opened. If the snapshot has no `schema`, its tables keep this node's
    * definitions.
    */
-  replaceOwn(tables: readonly string[], schema?: readonly SchemaObject[]): void {
+  install(tables: readonly string[], schema?: readonly SchemaObject[]): void {
     const sql = this.#sql;
-    const own = tables.filter((table) => !isBuiltIn(table) || defines(schema, table));
-    for (const table of tables) if (!own.includes(table)) this.#replace(table);
-    if (own.length > 0 || schema !== undefined) {
-      renameTable(sql, this.#begin(STAGE), STAGED);
+    const userTables = tables.filter((table) => !isBuiltIn(table) || defines(schema, table));
+    for (const table of tables) if (!userTables.includes(table)) this.#replace(table);
+    if (userTables.length > 0 || schema !== undefined) {
+      renameTable(sql, this.#ensureTable(STAGE), STAGED);
       // Also replace state tables that the snapshot lacks, because a command may have dropped a table that this node still
       // has.
       const named = schema === undefined ? [] : namedTables(sql, this.#stateTables);
-      planInstall(sql, [...own, ...named], schema);
-      for (let step = 0; step < FIRST_STEPS && installSome(sql); step++);
+      planInstall(sql, [...userTables, ...named], schema);
+      for (let step = 0; step < EAGER_INSTALL_STEPS && installSome(sql); step++);
     }
-    this.#begun.clear();
-    this.#staged.clear();
+    this.#created.clear();
+    this.#stagedColumns.clear();
   }
 
   #replace(table: string): void {
-    const incoming = this.#begin(table);
+    const incoming = this.#ensureTable(table);
     const attached = attachedTo(this.#sql, table);
-    this.#old.add(table);
+    this.#obsolete.add(table);
     renameTable(this.#sql, incoming, table);
     for (const object of attached) this.#sql.exec(object.sql);
   }
@@ -196,11 +196,11 @@ export class IncomingTables {
   remove(kept?: string): void {
     this.#retireLeftovers();
     for (const name of tablesNamed(this.#sql, PREFIX)) {
-      if (name !== `${PREFIX}${kept}`) this.#old.add(name);
+      if (name !== `${PREFIX}${kept}`) this.#obsolete.add(name);
     }
-    this.#begun.clear();
-    this.#staged.clear();
-    if (kept !== undefined) this.#begun.add(kept);
+    this.#created.clear();
+    this.#stagedColumns.clear();
+    if (kept !== undefined) this.#created.add(kept);
   }
 }
 
@@ -208,7 +208,7 @@ export class IncomingTables {
  * Whether the rows belong to a table that the user's state machine defines. The name alone cannot tell, because such a table
  * may be named like a built-in one. So rows with type tags always count as the user's.
  */
-function isOwn({ table, isTagged }: TableRows): boolean {
+function isUserTable({ table, isTagged }: TableRows): boolean {
   return isTagged === true || !isBuiltIn(table);
 }
 

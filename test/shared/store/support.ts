@@ -207,7 +207,7 @@ export class Bench {
     this.#search = null;
     const start = { ...WHOLE_LOG, index: upTo };
     for (let from = 0; from < upTo; )
-      from = sweepStep(this.storage.sql, start, from, upTo, next.value).reached;
+      from = sweepStep(this.storage.sql, start, from, upTo, next.value).lastScanned;
   }
 
   /** Removes some tombstones of deletions up to entry `upTo`, which must be flushed. */

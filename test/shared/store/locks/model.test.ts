@@ -93,7 +93,7 @@ function startFromCopy(bench: Bench, meanwhile: () => void): void {
   meanwhile();
   const incoming = new IncomingTables(bench.storage.sql);
   for (const rows of [...early, ...late]) incoming.add(rows);
-  incoming.replaceOwn(copy.tables);
+  incoming.install(copy.tables);
   bench.durable = durable;
   // A snapshot copy lacks the key table's checksums. Create the `meta` table in which a real node records that.
   const { sql } = bench.storage;
