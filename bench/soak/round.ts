@@ -5,7 +5,7 @@ import { drawShape, StoreLoad } from "../../sim/workloads/store/load.ts";
 import type { Cluster } from "../../test/support/process/cluster.ts";
 import { call } from "../../test/support/process/http.ts";
 import type { ProcessNode } from "../../test/support/process/node.ts";
-import { until } from "../../test/support/process/until.ts";
+import { until } from "../../test/support/until.ts";
 import { HttpClient } from "../../test/verification/histories/client.ts";
 import { Incarnations } from "../../test/verification/histories/incarnations.ts";
 import { Lulls } from "../../test/verification/histories/lulls.ts";

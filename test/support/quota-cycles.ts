@@ -2,7 +2,7 @@ import { expect } from "vitest";
 import type { Cluster } from "./process/cluster.ts";
 import { call } from "./process/http.ts";
 import type { TestNode } from "./process/test-node.ts";
-import { until } from "./process/until.ts";
+import { until } from "./until.ts";
 
 export const QUOTA = 4_000_000;
 const VALUE = "v".repeat(1000);

@@ -4,7 +4,8 @@ import type { Settings } from "../../worker/config/settings.ts";
 import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
 import { NOT_RUNNING_HEADER } from "../../worker/http/headers.ts";
 import { RaftObject } from "../../worker/main.ts";
-import { ask, leaderOf, post, statusOf, testEnv, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ask, leaderOf, post, statusOf, testEnv } from "./support/cluster.ts";
 
 const RAFT_ROUTES = [
   "raft",

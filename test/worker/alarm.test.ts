@@ -1,7 +1,8 @@
 import { abortAllDurableObjects, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
 import { BACKSTOP_MS } from "../../worker/config/defaults.ts";
-import { ask, command, ids, leaderOf, metricOf, ORIGIN, stubOf, testEnv, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ask, command, ids, leaderOf, metricOf, ORIGIN, stubOf, testEnv } from "./support/cluster.ts";
 import { faultsOf } from "./support/faulty-object.ts";
 
 const alarmOf = (id: string) => runInDurableObject(stubOf(id), (_, { storage }) => storage.getAlarm());

@@ -1,6 +1,7 @@
 import { abortAllDurableObjects, runInDurableObject } from "cloudflare:test";
 import { expect, it } from "vitest";
-import { ask, ids, leaderOf, post, statusOf, stubOf, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ask, ids, leaderOf, post, statusOf, stubOf } from "./support/cluster.ts";
 
 const alarms = () =>
   Promise.all(ids.map((id) => runInDurableObject(stubOf(id), (_, { storage }) => storage.getAlarm())));

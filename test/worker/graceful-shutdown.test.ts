@@ -1,6 +1,7 @@
 import { exports } from "cloudflare:workers";
 import { expect, it } from "vitest";
-import { ask, ids, leaderOf, ORIGIN, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ask, ids, leaderOf, ORIGIN } from "./support/cluster.ts";
 
 async function waiting(id: string): Promise<number> {
   const { text } = await ask(`/${id}/metrics`);

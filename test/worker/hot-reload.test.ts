@@ -3,8 +3,9 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { RELOAD_REASON } from "../../shared/groups/reload.ts";
 import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
+import { until } from "../support/until.ts";
 import { ids, ORIGIN } from "./support/cluster.ts";
-import { counter, eventually, Stage } from "./support/stage.ts";
+import { counter, Stage } from "./support/stage.ts";
 import type { StagedMember } from "./support/staged-member.ts";
 import { hotReload, memberMakers } from "./support/staged-member.ts";
 
@@ -27,10 +28,7 @@ describe("a group after a hot reload", () => {
     expect(counts.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 40 }, (_, at) => at + 1));
     expect(await room.count()).toBe(40);
     for (const id of ids)
-      await eventually(
-        `${id} is healthy`,
-        async () => (await stage.ask(`/g/room/${id}/health`)).status === 200,
-      );
+      await until(`${id} is healthy`, async () => (await stage.ask(`/g/room/${id}/health`)).status === 200);
   });
 
   it("after a hot reload, requests still go to the preferred leader A first, even in a group without data", async () => {

@@ -1,16 +1,7 @@
 import { abortAllDurableObjects, evictDurableObject } from "cloudflare:test";
 import { describe, expect, it } from "vitest";
-import {
-  ask,
-  command,
-  expectLog,
-  ids,
-  leaderOf,
-  ORIGIN,
-  statusOf,
-  stubOf,
-  until,
-} from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ask, command, expectLog, ids, leaderOf, ORIGIN, statusOf, stubOf } from "./support/cluster.ts";
 
 /** Runs the lab assignment's scenarios in order, on one shared cluster. */
 describe("three Durable Objects", () => {

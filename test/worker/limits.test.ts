@@ -1,7 +1,8 @@
 import { abortAllDurableObjects, runInDurableObject } from "cloudflare:test";
 import { beforeAll, describe, expect, it } from "vitest";
 import { drain } from "../../worker/http/drain.ts";
-import { ask, ids, leaderOf, post, stubOf, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ask, ids, leaderOf, post, stubOf } from "./support/cluster.ts";
 
 const MEBIBYTE = 1_048_576;
 

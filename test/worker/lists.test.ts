@@ -14,7 +14,8 @@ import { EDGE_STORE_LIMITS } from "../../worker/config/defaults.ts";
 import { MEMBER_CACHE_BYTES } from "../../worker/groups/defaults.ts";
 import { command } from "../shared/storage/entries.ts";
 import { batchesOf, hashedIds } from "../shared/store/lists/support.ts";
-import { ask, leaderOf, post, testEnv, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ask, leaderOf, post, testEnv } from "./support/cluster.ts";
 import type { StorageCounts } from "./support/counted-storage.ts";
 import { countStorage } from "./support/counted-storage.ts";
 

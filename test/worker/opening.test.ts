@@ -5,7 +5,8 @@ import { LogStore } from "../../shared/storage/log-store.ts";
 import type { RaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import { command } from "../shared/storage/entries.ts";
-import { ORIGIN, testEnv, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ORIGIN, testEnv } from "./support/cluster.ts";
 
 const Node = createRaftObject(class {}) as unknown as new (state: object, env: object) => RaftObject;
 const ENTRIES = 30_000;

@@ -1,6 +1,7 @@
 import { runInDurableObject } from "cloudflare:test";
 import { expect, it, vi } from "vitest";
-import { testEnv, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { testEnv } from "./support/cluster.ts";
 
 /** Without support/silence-at-end.ts this file, and with it the run, would never end. */
 it("a Durable Object that keeps logging does not prevent its test file from finishing", async () => {

@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
-import { ORIGIN, testEnv, until } from "./support/cluster.ts";
+import { until } from "../support/until.ts";
+import { ORIGIN, testEnv } from "./support/cluster.ts";
 
 const kv = (path: string, init?: RequestInit) =>
   testEnv.FAULTY.getByName("quota").fetch(`${ORIGIN}/v1/kv/${path}`, init);

@@ -2,7 +2,7 @@ import { vi } from "vitest";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { LONG_TIMINGS } from "../../support/process/timings.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const HOST = "127.0.0.1";
 const SECRET = "the-secret-that-the-members-share";

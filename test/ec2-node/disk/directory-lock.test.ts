@@ -13,7 +13,7 @@ import { lockDirectory } from "../../../ec2-node/disk/directory-lock.ts";
 import type { NodeStorage } from "../../../ec2-node/disk/storage.ts";
 import { openNodeStorage } from "../../../ec2-node/disk/storage.ts";
 import { SHORT_WAL, withDirectory } from "../../shared/storage/support.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const OPENER = fileURLToPath(new URL("./opener-process.ts", import.meta.url));
 const IN_USE = expect.objectContaining({ code: "directory-in-use" });

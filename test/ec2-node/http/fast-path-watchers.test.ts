@@ -12,6 +12,7 @@ import type { HttpRequest } from "../../../shared/http/request.ts";
 import { SoloNode } from "../../shared/http/kv/support.ts";
 import { put as putOperation } from "../../shared/store/support.ts";
 import { acceptedSockets } from "../../support/process/accepted-sockets.ts";
+import { POLLING } from "../../support/until.ts";
 import { RawClient } from "./raw-client.ts";
 
 /** Blocking reads, lists and transactions behave in the fast path as they do in node:http. */
@@ -22,7 +23,6 @@ const put = (path: string, body: string) =>
 const WATCH = get("x?index=2&wait=5m");
 const LAST_CHUNK = /\r\n0\r\n\r\n$/;
 
-const eventually = <Value>(value: () => Value) => expect.poll(value, { timeout: 20_000, interval: 2 });
 const statuses = (text: string) => Array.from(text.matchAll(/HTTP\/1\.1 (\d+)/g), ([, code]) => Number(code));
 
 /** A node with room for two watchers, whose key `x` has the index 2. */
@@ -43,7 +43,7 @@ async function serve(options: Partial<ListenOptions>, handlerOptions: HandlerOpt
     client.send(text);
     return client;
   };
-  const waiting = (count: number) => eventually(() => solo.waits.count).toBe(count);
+  const waiting = (count: number) => expect.poll(() => solo.waits.count, POLLING).toBe(count);
   return { solo, server, requests, ask, waiting };
 }
 
@@ -81,7 +81,7 @@ describe.each([
     const client = ask(WATCH);
     client.socket.end();
     await client.end();
-    await eventually(() => requests[0]?.signal?.aborted).toBe(true);
+    await expect.poll(() => requests[0]?.signal?.aborted, POLLING).toBe(true);
     read.resolve();
     await new Promise(setImmediate);
     expect(solo.waits.counters.started).toBe(0);
@@ -105,7 +105,7 @@ describe.each([
     await waiting(1);
     expect(await ask(WATCH).end()).toMatch(/^HTTP\/1\.1 503 .*too-many-connections/s);
     first.socket.destroy();
-    await eventually(async () => statuses(await ask(get("x")).receive(/[}\]]$/))).toEqual([200]);
+    await expect.poll(async () => statuses(await ask(get("x")).receive(/[}\]]$/)), POLLING).toEqual([200]);
   });
 
   test("the idle timeout does not end a blocking read", async () => {
@@ -154,7 +154,7 @@ describe.each([
     await waiting(1);
     solo.pass(299_999);
     client.send(get("absent"));
-    await eventually(() => requests.length).toBe(2);
+    await expect.poll(() => requests.length, POLLING).toBe(2);
     solo.pass(1);
     expect(statuses(await client.receive(/key-not-found/))).toEqual([200, 404]);
   });
@@ -174,9 +174,9 @@ describe.each([
     const client = ask(WATCH.replace("host:", `x-consul-token: ${first}\r\nhost:`));
     await waiting(1);
     tokens = `app ${second} read:x\n`;
-    await eventually(async () => statuses(await ask(get(`x?token=${second}`)).receive(/[}\]]$/))).toEqual([
-      200,
-    ]);
+    await expect
+      .poll(async () => statuses(await ask(get(`x?token=${second}`)).receive(/[}\]]$/)), POLLING)
+      .toEqual([200]);
     solo.bench.command("SET x=2");
     expect(statuses(await client.receive(/[}\]]$/))).toEqual([401]);
   });
@@ -207,7 +207,7 @@ test.each([
   const answer = async (hasFastPath: boolean) => {
     const { solo, ask, requests } = await serve({ hasFastPath });
     const client = ask(get(target));
-    await eventually(() => solo.waits.count > 0 || client.received !== "").toBe(true);
+    await expect.poll(() => solo.waits.count > 0 || client.received !== "", POLLING).toBe(true);
     expect(requests[0] instanceof FastPathRequest).toBe(hasFastPath);
     solo.bench.command("SET x=2");
     solo.pass(600_000);
@@ -255,7 +255,7 @@ describe("a transaction's long answer", () => {
     const { ask } = await serve({ hasFastPath: true, handler, unread });
     const client = ask(TRANSACTION);
     client.socket.pause();
-    await eventually(() => handler.mock.calls[0]?.[0]).toBeInstanceOf(FastPathRequest);
+    await expect.poll(() => handler.mock.calls[0]?.[0], POLLING).toBeInstanceOf(FastPathRequest);
     return { client, handler, pull, cancel };
   }
 
@@ -263,7 +263,7 @@ describe("a transaction's long answer", () => {
     tags: "long",
   }, async () => {
     const { handler, pull, cancel } = await endless();
-    await eventually(() => cancel.mock.calls.length).toBe(1);
+    await expect.poll(() => cancel.mock.calls.length, POLLING).toBe(1);
     expect(pull.mock.calls.length).toBeLessThan(32);
     expect(handler).toHaveBeenCalledOnce();
   });
@@ -276,7 +276,7 @@ describe("a transaction's long answer", () => {
       hangUp(client.socket.resume());
       await new Promise(setImmediate);
       ready.resolve();
-      await eventually(() => cancel.mock.calls.length).toBe(1);
+      await expect.poll(() => cancel.mock.calls.length, POLLING).toBe(1);
       await client.end();
     },
   );
@@ -292,7 +292,7 @@ test("the idle timeout closes a watcher's connection whose graceful close is stu
   const socket = accepted[0]!;
   const stuck = vi.spyOn(socket, "end").mockReturnValue(socket);
   client.socket.end();
-  await eventually(() => stuck.mock.calls.length).toBe(1);
+  await expect.poll(() => stuck.mock.calls.length, POLLING).toBe(1);
   expect(socket.destroyed).toBe(false);
   vi.advanceTimersByTime(600_000);
   expect(socket.destroyed).toBe(true);

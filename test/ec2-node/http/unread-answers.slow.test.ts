@@ -4,6 +4,7 @@ import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import type { HttpServer } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 import { UnreadAnswers } from "../../../ec2-node/http/unread-answers.ts";
+import { POLLING } from "../../support/until.ts";
 import { RawClient } from "./raw-client.ts";
 
 /** A body larger than the kernel's socket buffers, so sending it stalls if the client does not read. */
@@ -22,7 +23,7 @@ const FORMS = {
     }),
 };
 
-const eventually = <Value>(value: () => Value) => expect.poll(value, { timeout: 20_000, interval: 100 });
+const SLOW_POLLING = { ...POLLING, interval: 100 };
 
 let server: HttpServer;
 const clients: RawClient[] = [];
@@ -57,7 +58,7 @@ async function statusOf(path: string): Promise<number> {
 }
 
 /** Resolves when large answers are refused. */
-const areRefused = () => eventually(() => statusOf("/v1/kv/same")).toBe(429);
+const areRefused = () => expect.poll(() => statusOf("/v1/kv/same"), SLOW_POLLING).toBe(429);
 
 test("streamed responses pause while clients do not read them, and no new stream starts", async () => {
   await serve(false, 60_000);
@@ -68,8 +69,8 @@ test("streamed responses pause while clients do not read them, and no new stream
     await sleep(200);
     return piecesMade - before;
   };
-  await eventually(() => piecesMade).toBeGreaterThan(0);
-  await eventually(madeSoon).toBe(0);
+  await expect.poll(() => piecesMade, SLOW_POLLING).toBeGreaterThan(0);
+  await expect.poll(madeSoon, SLOW_POLLING).toBe(0);
   const { status } = await fetch(`${server.url}/v1/kv/pieces`);
   expect(status).toBe(429);
 });
@@ -89,14 +90,14 @@ describe.each([
     });
     expect(await statusOf("/v1/kv/small")).toBe(200);
     for (const { socket } of clients) socket.destroy();
-    await eventually(() => statusOf("/v1/kv/whole")).toBe(200);
+    await expect.poll(() => statusOf("/v1/kv/whole"), SLOW_POLLING).toBe(200);
   });
 
   test("clients that read nothing are disconnected", async () => {
     await serve(hasFastPath, 200);
     askAndLeave("/v1/kv/whole", 4);
     await areRefused();
-    await eventually(() => statusOf("/v1/kv/whole")).toBe(200);
+    await expect.poll(() => statusOf("/v1/kv/whole"), SLOW_POLLING).toBe(200);
   });
 
   test("a response body that many clients share counts once toward the limit of unread bytes", async () => {

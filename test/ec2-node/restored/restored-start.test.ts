@@ -11,7 +11,7 @@ import type { Joiner, StartedNode } from "../../../ec2-node/restored/joiners.ts"
 import { checkRestoredStart, RestoredStartError } from "../../../ec2-node/restored/restored-start.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { call } from "../../support/process/http.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const root = mkdtempSync(join(tmpdir(), "raft-lite-restored-"));
 const at = (name: string) => join(root, name);

@@ -3,7 +3,7 @@ import type { Reply } from "../../support/process/http.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** How `tally-node` is run: a Node, its options and the file. */
 export interface TallyProgram {

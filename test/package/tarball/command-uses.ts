@@ -6,7 +6,7 @@ import { Moto } from "../../cli/ec2/support/moto.ts";
 import { contents, WHOLE } from "../../cli/ec2/support/moto-contents.ts";
 import { call } from "../../support/process/http.ts";
 import { CHECKOUT } from "../../support/process/sandbox.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import type { InstalledCommand } from "./installed-command.ts";
 
 /** A use of some commands of the installed package. A bundler can break each of them, although its sources work. */

@@ -5,8 +5,8 @@ import { delimiter, dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect } from "vitest";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+import { until } from "../../support/until.ts";
 import { blocksOf } from "./blocks-of.ts";
 import { pack, run } from "./project.ts";
 

@@ -1,7 +1,7 @@
 import type { Browser, BrowserContextOptions, Locator, Page } from "playwright-core";
+import { until } from "../until.ts";
 import type { Running } from "./running.ts";
 import type { Sandbox } from "./sandbox.ts";
-import { until } from "./until.ts";
 
 /** `raft-lite start` on free ports. Resolves when all nodes are healthy. */
 export async function startCluster(

@@ -1,8 +1,8 @@
 import type { MemberStatus } from "../../../shared/node/api.ts";
+import { until } from "../until.ts";
 import { call } from "./http.ts";
 import type { ProcessNode } from "./node.ts";
 import type { Status, TestNode } from "./test-node.ts";
-import { until } from "./until.ts";
 
 /** Nodes that list each other. */
 export class Cluster<Node extends TestNode = ProcessNode> {

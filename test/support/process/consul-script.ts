@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createRequire } from "node:module";
 import type Consul from "consul";
 import { expect } from "vitest";
-import { until } from "./until.ts";
+import { until } from "../until.ts";
 
 /** Sessions, transactions and locks, as a user of the npm package `consul` writes them. */
 

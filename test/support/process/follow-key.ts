@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { createClient } from "../../../ec2-node/client/client.ts";
+import { until } from "../until.ts";
 import type { Sandbox } from "./sandbox-test.ts";
-import { until } from "./until.ts";
 
 /** Changes and deletes the key `x` under a watch of the Node client, which must yield each state and report no retry. */
 export async function expectWatchFollows(sandbox: Sandbox, url: string): Promise<void> {

@@ -1,8 +1,8 @@
 import { expect } from "vitest";
+import { until } from "../until.ts";
 import type { Cluster } from "./cluster.ts";
 import { call } from "./http.ts";
 import type { TestNode } from "./test-node.ts";
-import { until } from "./until.ts";
 
 /** What `curl HOST:PORT/status` begins with: the lab's fields in the lab's order. */
 function labStatus(

@@ -1,9 +1,9 @@
 import { expect } from "vitest";
 import { createClient } from "../../../shared/client/client.ts";
 import { RELEASE } from "../../../shared/release.ts";
+import { until } from "../until.ts";
 import type { ClusterPage } from "./cluster-page.ts";
 import type { Sandbox } from "./sandbox.ts";
-import { until } from "./until.ts";
 
 /** A student's steps on the page of node A, used for both hosts. `url` is the URL of node A. */
 

@@ -1,7 +1,7 @@
+import { until } from "../until.ts";
 import type { Cluster } from "./cluster.ts";
 import { call } from "./http.ts";
 import type { TestNode } from "./test-node.ts";
-import { until } from "./until.ts";
 
 /** Waits until every running node reports that it is healthy and quiet. The health check does not wake a node. */
 export function allQuiet(cluster: Cluster<TestNode>): Promise<true> {

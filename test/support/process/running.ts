@@ -1,7 +1,7 @@
 import type { ChildProcess } from "node:child_process";
 import { spawn, spawnSync } from "node:child_process";
 import { IS_WINDOWS } from "../machine.ts";
-import { LIMIT_MS, until } from "./until.ts";
+import { LIMIT_MS, until } from "../until.ts";
 
 export interface Ending {
   readonly code: number | null;

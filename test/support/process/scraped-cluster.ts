@@ -6,9 +6,9 @@ import { readStartNodeOptions } from "../../../ec2-node/start-node-options.ts";
 import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { ask } from "../../ec2-node/tls/support.ts";
+import { until } from "../until.ts";
 import type { Sandbox } from "./sandbox.ts";
 import { LONG_TIMINGS } from "./timings.ts";
-import { until } from "./until.ts";
 
 /** Values by name and labels, as they stand in /metrics. */
 export type Samples = Record<string, number>;

@@ -1,6 +1,6 @@
+import { until } from "../until.ts";
 import type { CallOptions, Reply } from "./http.ts";
 import { call, post } from "./http.ts";
-import { until } from "./until.ts";
 
 /** The fields of GET /status that these tests use. */
 export interface Status {

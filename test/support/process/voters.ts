@@ -1,6 +1,6 @@
 import { expect } from "vitest";
+import { until } from "../until.ts";
 import { call } from "./http.ts";
-import { until } from "./until.ts";
 
 /** Waits until the node at `url` lists exactly these voters. `ids` is sorted. */
 export async function untilVoters(url: string, ids: readonly string[]): Promise<void> {

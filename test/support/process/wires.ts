@@ -1,8 +1,8 @@
+import { until } from "../until.ts";
 import { Cluster } from "./cluster.ts";
 import type { ProcessNode } from "./node.ts";
 import type { TcpProxy } from "./proxy.ts";
 import type { Sandbox } from "./sandbox-test.ts";
-import { until } from "./until.ts";
 
 /** A cluster whose nodes reach each other through one proxy for each direction. */
 export interface WiredCluster {

@@ -5,7 +5,7 @@ import { HOSTS } from "../../support/process/hosts.ts";
 import { call } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { holdUntil, isMissing, linesOfDocs, openStore, Program } from "./support/programs.ts";
 
 /** Returns how many requests a node has rejected because there was no leader. */

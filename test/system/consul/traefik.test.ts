@@ -6,7 +6,7 @@ import { describe, expect } from "vitest";
 import { HOSTS } from "../../support/process/hosts.ts";
 import { call } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { isMissing, linesOfDocs, openStore, Program } from "./support/programs.ts";
 
 const RULE = "routers/shop/rule";

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { Sandbox } from "../../support/process/sandbox.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { procedure } from "./support/manual.ts";
 import { canRun, Namespace } from "./support/namespace.ts";
 import { buildImage, startPodman } from "./support/podman.ts";

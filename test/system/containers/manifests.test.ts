@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { findTool } from "../../support/process/find-tool.ts";
 import { Sandbox } from "../../support/process/sandbox.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { procedure } from "./support/manual.ts";
 import { canRun, Namespace, OWN_ADDRESS } from "./support/namespace.ts";
 

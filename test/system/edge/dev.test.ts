@@ -4,7 +4,7 @@ import { describe, expect } from "vitest";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** Tests that `npm run dev`, which wraps wrangler, reports errors in one line and leaves no process behind. */
 

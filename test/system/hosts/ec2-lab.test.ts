@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, onTestFailed, test } from "vites
 import type { LabResult } from "../../../cli/lab/report/result.ts";
 import { forbidNewRoles, LAB_PROFILE } from "../../cli/ec2/support/accounts.ts";
 import { PINNED_NODE, Sandbox } from "../../support/process/sandbox.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { OPERATOR, Region } from "./support/region.ts";
 

@@ -4,7 +4,7 @@ import { KEEP_ID_FILE } from "../../../cli/ec2/names.ts";
 import type { MemberStatus } from "../../../shared/node/api.ts";
 import { Cluster } from "../../support/process/cluster.ts";
 import { runLab } from "../../support/process/lab-script.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { HostsHarness, SECRET } from "./support/harness.ts";
 import type { HostNode } from "./support/host-node.ts";

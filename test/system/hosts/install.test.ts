@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFailed, test } from "vites
 import { loadBundle } from "../../../cli/ec2/bundle/load-bundle.ts";
 import type { BundleSource } from "../../../cli/ec2/user-data.ts";
 import { installLine } from "../../../cli/ec2/user-data.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { HostsHarness } from "./support/harness.ts";
 import type { Host, Outcome } from "./support/host.ts";

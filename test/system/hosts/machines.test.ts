@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { expect } from "vitest";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { Cloud } from "./support/cloud.ts";
 import { Host } from "./support/host.ts";

@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { stop } from "./support/machine.ts";
 import { Manual } from "./support/manual.ts";

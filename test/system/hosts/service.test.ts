@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { Cloud } from "./support/cloud.ts";
 import { Host } from "./support/host.ts";

@@ -3,8 +3,8 @@ import { pathToFileURL } from "node:url";
 import { expect } from "vitest";
 import { INSTALL } from "../../support/install-page.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { NODE_20, NODE_22, NODE_24 } from "../../support/stock-node.ts";
+import { until } from "../../support/until.ts";
 import { LIMIT_MS, User } from "./user.ts";
 
 const serves = (port: number) =>

@@ -13,7 +13,7 @@ import { writeSet } from "../../ec2-node/tls/support.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** promtool evaluates the shipped rules over samples of real nodes. Each scrape counts as a minute. */
 

@@ -5,7 +5,7 @@ import { writeCertificates } from "../../../cli/certs/certificate-directory.ts";
 import type { MemberStatus } from "../../../shared/node/api.ts";
 import { ask } from "../../ec2-node/tls/support.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const TOKEN = "a-token-for-the-clients-of-this-test";
 

@@ -8,8 +8,8 @@ import { call, post } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
+import { until } from "../../support/until.ts";
 
 const KEYS = Array.from({ length: 500 }, (_, at) => `all/${at}`);
 const SUMMARY = /^\S+: (\d+) keys, (\d+) bytes, index (\d+), term (\d+)\n$/;

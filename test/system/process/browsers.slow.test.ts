@@ -1,8 +1,8 @@
 import { describe, expect } from "vitest";
 import { attack, fetchText } from "../../support/process/page-attacks.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser, openReboundSite, openSite } from "../../support/process/web-browser.ts";
+import { until } from "../../support/until.ts";
 
 /** Tests cross-origin protection with a real browser that runs on the same machine as the cluster. */
 

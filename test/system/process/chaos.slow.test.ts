@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { startCluster } from "../../support/process/cluster-page.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 test("`raft-lite chaos` prints which fault it ended and which faults remain", async ({ sandbox }) => {
   const { urls } = await startCluster(sandbox);

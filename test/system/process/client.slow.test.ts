@@ -7,7 +7,7 @@ import type { Cluster } from "../../support/process/cluster.ts";
 import { HOSTS } from "../../support/process/hosts.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** Writes each key once, and records the outcome of each write. */
 class KeyWriter {

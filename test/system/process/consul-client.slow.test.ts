@@ -6,7 +6,7 @@ import { contendForLock, useSessions, useTransactions } from "../../support/proc
 import { HOSTS } from "../../support/process/hosts.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** Tests the unmodified `consul` client from npm against Raft Lite nodes. */
 

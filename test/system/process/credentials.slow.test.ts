@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { createClient } from "../../../shared/client/client.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const [OLD, NEW] = ["old", "new"].map((word) => word.repeat(10)) as [string, string];
 

@@ -10,8 +10,8 @@ import {
 } from "../../support/process/faulty-disk.ts";
 import { call, post } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
+import { until } from "../../support/until.ts";
 
 describe.runIf(await canInject())("a disk that fails (injected by strace)", () => {
   test.for(["leader", "follower"])(

@@ -6,7 +6,7 @@ import { checkStore } from "../../../sim/workloads/store/checker.ts";
 import type { StoreAnswer, StoreOperation } from "../../../sim/workloads/store/operation.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { DEFAULT_TIMING } from "../../support/process/timings.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { Recorder } from "../../verification/histories/recorder.ts";
 
 const CLIENTS = 6;

@@ -5,7 +5,7 @@ import { listen } from "../../../ec2-node/http/server.ts";
 import { createClient } from "../../../exports/client.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
 import { Sandbox } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /**
  * The CLI gets only the address of a gateway to the follower. The member addresses in the gateway's responses point to an

@@ -7,7 +7,7 @@ import { writeSet } from "../../ec2-node/tls/support.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { LONG_TIMINGS } from "../../support/process/timings.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 vi.mock("../../../ec2-node/peers/peer-stream.ts", async (original) => {
   const real = await original<{ openStream: typeof openStream }>();

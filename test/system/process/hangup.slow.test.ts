@@ -5,7 +5,7 @@ import { expect } from "vitest";
 import { startCluster } from "../../support/process/cluster-page.ts";
 import { call } from "../../support/process/http.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const REREADS = /SIGHUP: rereads/;
 

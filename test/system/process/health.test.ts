@@ -7,7 +7,7 @@ import { startNode } from "../../../ec2-node/start-node.ts";
 import { call } from "../../support/process/http.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 async function health(
   sandbox: Sandbox,

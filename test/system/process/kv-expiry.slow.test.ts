@@ -4,7 +4,7 @@ import { startNode } from "../../../ec2-node/start-node.ts";
 import { Client } from "../../../shared/client/client.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
 import { Sandbox } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** Keys that expire, in `raft-lite kv`. The tests share one node, and each has a prefix of its own. */
 const sandbox = new Sandbox();

@@ -6,7 +6,7 @@ import { Client } from "../../../shared/client/client.ts";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
 import { BIN, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** `raft-lite kv` and `locks`. The tests share three nodes, and each has a prefix of its own. */
 const sandbox = new Sandbox();

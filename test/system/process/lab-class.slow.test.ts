@@ -8,7 +8,7 @@ import { CLASS_TEMPLATE, START_SCRIPT, START_SCRIPT_PATH } from "../../support/c
 import { IS_WINDOWS } from "../../support/machine.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** Tests `lab --each` with small programs and few scenarios. `npm run lab:class` tests a full class of student submissions. */
 

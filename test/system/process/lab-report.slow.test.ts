@@ -4,8 +4,8 @@ import { describe, expect } from "vitest";
 import { checkRecordings } from "../../../cli/verify/check-recordings.ts";
 import { labRun } from "../../support/process/lab-run.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+import { until } from "../../support/until.ts";
 
 describe.concurrent("`raft-lite lab`", () => {
   test("the lab's report agrees with the nodes' flight recordings", async ({ sandbox }) => {

@@ -6,7 +6,7 @@ import { expectStatuses, runLab } from "../../support/process/lab-script.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** Tests exact compatibility with the original lab that this project replaces: its command lines, responses and log output. */
 

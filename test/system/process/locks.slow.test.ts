@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Client } from "../../../shared/client/client.ts";
 import { CHECKOUT, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** Real TTLs take long, so all tests share a node and wait at the same time. */
 const sandbox = new Sandbox();

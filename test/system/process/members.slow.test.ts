@@ -8,7 +8,7 @@ import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../support/process/timings.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** Tests membership changes as an operator makes them. test/verification/histories tests them under load and injected faults. */
 

@@ -9,7 +9,7 @@ import { expectWatchFollows } from "../../support/process/follow-key.ts";
 import { call } from "../../support/process/http.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const NGINX = findTool("nginx");
 const BLOCK = blocksOf("docs/operating/machines.md", "nginx")[0]!;

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { CHECKOUT } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const BIN = join(CHECKOUT, "bin/raft-lite.js");
 

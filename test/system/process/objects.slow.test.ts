@@ -5,7 +5,7 @@ import { createClient } from "../../../exports/client.ts";
 import { Cluster } from "../../support/process/cluster.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { LedgerNode, ledgerNodes, restoreLedger } from "../compat/support/ledger-nodes.ts";
 import { ledgerObject } from "../compat/support/ledger-object.ts";
 

@@ -8,8 +8,8 @@ import { ClusterPage } from "../../support/process/cluster-page.ts";
 import { call } from "../../support/process/http.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+import { until } from "../../support/until.ts";
 
 /** Passes each request to the next of `backends`, which the caller may change. Resolves with its URL. */
 async function startBalancer(sandbox: Sandbox, backends: readonly string[]): Promise<string> {

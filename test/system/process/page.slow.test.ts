@@ -5,8 +5,8 @@ import { ClusterPage, SIZES, startCluster } from "../../support/process/cluster-
 import { call } from "../../support/process/http.ts";
 import { crashes, keptToItself, partition, writesAndEdits } from "../../support/process/page-script.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+import { until } from "../../support/until.ts";
 
 describe.skipIf(CHROMIUM === null)("the page", () => {
   test("under `npm start`, the page shows writes, a partition and crashes", async ({ sandbox }) => {

@@ -2,8 +2,8 @@ import { expect } from "vitest";
 import { post } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { wired } from "../../support/process/wires.ts";
+import { until } from "../../support/until.ts";
 
 const ASKING = ["--verbose"];
 

@@ -6,7 +6,7 @@ import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import { BARE_ENV, Database, missingPackages, PYTHON, TTL_SECONDS } from "../../support/process/patroni.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 if (missingPackages.length > 0)
   writeSync(2, `skipped: the tests of Patroni need Debian's ${missingPackages.join(", ")}\n`);

@@ -3,8 +3,8 @@ import { expect } from "vitest";
 import { createClient } from "../../../shared/client/client.ts";
 import { call, post } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
+import { until } from "../../support/until.ts";
 import { OneKeyClients } from "../../verification/histories/one-key-clients.ts";
 
 test.concurrent("a leader that is paused for 5 s serves no stale read, loses no write, and becomes a follower", async ({

@@ -7,7 +7,7 @@ import { writeSet } from "../../ec2-node/tls/support.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { LONG_TIMINGS } from "../../support/process/timings.ts";
-import { LIMIT_MS, until } from "../../support/process/until.ts";
+import { LIMIT_MS, until } from "../../support/until.ts";
 
 const ONE_WAY_MS = 20;
 const CLIENTS_PER_NODE = 8;

@@ -7,7 +7,7 @@ import { openLimitingProxy } from "../../support/process/limiting-proxy.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 async function behindProxy(sandbox: Sandbox): Promise<[Cluster, LimitingProxy]> {
   const [A, B, C] = (await sandbox.ports(3)) as [number, number, number];

@@ -4,7 +4,7 @@ import { pathToFileURL } from "node:url";
 import { expect } from "vitest";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import { BIN, CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /**
  * Follows docs/start/quick-start.md from top to bottom on free ports, and compares the output that it shows. It runs

@@ -3,7 +3,7 @@ import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import { startCluster } from "../../support/process/cluster-page.ts";
 import { BIN, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const blocks = blocksOf("README.md", "sh");
 

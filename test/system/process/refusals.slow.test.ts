@@ -5,7 +5,7 @@ import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import { Sandbox, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /**
  * A node that must not take part is refused, in every order of starting the nodes. Both sides log a line, no entry gets

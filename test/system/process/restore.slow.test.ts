@@ -8,8 +8,8 @@ import { call } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
 import { untilVoters } from "../../support/process/voters.ts";
+import { until } from "../../support/until.ts";
 import { firstReleaseMissing, unpackRelease } from "../compat/support/release.ts";
 import { storedBackup } from "../compat/support/released-data.ts";
 

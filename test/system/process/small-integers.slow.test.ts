@@ -9,7 +9,7 @@ import type { Launcher } from "../../support/process/node.ts";
 import { ProcessNode } from "../../support/process/node.ts";
 import { BIN } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** A line of `--trace-generalization` for a field that held small integers (s), and holds floats (d) from now on. */
 const TURNED_FLOAT = /^\[generalizing\](\w+):s\{.*?\}->d\{/;

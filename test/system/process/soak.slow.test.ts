@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { expect } from "vitest";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const SOAK = [join(CHECKOUT, "bench/main.ts"), "soak", "--minutes", "0.01", "--seconds", "4"];
 const onLinux = test.runIf(process.platform === "linux");

@@ -9,7 +9,7 @@ import type { ProcessNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** A shutdown takes at most two seconds. The rest is a margin for a busy machine. */
 const STOPPED_WITHIN_MS = 10_000;

@@ -17,7 +17,7 @@ import type { MemberStatus } from "../../../shared/node/api.ts";
 import { ask, writeSet } from "../../ec2-node/tls/support.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const [own, foreign] = await Promise.all([createCa(), createCa()]);
 const client = { ca: own.cert };

@@ -6,7 +6,7 @@ import type { MemberStatus } from "../../../shared/node/api.ts";
 import { ask } from "../../ec2-node/tls/support.ts";
 import type { Running } from "../../support/process/running.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 const flagsOf = (set: string, ca = set) =>
   `--tls-cert ${set}/node.pem --tls-key ${set}/node-key.pem --tls-ca ${ca}/ca.pem`.split(" ");

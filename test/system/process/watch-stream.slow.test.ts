@@ -9,8 +9,8 @@ import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { BIN, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { DEFAULT_TIMING } from "../../support/process/timings.ts";
-import { until } from "../../support/process/until.ts";
 import { wired } from "../../support/process/wires.ts";
+import { until } from "../../support/until.ts";
 
 async function metric({ url }: ProcessNode, name: string): Promise<number> {
   const { text } = await call(`${url}/metrics`);

@@ -5,9 +5,10 @@ import { expect } from "vitest";
 import { createCa } from "../../../cli/certs/issue.ts";
 import { createClient } from "../../../ec2-node/client/client.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
-import { eventually, Reader } from "../../ec2-node/http/watch/support.ts";
+import { Reader } from "../../ec2-node/http/watch/support.ts";
 import { ask, writeSet } from "../../ec2-node/tls/support.ts";
 import { test } from "../../support/process/sandbox-test.ts";
+import { POLLING } from "../../support/until.ts";
 
 test("a node streams a key's large values, locks and expiry over TLS, until it stops", {
   tags: "long",
@@ -36,7 +37,8 @@ test("a node streams a key's large values, locks and expiry over TLS, until it s
     for await (const { entry } of watch) watched = entry?.text();
   })();
   const shows = async (row: object | null) => {
-    for (const reader of readers) await eventually(() => reader.lines.at(-1)).toMatchObject({ KV: row });
+    for (const reader of readers)
+      await expect.poll(() => reader.lines.at(-1), POLLING).toMatchObject({ KV: row });
   };
   const put = async (path: string) => (await ask(`${node.url}/v1/${path}`, { ca, method: "PUT" })).body;
 
@@ -44,14 +46,15 @@ test("a node streams a key's large values, locks and expiry over TLS, until it s
   const large = "v".repeat(500_000);
   await client.put("x", large);
   await shows({ Value: btoa(large) });
-  await eventually(() => watched === large).toBe(true);
+  await expect.poll(() => watched === large, POLLING).toBe(true);
   expect((await ask(`${node.url}/metrics`, { ca })).body).toMatch(/^\w+_waiting_for_change(\{.*\})? 3$/m);
 
   const { ID } = JSON.parse(await put("session/create")) as { ID: string };
   await put(`kv/x?acquire=${ID}`);
   await shows({ Session: ID });
   await put(`session/destroy/${ID}`);
-  for (const reader of readers) await eventually(() => reader.lines.at(-1)?.KV?.Session).toBeUndefined();
+  for (const reader of readers)
+    await expect.poll(() => reader.lines.at(-1)?.KV?.Session, POLLING).toBeUndefined();
   await client.put("x", "brief", { expireInMs: 1_000 });
   await shows(null);
   for (const { lines } of readers) expect(lines.at(-2)?.KV?.ExpiresAt).toBeGreaterThan(0);
@@ -73,7 +76,7 @@ test("a lock's holder and its waiter use blocking reads, and a watch's stream ke
   const client = createClient({ nodes: [proxy.url] });
   const held = await client.lock("job");
   const waiter = client.lock("job");
-  await eventually(() => sent).toContain("GET /v1/kv/job?index=");
+  await expect.poll(() => sent, POLLING).toContain("GET /v1/kv/job?index=");
   await held.release();
   await (await waiter).release();
   expect(sent).not.toContain("stream");

@@ -8,7 +8,7 @@ import { call, post } from "../../support/process/http.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../support/process/timings.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { hasWine, onDriveZ, Wine } from "./support/wine.ts";
 
 /** The commands in Node for Windows, under Wine. */

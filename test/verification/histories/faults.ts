@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../../../sim/random.ts";
 import type { Cluster } from "../../support/process/cluster.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** A temporary fault of a node, or of the link between two nodes. */
 export interface Fault<Node extends TestNode> {

@@ -1,7 +1,7 @@
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import type { Fault } from "./faults.ts";
 import { oneByOne } from "./faults.ts";
 import type { SteadyWrites } from "./steady-writes.ts";

@@ -3,7 +3,7 @@ import { checkStore } from "../../../sim/workloads/store/checker.ts";
 import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
 import { call } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import type { CallOutcome } from "./http-call.ts";
 import { readReply, toHttpCall } from "./http-call.ts";
 import { Recorder } from "./recorder.ts";

@@ -5,7 +5,7 @@ import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { Sandbox } from "../../support/process/sandbox.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 import { HttpClient } from "./client.ts";
 import { edgeHarness, edgeMembersHarness } from "./edge-host.ts";
 import type { HistoryHarness } from "./harness.ts";

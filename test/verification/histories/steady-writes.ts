@@ -2,7 +2,7 @@ import { Agent } from "node:http";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import { until } from "../../support/process/until.ts";
+import { until } from "../../support/until.ts";
 
 /** A key prefix that the history's clients do not use. */
 const PREFIX = "steady/";

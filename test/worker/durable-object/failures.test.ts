@@ -9,7 +9,8 @@ import {
   STABLE_AFTER_MS,
 } from "../../../worker/config/defaults.ts";
 import { Failures } from "../../../worker/durable-object/failures.ts";
-import { ORIGIN, testEnv, until } from "../support/cluster.ts";
+import { until } from "../../support/until.ts";
+import { ORIGIN, testEnv } from "../support/cluster.ts";
 import { faultsOf } from "../support/faulty-object.ts";
 
 const why = new RaftLiteError("failed", "it failed", { status: 503 });

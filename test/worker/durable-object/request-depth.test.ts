@@ -3,7 +3,8 @@ import { expect, it } from "vitest";
 import { packExchange } from "../../../shared/node/wire/wire-packed.ts";
 import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
 import type { LeaderSource } from "../../../worker/durable-object/create-raft-object.ts";
-import { ask, command, ids, leaderOf, metricOf, statusOf, stubOf, until } from "../support/cluster.ts";
+import { until } from "../../support/until.ts";
+import { ask, command, ids, leaderOf, metricOf, statusOf, stubOf } from "../support/cluster.ts";
 import { addDepth, refusedCalls } from "../support/object-calls.ts";
 
 /** Sends the leader an RPC at Cloudflare's nesting depth limit. The alarm that the leader then sets fires `lateMs` late. */

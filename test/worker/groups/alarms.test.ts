@@ -1,9 +1,10 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { defineObject } from "../../../shared/programs/objects/define-object.ts";
 import type { GroupHandle, GroupMachine } from "../../../worker/groups/handle.ts";
+import { until } from "../../support/until.ts";
 import { ids } from "../support/cluster.ts";
 import { refusedCalls } from "../support/object-calls.ts";
-import { counter, eventually, pause, Stage } from "../support/stage.ts";
+import { counter, pause, Stage } from "../support/stage.ts";
 
 const HOUR = 3_600_000;
 
@@ -33,7 +34,7 @@ function alarmsOf(stage: Stage<typeof timer>): Promise<(number | null)[]> {
 }
 
 function hasNoAlarm(stage: Stage<typeof timer>): Promise<true> {
-  return eventually("no member has an alarm", async () => (await alarmsOf(stage)).every((at) => at === null));
+  return until("no member has an alarm", async () => (await alarmsOf(stage)).every((at) => at === null));
 }
 
 describe.concurrent("the alarm of a group", () => {
@@ -72,8 +73,8 @@ describe.concurrent("the alarm of a group", () => {
       else await group.set(null);
     });
     await room.set(Date.now());
-    await eventually("it has run twice", () => runs.length >= 2);
-    await eventually(
+    await until("it has run twice", () => runs.length >= 2);
+    await until(
       "B knows of the second pause",
       async () => (await stage.alarmOf("B"))! >= runs[1]!.time + 13_000,
     );
@@ -101,9 +102,9 @@ describe.concurrent("the alarm of a group", () => {
     await stage.evict();
     create = () => converted.create();
     await room.count();
-    await eventually("it has run three times", () => runs.length >= 3);
+    await until("it has run three times", () => runs.length >= 3);
     await stage.evict();
-    await eventually("it has run again", () => runs.length >= 4);
+    await until("it has run again", () => runs.length >= 4);
     await stage.silence();
     const pauseMs = (await stage.alarmOf("A"))! - runs[3]!;
     expect([runs.length, Math.floor(pauseMs / 1000)]).toEqual([4, 8]);
@@ -120,7 +121,7 @@ describe.concurrent("the alarm of a group", () => {
     });
     await room.set(1);
     // Wait in four stages, because 80 sequential requests can exceed a single wait's timeout on a busy machine.
-    for (const n of [10, 20, 30, 40]) await eventually(`the handler sends command ${n}`, () => sent >= n);
+    for (const n of [10, 20, 30, 40]) await until(`the handler sends command ${n}`, () => sent >= n);
     await hasNoAlarm(stage);
     expect(await room.count()).toBe(40);
     expect(stage.calls.filter(({ from, method }) => method === "raftAsk" && from !== "Worker")).toEqual([]);
@@ -134,14 +135,14 @@ describe.concurrent("the alarm of a group", () => {
       machine: timer,
       async alarm(group, name) {
         started.push(name);
-        await eventually("both alarms run", () => started.length >= 2);
+        await until("both alarms run", () => started.length >= 2);
         for (let n = 0; n < 30; n++) await stage.groups.getByName(name === "room" ? "hall" : "room").add();
         await group.set(null);
         ended++;
       },
     });
     for (const name of ["room", "hall"]) await stage.groups.getByName(name).set(1);
-    await eventually("both alarms have ended", () => ended === 2);
+    await until("both alarms have ended", () => ended === 2);
     expect([refusedCalls, started.length, await stage.groups.getByName("room").count()]).toEqual([[], 2, 30]);
   });
 
@@ -150,16 +151,16 @@ describe.concurrent("the alarm of a group", () => {
     let count = 0;
     const { stage, runs, room } = staged(async (group, run) => {
       if (run > 1) return await group.set(null);
-      await eventually("A is deposed", () => isDeposed);
+      await until("A is deposed", () => isDeposed);
       count = await group.add();
     });
     await room.set(Date.now());
-    await eventually("it runs", () => runs.length > 0);
+    await until("it runs", () => runs.length > 0);
     await stage.chaos("cut", "A");
     await room.set(null);
     await stage.chaos("reconnect", "A");
     isDeposed = true;
-    await eventually("its command is answered", () => count === 1);
+    await until("its command is answered", () => count === 1);
     expect(await room.count()).toBe(1);
   });
 
@@ -168,8 +169,8 @@ describe.concurrent("the alarm of a group", () => {
     await room.add();
     await room.set(Date.now() + 2500);
     await stage.chaos("stop", "A");
-    await eventually("it has rung", () => runs.length > 0);
-    await eventually("the command is done", async () => (await room.at()) === null);
+    await until("it has rung", () => runs.length > 0);
+    await until("the command is done", async () => (await room.at()) === null);
     await stage.chaos("start", "A");
     await hasNoAlarm(stage);
     expect(runs).toHaveLength(1);
@@ -203,7 +204,7 @@ describe.concurrent("the alarm of a group", () => {
       from === "C" && Date.now() < at + 10_000 ? Promise.reject(new Error("lost")) : send();
     await stage.chaos("start", "C");
     await stage.kill("C");
-    await eventually("it has rung", () => runs.length > 0);
+    await until("it has rung", () => runs.length > 0);
   });
 
   it.each(["stopped", "misconfigured"])(
@@ -216,12 +217,12 @@ describe.concurrent("the alarm of a group", () => {
       if (fault === "stopped") await stage.chaos("stop", ...ids);
       else stage.deployed = { RAFT_HEARTBEAT: "soon" };
       for (const id of ids) await stage.kill(id);
-      await eventually("A has rung in vain", async () => (await stage.alarmOf("A"))! > at);
+      await until("A has rung in vain", async () => (await stage.alarmOf("A"))! > at);
       expect(runs).toEqual([]);
       // Disable RAFT_CHAOS, so that the members ignore their persisted stopped state.
       stage.deployed = { RAFT_CHAOS: "0" };
       for (const id of ids) await stage.kill(id);
-      await eventually("it has rung", () => runs.length > 0);
+      await until("it has rung", () => runs.length > 0);
     },
   );
 

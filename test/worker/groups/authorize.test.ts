@@ -4,8 +4,9 @@ import { defineObject } from "../../../shared/programs/objects/define-object.ts"
 import { TYPED_VALUE_TYPE } from "../../../shared/protocol/object-calls.ts";
 import { stateFromText, stateToText } from "../../../shared/util/state-text.ts";
 import type { AuthorizeGroup } from "../../../worker/groups/group-front.ts";
+import { until } from "../../support/until.ts";
 import { ORIGIN } from "../support/cluster.ts";
-import { eventually, problemOf, Stage } from "../support/stage.ts";
+import { problemOf, Stage } from "../support/stage.ts";
 
 /** Describes a value exactly, in a text that no encoding of a result can change. */
 const describeValue = (value: unknown): string => [...stateToText([value])].join("");
@@ -116,11 +117,11 @@ describe("`argument()` of `authorize`", () => {
     const messages: unknown[] = [];
     socket.addEventListener("message", ({ data }) => void messages.push(data));
     socket.accept();
-    await eventually("the first result", () => messages.length > 0);
+    await until("the first result", () => messages.length > 0);
     for (const message of [BOB, `["read",${BOB},true]`]) socket.send(message);
     await post("command", ANN);
     socket.send("ping");
-    await eventually("the pong", () => messages.includes("pong"));
+    await until("the pong", () => messages.includes("pong"));
     expect(messages).toEqual([JSON.stringify({ result: `[${ANN}]` }), "pong"]);
     socket.close();
   });

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
+import { until } from "../../support/until.ts";
 import type { Id } from "../support/cluster.ts";
 import { ids } from "../support/cluster.ts";
-import { counter, eventually, pause, Stage } from "../support/stage.ts";
+import { counter, pause, Stage } from "../support/stage.ts";
 
 type AnyStage = Pick<Stage, "intercept" | "chaos" | "kill" | "broken">;
 
@@ -66,7 +67,7 @@ describe.concurrent("a call that A has committed takes effect once", () => {
     // Delay the retry, because a member would still have the result if it applied the original entry while the retry waited.
     stage.intercept = async (call, send) => {
       if (call.method === "raftAsk" && call.to !== "A")
-        await eventually("it has applied the entry", async () => {
+        await until("it has applied the entry", async () => {
           const states = await Promise.all(ids.map((id) => stage.status(id)));
           return states.every(({ commitIndex }) => commitIndex >= 0);
         });
@@ -164,7 +165,7 @@ describe.concurrent("with one member down and the default timings", () => {
     await stage.put("key", "1");
     expect((await stage.status("B")).leader).toMatch(/^[BC]$/);
     await stage.chaos("start", "A");
-    await eventually("A leads", async () => {
+    await until("A leads", async () => {
       await stage.put("key", "2");
       return (await stage.status("B")).leader === "A";
     });
@@ -181,7 +182,7 @@ describe.concurrent("with one member down and the default timings", () => {
       await pause(2500);
       expect(stage.takeAsked()).toBe("A");
       await stage.chaos(fault, "A");
-      await eventually("B is asked", () => stage.takeAsked().includes("B"));
+      await until("B is asked", () => stage.takeAsked().includes("B"));
       await stage.put("key", "2");
       expect(await waiting).toBe("2");
     },

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
+import { until } from "../../support/until.ts";
 import type { Id } from "../support/cluster.ts";
 import { ids, ORIGIN } from "../support/cluster.ts";
-import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
+import { counter, problemOf, Stage } from "../support/stage.ts";
 
 const UPGRADE = { upgrade: "websocket" };
 
@@ -19,7 +20,7 @@ async function listen({ groups }: Pick<Stage, "groups"> | Stage<typeof counter>,
     heard.closeCode = code;
   });
   socket.accept();
-  await eventually("the first message is there", () => heard.messages.length > 0);
+  await until("the first message is there", () => heard.messages.length > 0);
   return heard;
 }
 
@@ -29,7 +30,7 @@ async function hears(
   leader: Id = "A",
 ): Promise<void> {
   const { appliedIndex } = (await stage.status(leader)).raft;
-  await eventually(`the socket has heard of ${appliedIndex}`, () => socket.index >= appliedIndex);
+  await until(`the socket has heard of ${appliedIndex}`, () => socket.index >= appliedIndex);
 }
 
 describe.concurrent("v1/changes", () => {
@@ -62,7 +63,7 @@ describe.concurrent("v1/changes", () => {
       expect(socket.index).toBeGreaterThan(before);
     }
     socket.socket.close(1000);
-    await eventually("the member has closed its end", () => socket.closeCode !== 0);
+    await until("the member has closed its end", () => socket.closeCode !== 0);
   });
 
   it("the v1/changes socket of a partitioned member stays silent, then reports the snapshot that catches the member up", async () => {
@@ -85,7 +86,7 @@ describe.concurrent("v1/changes", () => {
     const stage = new Stage();
     const first = await listen(stage, "/g/room/v1/changes");
     await stage.chaos("stop", "A");
-    await eventually("it is closed", () => first.closeCode === 1012);
+    await until("it is closed", () => first.closeCode === 1012);
     expect(problemOf(await stage.ask("/g/room/A/v1/changes", { headers: UPGRADE }))).toBe("503 stopped");
     const second = await listen(stage, "/g/room/v1/changes");
     await stage.put("key", "1");
@@ -99,7 +100,7 @@ describe.concurrent("v1/changes", () => {
     await stage.inside("A", ({ storage }) => void storage.sql.exec("UPDATE hard_state SET term = term + 1"));
     const first = await listen(stage, "/g/room/v1/changes");
     expect(await stage.get("key")).toBe("1");
-    await eventually("it is closed", () => first.closeCode === 1012);
+    await until("it is closed", () => first.closeCode === 1012);
     await stage.kill("A");
     expect(problemOf(await stage.ask("/g/room/A/v1/changes", { headers: UPGRADE }))).toBe(
       "500 storage-damaged",

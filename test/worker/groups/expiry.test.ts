@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
+import { until } from "../../support/until.ts";
 import { ids } from "../support/cluster.ts";
-import { eventually, Stage } from "../support/stage.ts";
+import { Stage } from "../support/stage.ts";
 
 function alarmsOf(stage: Stage): Promise<(number | null)[]> {
   return Promise.all(ids.map((id) => stage.alarmOf(id)));
@@ -27,9 +28,7 @@ describe.concurrent("a key that expires in a group", () => {
     await stage.silence();
     expect(await alarmsOf(stage)).toEqual(expected);
     await stage.groups.delete("room");
-    await eventually("no member has an alarm", async () =>
-      (await alarmsOf(stage)).every((at) => at === null),
-    );
+    await until("no member has an alarm", async () => (await alarmsOf(stage)).every((at) => at === null));
   });
 
   it.for([
@@ -45,10 +44,10 @@ describe.concurrent("a key that expires in a group", () => {
       firstCallAt ||= Date.now();
       return send();
     };
-    await eventually("a member calls another", () => firstCallAt > 0);
+    await until("a member calls another", () => firstCallAt > 0);
     expect(firstCallAt).toBeGreaterThanOrEqual(at + 10_000 * gone.length);
     // A stale read wakes no member, so only an alarm can have deleted the key.
-    await eventually("the key is gone", async () => (await stage.get("code?stale", "/g/room/C")) === null);
+    await until("the key is gone", async () => (await stage.get("code?stale", "/g/room/C")) === null);
   });
 
   it("is not forgotten if its moment passes while all members are misconfigured", async () => {
@@ -57,9 +56,9 @@ describe.concurrent("a key that expires in a group", () => {
     await stage.silence();
     stage.deployed = { RAFT_HEARTBEAT: "soon" };
     for (const id of ids) await stage.kill(id);
-    await eventually("A has rung in vain", async () => (await stage.alarmOf("A"))! > at + 200);
+    await until("A has rung in vain", async () => (await stage.alarmOf("A"))! > at + 200);
     stage.deployed = {};
     for (const id of ids) await stage.kill(id);
-    await eventually("the key is gone", async () => (await stage.get("code?stale", "/g/room/C")) === null);
+    await until("the key is gone", async () => (await stage.get("code?stale", "/g/room/C")) === null);
   });
 });

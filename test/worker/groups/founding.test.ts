@@ -1,8 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { GroupPlace } from "../../../worker/groups/places.ts";
+import { until } from "../../support/until.ts";
 import { ids } from "../support/cluster.ts";
-import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
+import { counter, problemOf, Stage } from "../support/stage.ts";
 
 const FAULTS = ["stop", "cut"];
 
@@ -72,7 +73,7 @@ describe.concurrent("an empty group", () => {
   it("a blocking read bootstraps a group that was never written to, and returns at the first write", async () => {
     const stage = new Stage();
     const waiting = stage.get("key?index=1&wait=50s");
-    await eventually("all have tables", async () => (await stage.founded()).length === 3);
+    await until("all have tables", async () => (await stage.founded()).length === 3);
     await stage.silence();
     await stage.put("key", "1");
     expect(await waiting).toBe("1");

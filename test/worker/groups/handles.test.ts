@@ -5,8 +5,9 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import type { Settings } from "../../../worker/config/settings.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
+import { until } from "../../support/until.ts";
 import { ids } from "../support/cluster.ts";
-import { counter, eventually, pause, problemOf, Stage } from "../support/stage.ts";
+import { counter, pause, problemOf, Stage } from "../support/stage.ts";
 
 afterEach(async () => {
   vi.restoreAllMocks();
@@ -146,7 +147,7 @@ describe("a group", () => {
     await sleepy.silence();
     expect(Date.now() - start).toBeLessThan(9000);
     for (const stage of [sleepy, awake]) stage.calls.length = 0;
-    await eventually("heartbeats go on", () => awake.calls.length >= 4);
+    await until("heartbeats go on", () => awake.calls.length >= 4);
     expect(sleepy.calls).toEqual([]);
     for (const id of ids) expect(await sleepy.stored(id)).not.toContain("alarm");
   });
@@ -186,8 +187,6 @@ describe("a group", () => {
     await stage.inside("C", ({ storage }) => void storage.sql.exec("UPDATE entries SET checksum = 0"));
     await stage.kill("C");
     await stage.put("key", "2");
-    await eventually("C has logged", () =>
-      logged.mock.calls.some(([line]) => line.startsWith("[Node C/room]")),
-    );
+    await until("C has logged", () => logged.mock.calls.some(([line]) => line.startsWith("[Node C/room]")));
   });
 });

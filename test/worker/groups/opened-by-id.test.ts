@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
+import { until } from "../../support/until.ts";
 import { ids } from "../support/cluster.ts";
-import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
+import { counter, problemOf, Stage } from "../support/stage.ts";
 
 describe.concurrent("a member that was opened by its id", () => {
   async function writtenAndNameless(): Promise<Stage> {
@@ -44,6 +45,6 @@ describe.concurrent("a member that was opened by its id", () => {
     await stage.evict();
     stage.calls.length = 0;
     await stage.ring("A");
-    await eventually("A calls a peer", () => stage.calls.some(({ from }) => from === "A"));
+    await until("A calls a peer", () => stage.calls.some(({ from }) => from === "A"));
   });
 });

@@ -4,8 +4,9 @@ import { createClient } from "../../../shared/client/client.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { CALL_HEADER, PATH_HEADER } from "../../../worker/http/headers.ts";
 import worker from "../../../worker/main.ts";
+import { until } from "../../support/until.ts";
 import { ask, ids, ORIGIN } from "../support/cluster.ts";
-import { eventually, problemOf, Stage } from "../support/stage.ts";
+import { problemOf, Stage } from "../support/stage.ts";
 
 const ADMIN = "admin-".repeat(5);
 const SHOP = "shop-".repeat(6);
@@ -313,12 +314,12 @@ describe("deleting a group", () => {
     expect((await stage.ask("/g/room/v1/backup")).text).toContain("private value");
     await stage.chaos("stop", "C");
     await stage.groups.delete("room");
-    await eventually("only C holds the data", async () => (await holders()) === "C");
+    await until("only C holds the data", async () => (await holders()) === "C");
     await stage.put("new", "new value");
     const { text } = await stage.ask("/g/room/v1/backup");
     expect([text.includes("private"), text.includes("new value")]).toEqual([false, true]);
     await stage.chaos("start", "C");
-    await eventually("nobody holds the data", async () => (await holders()) === "");
+    await until("nobody holds the data", async () => (await holders()) === "");
     expect(await stage.get("private-key", "/g/room/C")).toBeNull();
   });
 });

@@ -2,9 +2,10 @@ import { describe, expect, it, vi } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { defineObject } from "../../../shared/programs/objects/define-object.ts";
 import { WATCH_HEADER } from "../../../worker/http/headers.ts";
+import { until } from "../../support/until.ts";
 import { ids } from "../support/cluster.ts";
 import type { MemberClass } from "../support/stage.ts";
-import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
+import { counter, problemOf, Stage } from "../support/stage.ts";
 
 const readRuns = new Map<string, number>();
 
@@ -37,10 +38,7 @@ async function listen(opening: Promise<Response>) {
     closeCode: 0,
     /** Waits for the given number of messages, and asserts that they equal `messages`. */
     async expect(...messages: string[]): Promise<void> {
-      await eventually(
-        `${messages.length} messages are there`,
-        () => heard.messages.length >= messages.length,
-      );
+      await until(`${messages.length} messages are there`, () => heard.messages.length >= messages.length);
       expect(heard.messages.splice(0)).toEqual(messages);
     },
   };
@@ -133,7 +131,7 @@ describe.concurrent("watch", () => {
     const first = await listen(groups.watch("room", "note", "f"));
     await room.put(["f", 1]);
     await stage.chaos("stop", "A");
-    await eventually("the socket is closed", () => first.closeCode === 1012);
+    await until("the socket is closed", () => first.closeCode === 1012);
     const second = await listen(groups.watch("room", "note", "f"));
     await second.expect('{"value":1}');
     await room.put(["f", 2]);
@@ -168,7 +166,7 @@ describe.concurrent("watch", () => {
     );
     await groups.getByName("room").add(5);
     await watch.expect('{"value":0}', '{"value":5}');
-    await eventually("the other socket has heard of it", () => changes.messages.length > 1);
+    await until("the other socket has heard of it", () => changes.messages.length > 1);
     for (const message of changes.messages) expect(message).toMatch(/^{"index":\d+}$/);
   });
 
@@ -327,7 +325,7 @@ describe.concurrent("a member's class with its own webSocketMessage", { tags: "l
     await write(1, 2, 3, 4);
     await watcher.expect(texts[1]!, texts[2]!);
     acknowledge(2);
-    await eventually("the newest result is there", () => watcher.messages.includes(texts[4]!));
+    await until("the newest result is there", () => watcher.messages.includes(texts[4]!));
     expect(watcher.messages).not.toContain(texts[3]);
   });
 });

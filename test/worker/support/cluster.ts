@@ -3,6 +3,7 @@ import { afterEach, expect } from "vitest";
 import type { NodeStatus } from "../../../shared/node/api.ts";
 import type { Settings } from "../../../worker/config/settings.ts";
 import type { RaftObject } from "../../../worker/main.ts";
+import { until } from "../../support/until.ts";
 import type { FaultyObject, FuzzedObject, PlainObject } from "./main.ts";
 import { refusedCalls } from "./object-calls.ts";
 
@@ -60,17 +61,6 @@ export async function metricOf(id: string, name: string): Promise<number> {
 
 export function stubOf(id: string): DurableObjectStub<RaftObject> {
   return testEnv.RAFT.getByName(id);
-}
-
-/** Resolves with the first value of `poll` that is not undefined. Throws after 20 s. */
-export async function until<Value>(what: string, poll: () => Promise<Value | undefined>): Promise<Value> {
-  const end = Date.now() + 20_000;
-  for (;;) {
-    const found = await poll().catch(() => undefined);
-    if (found !== undefined) return found;
-    if (Date.now() > end) throw new Error(`it never came to be that ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
 }
 
 /** Waits until the nodes in `among` agree on a leader, and returns its id. */

@@ -8,8 +8,9 @@ import type { Settings } from "../../../worker/config/settings.ts";
 import type { RaftGroupsOptions, RaftMachineGroups } from "../../../worker/groups/create-raft-groups.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
 import type { GroupHandle, GroupMachine } from "../../../worker/groups/handle.ts";
+import { until } from "../../support/until.ts";
 import type { Id, Reply } from "./cluster.ts";
-import { ids, ORIGIN, until } from "./cluster.ts";
+import { ids, ORIGIN } from "./cluster.ts";
 import type { StagedMember } from "./staged-member.ts";
 import { memberMakers } from "./staged-member.ts";
 
@@ -248,9 +249,4 @@ export function problemOf({ status, headers, json }: Reply): string {
 
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
-/** Waits until the condition holds. */
-export function eventually(what: string, holds: () => boolean | Promise<boolean>): Promise<true> {
-  return until(what, async () => ((await holds()) ? true : undefined));
 }

@@ -4,8 +4,9 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { FastPathRequest } from "../../../../ec2-node/http/fast-path-request.ts";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import { del } from "../../../shared/store/support.ts";
+import { POLLING } from "../../../support/until.ts";
 import type { Setup } from "./support.ts";
-import { eventually, Reader, serve } from "./support.ts";
+import { Reader, serve } from "./support.ts";
 
 const [FIRST, SECOND] = ["a".repeat(32), "b".repeat(32)];
 const LARGE = 700_000;
@@ -92,7 +93,7 @@ describe.each([
       solo.waits.endAll(end);
       await reader.completes();
       reader.get("x?raw");
-      await eventually(() => reader.rest).toMatch(/^HTTP\/1\.1 200 .*\r\n\r\n1/s);
+      await expect.poll(() => reader.rest, POLLING).toMatch(/^HTTP\/1\.1 200 .*\r\n\r\n1/s);
     },
   );
 
@@ -182,12 +183,12 @@ describe.each([
       const read = Promise.withResolvers<void>();
       solo.beforeRead = () => read.promise;
       const { socket } = ask("x?stream");
-      await eventually(() => requests.length).toBe(1);
+      await expect.poll(() => requests.length, POLLING).toBe(1);
       const { signal } = requests[0]!;
       hangUp(socket);
-      await eventually(() => signal?.aborted).toBe(true);
+      await expect.poll(() => signal?.aborted, POLLING).toBe(true);
       read.resolve();
-      await eventually(() => [solo.waits.counters.started, solo.waits.count]).toEqual([1, 0]);
+      await expect.poll(() => [solo.waits.counters.started, solo.waits.count], POLLING).toEqual([1, 0]);
     });
   });
 
@@ -247,13 +248,13 @@ describe.each([
     set("x", "2");
     await reader.reaches(3);
     solo.waits.endAll("leader-change");
-    await eventually(() => reader.rest).toMatch(/^HTTP\/1\.1 404 /);
+    await expect.poll(() => reader.rest, POLLING).toMatch(/^HTTP\/1\.1 404 /);
   });
 
   test("releases pipelined streams when their client goes", async () => {
     const { ask, waiting } = await open();
     const { socket } = ask("x?stream").get("x?stream").get("y?stream");
-    await eventually(() => socket.bytesRead).toBeGreaterThan(0);
+    await expect.poll(() => socket.bytesRead, POLLING).toBeGreaterThan(0);
     socket.destroy();
     await waiting(0);
   });

@@ -12,9 +12,7 @@ import type { HttpRequest } from "../../../../shared/http/request.ts";
 import type { Row } from "../../../shared/http/kv/support.ts";
 import { SoloNode } from "../../../shared/http/kv/support.ts";
 import { put } from "../../../shared/store/support.ts";
-
-export const eventually = <Value>(value: () => Value): ReturnType<typeof expect.poll<Value>> =>
-  expect.poll(value, { timeout: 20_000, interval: 2 });
+import { POLLING } from "../../../support/until.ts";
 
 export interface Line {
   readonly Index: number;
@@ -54,7 +52,7 @@ export async function serve({ handlerOptions, maxWaits, ignoresStream, unsent, .
     requests,
     set: (key: string, value: string) => void solo.bench.operations([put(key, value)]),
     ask: (target: string, headers = "") => new Reader(connect(server.port, "127.0.0.1")).get(target, headers),
-    waiting: (count: number) => eventually(() => solo.waits.count).toBe(count),
+    waiting: (count: number) => expect.poll(() => solo.waits.count, POLLING).toBe(count),
   };
 }
 
@@ -97,20 +95,22 @@ export class Reader {
   }
 
   async status(): Promise<number> {
-    await eventually(() => this.head).not.toBe("");
+    await expect.poll(() => this.head, POLLING).not.toBe("");
     return Number(this.head.split(" ")[1]);
   }
 
   async reaches(index: number): Promise<void> {
-    await eventually(() => this.body.includes(`{"Index":${index},`) && this.body.endsWith("\n")).toBe(true);
+    await expect
+      .poll(() => this.body.includes(`{"Index":${index},`) && this.body.endsWith("\n"), POLLING)
+      .toBe(true);
   }
 
   async completes(): Promise<void> {
-    await eventually(() => this.isComplete).toBe(true);
+    await expect.poll(() => this.isComplete, POLLING).toBe(true);
   }
 
   async closes(): Promise<void> {
-    await eventually(() => this.isClosed).toBe(true);
+    await expect.poll(() => this.isClosed, POLLING).toBe(true);
   }
 
   #read(text: string): void {

@@ -6,7 +6,7 @@ import type { NodeSpec } from "../../../support/process/node.ts";
 import { ProcessNode } from "../../../support/process/node.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { PINNED_NODE } from "../../../support/process/sandbox.ts";
-import { until } from "../../../support/process/until.ts";
+import { until } from "../../../support/until.ts";
 import type { Release } from "./release.ts";
 import { PRESENT } from "./release.ts";
 

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { Cluster } from "../../../support/process/cluster.ts";
 import { call } from "../../../support/process/http.ts";
 import type { TestNode } from "../../../support/process/test-node.ts";
-import { until } from "../../../support/process/until.ts";
+import { until } from "../../../support/until.ts";
 
 /** A value size at which a few puts trigger log compaction. */
 const LARGE_BYTES = 500_000;

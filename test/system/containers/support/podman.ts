@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { pack, run } from "../../../package/tarball/project.ts";
 import { findTool } from "../../../support/process/find-tool.ts";
 import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
-import { until } from "../../../support/process/until.ts";
+import { until } from "../../../support/until.ts";
 import type { Namespace } from "./namespace.ts";
 
 /** Starts podman with its own storage and socket. `docker` and `docker compose` in the namespace then use it. */

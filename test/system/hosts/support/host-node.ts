@@ -2,7 +2,7 @@ import type { NodeLaunch } from "../../../../cli/ec2/user-data.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { TestNode } from "../../../support/process/test-node.ts";
-import { until } from "../../../support/process/until.ts";
+import { until } from "../../../support/until.ts";
 import type { Host } from "./host.ts";
 
 /** A node's launch settings without the volume, which may differ between launches. */

@@ -8,7 +8,7 @@ import type { CommandOutcome } from "../../../cli/ec2/support/ssm-commands.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { PINNED_NODE } from "../../../support/process/sandbox.ts";
-import { until } from "../../../support/process/until.ts";
+import { until } from "../../../support/until.ts";
 import type { Cloud } from "./cloud.ts";
 import type { Volume } from "./volume.ts";
 import type { NetworkInterface } from "./vpc.ts";

@@ -11,7 +11,7 @@ import type { Call } from "../../../cli/ec2/support/misbehaviour.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
-import { until } from "../../../support/process/until.ts";
+import { until } from "../../../support/until.ts";
 import { Cloud } from "./cloud.ts";
 import { Host } from "./host.ts";
 import { Volume } from "./volume.ts";

@@ -5,7 +5,7 @@ import type { MemberStatus } from "../../../../shared/node/api.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import type { Status } from "../../../support/process/test-node.ts";
-import { until } from "../../../support/process/until.ts";
+import { until } from "../../../support/until.ts";
 import type { StartedNode } from "./machine.ts";
 import { Machine } from "./machine.ts";
 import type { Step } from "./manual.ts";

@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { PINNED_NODE } from "../../../support/process/sandbox.ts";
-import { until } from "../../../support/process/until.ts";
+import { until } from "../../../support/until.ts";
 
 const execute = promisify(execFile);
 
