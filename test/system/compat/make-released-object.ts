@@ -14,6 +14,7 @@ const WRITERS: Record<ObjectFormat, ReleaseName> = {
   8: "fourth",
   "8-cdc629a4": "fifth",
   "8-b603a5b0": "sixth",
+  "8-ce0712b0": "seventh",
 };
 
 /**

@@ -1,15 +1,28 @@
 /**
  * The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9; 5 to 7 by b6b6f25; 7 also by
- * c6d1566b, cdc629a4 and b603a5b0. The last one writes 9 once a key has had an expiry.
+ * c6d1566b, cdc629a4, b603a5b0 and ce0712b0. The last two write 9 once a key has had an expiry.
  */
-export const FORMATS = [2, 3, 4, 5, 6, 7, "7-c6d1566b", "7-cdc629a4", "7-b603a5b0", 9] as const;
+export const FORMATS = [
+  2,
+  3,
+  4,
+  5,
+  6,
+  7,
+  "7-c6d1566b",
+  "7-cdc629a4",
+  "7-b603a5b0",
+  "7-ce0712b0",
+  9,
+  "9-ce0712b0",
+] as const;
 export type Format = (typeof FORMATS)[number];
 
 /** Only `defineObject` uses format 8, so these fixtures hold no key-value store. Commit c6d1566b wrote the first. */
-export const OBJECT_FORMATS = [8, "8-cdc629a4", "8-b603a5b0"] as const;
+export const OBJECT_FORMATS = [8, "8-cdc629a4", "8-b603a5b0", "8-ce0712b0"] as const;
 export type ObjectFormat = (typeof OBJECT_FORMATS)[number];
 
-/** The earliest moment in the fixture of format 9. It lies in the year 2200, so that no key expires during a test. */
+/** The earliest moment in the fixtures of format 9. It lies in the year 2200, so that no key expires during a test. */
 export const FIRST_EXPIRY: number = Date.UTC(2200, 0);
 
 export function versionOf(format: Format): number {
@@ -17,7 +30,16 @@ export function versionOf(format: Format): number {
 }
 
 /** The newest format of each release that supports backups. These fixtures include a backup. */
-export const BACKUP_FORMATS: readonly Format[] = [4, 7, "7-c6d1566b", "7-cdc629a4", "7-b603a5b0", 9];
+export const BACKUP_FORMATS: readonly Format[] = [
+  4,
+  7,
+  "7-c6d1566b",
+  "7-cdc629a4",
+  "7-b603a5b0",
+  "7-ce0712b0",
+  9,
+  "9-ce0712b0",
+];
 
 /**
  * All that clients can see of a node's data, a line of JSON for each: keys with values, flags, indexes and locks, sessions, and
