@@ -21,7 +21,7 @@ import { MachineLoad } from "../../../../cli/lab/class/machine-load.ts";
 import { localWord, withSubmission } from "../../../../cli/lab/class/submission-template.ts";
 import { findSubmissions } from "../../../../cli/lab/class/submissions.ts";
 import { readTemplate } from "../../../../cli/lab/harness/template.ts";
-import { IS_WINDOWS } from "../../../support/machine.ts";
+import { canLinkDirectories, IS_WINDOWS } from "../../../support/machine.ts";
 
 let root: string;
 beforeEach(() => {
@@ -69,10 +69,19 @@ describe("the {submission} placeholder", () => {
       `: "it's" \\"; printf %s {submission}/a`,
       'printf %s "$(printf %s {submission})/a"',
       'printf %s "$(printf %s "{submission}")/a"',
-    ])("a submission path with special characters reaches the program unchanged in %s", (template) => {
-    const line = readTemplate(withSubmission(template, path))({ id: "A", port: 1, directory: "", peers: [] });
-    expect(execFileSync("sh", ["-c", line], { encoding: "utf8" })).toBe(`${path}/a`);
-  });
+    ])(
+    "a submission path with special characters reaches the program unchanged in %s",
+    { tags: "long" },
+    (template) => {
+      const line = readTemplate(withSubmission(template, path))({
+        id: "A",
+        port: 1,
+        directory: "",
+        peers: [],
+      });
+      expect(execFileSync("sh", ["-c", line], { encoding: "utf8" })).toBe(`${path}/a`);
+    },
+  );
 
   test.for([
     ["{submission}\\a", "C:\\b c", '"C:\\b c"\\a'],
@@ -103,6 +112,13 @@ describe("the {submission} placeholder", () => {
 });
 
 describe("the submissions", () => {
+  test.skipIf(!canLinkDirectories())("the parent of a new --out behind a link is not a submission", () => {
+    put("in/ann/a", "in/reports/a");
+    symlinkSync(join(root, "in"), join(root, "link"), "junction");
+    const { submissions } = findSubmissions(join(root, "in"), join(root, "link/reports/new/today"));
+    expect(submissions.map(({ name }) => name)).toEqual(["ann"]);
+  });
+
   test("the submissions are the non-hidden folders and links, in natural sort order", () => {
     put(
       "in/s10/a",
