@@ -7,7 +7,7 @@ interface AllowedSkip {
   readonly reason: string;
 }
 
-const ROOT = "root may read and write every directory";
+const ROOT = "root may write everywhere, so the gate also runs it as another user";
 const NO_CRASH = "this storage cannot be made to lose unsynced writes";
 const NEW_NODE = "the machine has no Node older than 22";
 

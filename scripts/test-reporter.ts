@@ -33,7 +33,7 @@ export class TestReporter implements Reporter {
         const { state } = test.result();
         if (state === "passed") counts.passed++;
         else if (state === "failed") counts.failed++;
-        else if (belongsToOtherScript(test)) continue;
+        else if (isFilteredOut(test)) continue;
         else if (module.state() !== "failed" || test.options.mode === "skip")
           counts[reportSkip(file, test)]++;
       }
@@ -47,8 +47,9 @@ export class TestReporter implements Reporter {
   }
 }
 
-/** `npm test` and `npm run test:long` divide their tests by a tag. Vitest reports those of the other script as skipped. */
-function belongsToOtherScript(test: TestCase): boolean {
+/** Whether the run omits the test by its name or by the tag `long`. Vitest reports such a test as skipped. */
+function isFilteredOut(test: TestCase): boolean {
+  if (test.project.vitest.config.testNamePattern?.test(test.fullName) === false) return true;
   const filters = test.project.vitest.config.tagsFilter ?? [];
   return filters.includes(test.tags.includes("long") ? "!long" : "long");
 }
@@ -67,9 +68,6 @@ function reportSkip(file: string, test: TestCase): "skipped" | "failed" {
     console.log(`FAILED, skipped and not in scripts/allowed-skips.ts: ${title}`);
     return "failed";
   }
-  // Do not list tests that are skipped only because of a name filter.
-  if (test.project.vitest.config.testNamePattern?.test(test.fullName) !== false) {
-    console.log(`skipped: ${title}${allowed === undefined ? "" : ` (${allowed.reason})`}`);
-  }
+  console.log(`skipped: ${title}${allowed === undefined ? "" : ` (${allowed.reason})`}`);
   return "skipped";
 }

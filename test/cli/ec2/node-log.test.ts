@@ -37,7 +37,7 @@ test("a line that was cut at the output's limit is dropped, and control characte
   ]);
 });
 
-describe.skipIf(IS_WINDOWS)("the scripts' filters", () => {
+describe.skipIf(IS_WINDOWS)("the scripts' filters", { tags: "long" }, () => {
   /** Runs a script's last line, with `texts` in place of journalctl's output. */
   function filtered(script: string[], texts: string[]) {
     const input = texts.map((text, at) => `${1_800_000_000 + at}.000000 raft-lite[7]: ${text}\n`).join("");

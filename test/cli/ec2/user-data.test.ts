@@ -39,7 +39,7 @@ function variablesOf(content: string): Record<string, string> {
   return Object.fromEntries(pairs.filter(([name]) => /^(RAFT|AWS)_/.test(name)));
 }
 
-test.skipIf(IS_WINDOWS)("the user data sets the node's id, ports and peers", () => {
+test.skipIf(IS_WINDOWS)("the user data sets the node's id, ports and peers", { tags: "long" }, () => {
   const content = contentOf(configOf(launchOf("B")), "/etc/raft-lite/node.env");
   const expected = {
     RAFT_CLUSTER: "abcdefghijklmnopqrstuvwx",
@@ -64,21 +64,25 @@ test.skipIf(IS_WINDOWS)("the user data sets the node's id, ports and peers", () 
   ).toEqual(expected);
 });
 
-test.skipIf(IS_WINDOWS)("the user data of a joining node sets --join and the advertised address", () => {
-  const launched = (more: Partial<NodeLaunch>) =>
-    variablesOf(contentOf(configOf({ ...launchOf("B"), ...more }), "/etc/raft-lite/node.env"));
-  expect(launched({ joins: { replaces: "A" } })).toMatchObject({
-    RAFT_PEERS_FLAG: "--join",
-    RAFT_REPLACE_FLAG: "--replace=A",
-    RAFT_ADVERTISE: "http://172.31.100.11:7000",
-  });
-  const member = launched({ isFounded: true });
-  expect(member).toMatchObject({
-    RAFT_PEERS_FLAG: "--join",
-    RAFT_ADVERTISE: "http://203.0.113.10:8000",
-  });
-  expect(member.RAFT_REPLACE_FLAG).toBeUndefined();
-});
+test.skipIf(IS_WINDOWS)(
+  "the user data of a joining node sets --join and the advertised address",
+  { tags: "long" },
+  () => {
+    const launched = (more: Partial<NodeLaunch>) =>
+      variablesOf(contentOf(configOf({ ...launchOf("B"), ...more }), "/etc/raft-lite/node.env"));
+    expect(launched({ joins: { replaces: "A" } })).toMatchObject({
+      RAFT_PEERS_FLAG: "--join",
+      RAFT_REPLACE_FLAG: "--replace=A",
+      RAFT_ADVERTISE: "http://172.31.100.11:7000",
+    });
+    const member = launched({ isFounded: true });
+    expect(member).toMatchObject({
+      RAFT_PEERS_FLAG: "--join",
+      RAFT_ADVERTISE: "http://203.0.113.10:8000",
+    });
+    expect(member.RAFT_REPLACE_FLAG).toBeUndefined();
+  },
+);
 
 test("the user data passes `--keep-id` as a marker file that the node can delete, not as a flag in the systemd unit", () => {
   const usual = configOf({ ...launchOf("B"), isFounded: true });
@@ -87,10 +91,14 @@ test("the user data passes `--keep-id` as a marker file that the node can delete
   expect(asked.write_files.filter(({ path }) => path !== KEEP_ID_FILE)).toEqual(usual.write_files);
 });
 
-test.skipIf(IS_WINDOWS)("a node without a public address advertises its private address", () => {
-  const content = contentOf(configOf({ ...launchOf("B"), publicAddress: null }), "/etc/raft-lite/node.env");
-  expect(variablesOf(content).RAFT_ADVERTISE).toBe("http://172.31.100.11:8000");
-});
+test.skipIf(IS_WINDOWS)(
+  "a node without a public address advertises its private address",
+  { tags: "long" },
+  () => {
+    const content = contentOf(configOf({ ...launchOf("B"), publicAddress: null }), "/etc/raft-lite/node.env");
+    expect(variablesOf(content).RAFT_ADVERTISE).toBe("http://172.31.100.11:8000");
+  },
+);
 
 test("the last step of the user data downloads the release bundle, identified by its hash", () => {
   const { bundle, region } = launchOf();
@@ -115,7 +123,7 @@ describe("the user data as a cloud-init document", () => {
     }
   });
 
-  test.skipIf(IS_WINDOWS)("scripts embedded in the user data stay valid bash", () => {
+  test.skipIf(IS_WINDOWS)("scripts embedded in the user data stay valid bash", { tags: "long" }, () => {
     const config = configOf(launchOf());
     for (const path of ["/opt/raft-lite/boot", "/opt/raft-lite/fetch"]) {
       const script = join(directory, "script");

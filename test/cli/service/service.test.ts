@@ -1,9 +1,9 @@
-import { chmodSync, symlinkSync, writeFileSync } from "node:fs";
+import { chmodSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { expect, vi } from "vitest";
 import { serviceCommand } from "../../../cli/commands/service-command.ts";
 import { test as anywhere } from "../../support/process/sandbox-test.ts";
-import { has, runTool } from "../ec2/support/tool.ts";
+import { canAnalyzeUnits, runTool } from "../ec2/support/tool.ts";
 
 /** These tests run only on Linux, because a systemd unit is generated from the machine's paths, users and tools. */
 const test = process.platform === "linux" ? anywhere : anywhere.skip;
@@ -31,8 +31,9 @@ test("the systemd unit passes the given flags to the node, with an absolute data
   expect(unit).not.toMatch(/RemoveIPC|\/opt\/raft-lite\/current|EnvironmentFile/);
 });
 
-anywhere.skipIf(!has("systemd-analyze"))(
+anywhere.skipIf(!canAnalyzeUnits())(
   "the unit's exposure score in `systemd-analyze security` is within the threshold",
+  { tags: "long" },
   ({ sandbox }) => {
     const file = join(sandbox.directory, "a.service");
     writeFileSync(file, service("--user", "raft-lite", "--data-dir", "/home/ann/data").unit);
@@ -40,15 +41,15 @@ anywhere.skipIf(!has("systemd-analyze"))(
   },
 );
 
-test("`service` warns of paths that the unit's user cannot access, follows symlinks, and prints no secret", ({
-  sandbox,
-}) => {
+test("`service` warns of paths that the unit's user cannot access, follows symlinks, and prints no secret", {
+  tags: "long",
+}, ({ sandbox }) => {
   const [live, archive, data] = [sandbox.folder("live"), sandbox.folder("archive"), sandbox.folder("data")];
   writeFileSync(join(archive, "secret"), "swordfish", { mode: 0o600 });
   symlinkSync(join(archive, "secret"), join(live, "secret"));
   chmodSync(archive, 0o700);
   const { unit, said } = service("--secret-file", join(live, "secret"), "--data-dir", data);
-  expect(said).toContain(`may not enter ${archive}:`);
+  expect(said).toContain(`may not enter ${realpathSync(archive)}:`);
   expect(said).toContain(`may not write to ${data}:`);
   expect(said).toContain(`chmod g+r ${live}/secret`);
   expect(unit + said).not.toContain("swordfish");

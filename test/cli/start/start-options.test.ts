@@ -120,6 +120,7 @@ describe("the directory of a local cluster", () => {
 
   test.skipIf(IS_WINDOWS || process.getuid?.() === 0)(
     "a cluster directory is refused to a user who may not write there",
+    { tags: "long" },
     () => {
       const locked = mkdtempSync(join(temporary, "locked-"));
       chmodSync(locked, 0o500);
@@ -161,7 +162,9 @@ test.skipIf(IS_WINDOWS)("shell arguments are quoted only if they need quotes", (
   ]);
 });
 
-test("`makeDirectory` creates missing parents and returns the first directory that it created", () => {
+test("`makeDirectory` creates missing parents and returns the first directory that it created", {
+  tags: "long",
+}, () => {
   const top = join(temporary, "top");
   expect(makeDirectory(join(top, "b", "c"))).toBe(top);
   expect(makeDirectory(join(top, "b", "d"))).toBe(join(top, "b", "d"));

@@ -50,13 +50,14 @@ async function startWriter(directory: string) {
 }
 
 describe("a data directory", () => {
-  it("a data directory is created with its parents and mode 0700", () =>
+  it("a data directory is created with its parents and mode 0700", { tags: "long" }, () =>
     withDirectory(async (root) => {
       const directory = join(root, "a", "b");
       const storage = openNodeStorage(directory);
       if (!IS_WINDOWS) expect(statSync(directory).mode & 0o777).toBe(0o700);
       await storage.close();
-    }));
+    }),
+  );
 
   it("a process cannot open the same data directory twice", { tags: "long" }, () =>
     opened(async (directory, storage) => {
@@ -248,7 +249,7 @@ describe("disks that are full or read-only", () => {
       }),
   );
 
-  it("the data directory stays locked when a sync fails on a full disk", ({ skip }) =>
+  it("the data directory stays locked when a sync fails on a full disk", { tags: "long" }, ({ skip }) =>
     withDirectory(async (root) => {
       const directory = join(root, "small");
       const done = await mounted(directory, "size=1m", async () => {
@@ -274,9 +275,10 @@ describe("disks that are full or read-only", () => {
         expect(() => openNodeStorage(directory)).toThrow(withCode("directory-in-use"));
       });
       if (!done) skip("needs root and a mount");
-    }));
+    }),
+  );
 
-  it("a data directory on a read-only file system is rejected", ({ skip }) =>
+  it("a data directory on a read-only file system is rejected", { tags: "long" }, ({ skip }) =>
     withDirectory(async (root) => {
       const directory = join(root, "fixed");
       const done = await mounted(directory, "ro,size=1m", async () => {
@@ -286,13 +288,15 @@ describe("disks that are full or read-only", () => {
         );
       });
       if (!done) skip("needs root and a mount");
-    }));
+    }),
+  );
 
-  it("a data directory is refused to a user who may not write to it", ({ skip }) =>
+  it("a data directory is refused to a user who may not write to it", { tags: "long" }, ({ skip }) =>
     withDirectory(async (directory) => {
       if (IS_WINDOWS) return skip("needs file modes");
       if (process.getuid?.() === 0) return skip("root may always");
       mkdirSync(join(directory, "closed"), { mode: 0o500 });
       expect(() => openNodeStorage(join(directory, "closed"))).toThrow(/may not read and write it/);
-    }));
+    }),
+  );
 });

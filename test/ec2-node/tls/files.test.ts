@@ -102,6 +102,7 @@ test("`raft-lite certs` renews a certificate with the existing CA, and never ove
 
 test.skipIf(IS_WINDOWS)(
   "`raft-lite certs` makes key files private to their owner, and a renewal keeps their file modes",
+  { tags: "long" },
   async () => {
     const directory = sandbox.folder("modes");
     const set = await writeCertificates(directory, ["a"], 30);

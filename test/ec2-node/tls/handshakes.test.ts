@@ -56,6 +56,7 @@ test("a handshake that OpenSSL refuses is reported at once", async ({ sandbox })
 
 test.runIf(/OpenSSL/.test(String(spawnSync("curl", ["--version"]).stdout)))(
   "a TLS alert from curl is logged immediately, with the caller's address",
+  { tags: "long" },
   async ({ sandbox }) => {
     const { said, port } = await listening(sandbox);
     const { files } = await writeSet(sandbox.folder("foreign"), foreign);

@@ -312,6 +312,7 @@ describe("the launcher of the package", () => {
   const old = oldNode();
   test.runIf(old !== null)(
     "on an old Node, the package's launcher says in one line which Node it needs",
+    { tags: "long" },
     async () => {
       const output = run(old!, [join(home, "bin/raft-lite.js"), "exit"]);
       expect(await once(output.process, "close")).toEqual([1, null]);

@@ -11,6 +11,12 @@ export function has(tool: string): boolean {
   return spawnSync("sh", ["-c", `command -v ${tool}`]).status === 0;
 }
 
+/** Whether systemd-analyze has `--offline` and `--recursive-errors`. Ubuntu 22.04's has neither. */
+export function canAnalyzeUnits(): boolean {
+  const { output } = runTool("systemd-analyze", ["--version"]);
+  return Number(/^systemd (\d+)/.exec(output)?.[1]) >= 250;
+}
+
 export function runTool(tool: string, args: readonly string[]): ToolRun {
   const { status, stdout, stderr } = spawnSync(tool, args, { encoding: "utf8" });
   return { status, output: `${stdout}${stderr}` };

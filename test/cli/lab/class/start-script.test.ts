@@ -90,9 +90,9 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     expect([code, basename(lines[1]!)]).toEqual([7, "own"]);
   });
 
-  test("the start script detects the flags of a program that declares them with `parseArgs`, without dashes", ({
-    sandbox,
-  }) => {
+  test("the start script detects the flags of a program that declares them with `parseArgs`, without dashes", {
+    tags: "long",
+  }, ({ sandbox }) => {
     const source = `require("node:util").parseArgs({ strict: false, options: { name: { type: "string" } } });
       console.log(...process.argv.slice(2));`;
     expect(start(sandbox, { "a.cjs": source }).lines[1]).toBe("--name A --port 1 --peers B=x");
@@ -132,7 +132,7 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     },
   );
 
-  test("the start script reports a submission that contains no program", ({ sandbox }) => {
+  test("the start script reports a submission that contains no program", { tags: "long" }, ({ sandbox }) => {
     expect(start(sandbox, { "lab.zip": "" })).toEqual({
       code: 1,
       lines: [expect.stringContaining("unpack")],
