@@ -29,11 +29,17 @@ export function checkReportDirectory(out: string): void {
     makeDirectory(out);
     for (const [name] of FORMATS) {
       const path = join(out, name);
-      if (existsSync(path)) appendFileSync(path, "");
+      if (existsSync(path)) checkWritable(path);
       writeFileSync(draftOf(path), "");
       rmSync(draftOf(path));
     }
   });
+}
+
+function checkWritable(path: string): void {
+  appendFileSync(path, "");
+  // On Windows, an empty append to a directory succeeds.
+  if (statSync(path).isDirectory()) throw new Error(`${path} is a directory`);
 }
 
 /** Like `checkReportDirectory`, but removes an earlier report, which could be taken for this run's. */
