@@ -1,4 +1,4 @@
-# Installs the package that `npm pack --pack-destination deploy` writes. See docs/operating/containers.md.
+# Installs the package that `npm pack --ignore-scripts=false --pack-destination deploy` writes. See docs/operating/containers.md.
 # The base needs Node, npm and a shell.
 ARG BASE=node:24-slim
 FROM ${BASE}

@@ -1,13 +1,14 @@
-/**
- * Exits with a one-line error, instead of a build's stack trace, if the devDependencies are missing. npm installs none
- * in the clone from which it installs a git URL globally.
- */
+/** Exits with a one-line error, instead of a stack trace, if the devDependencies are missing. */
 try {
   for (const tool of ["preact", "rolldown", "typescript/package.json"]) import.meta.resolve(tool);
 } catch {
+  const isGlobal = process.env.npm_config_global === "true" || process.env.npm_config_location === "global";
   console.error(
-    "raft-lite cannot be built here, because npm has not installed its devDependencies: " +
-      "in a clone run `npm ci --include=dev && npm pack`, then `npm install --global ./raft-lite-*.tgz`",
+    isGlobal
+      ? "raft-lite cannot be built here, because a global install has no devDependencies: in a clone run " +
+          "`npm ci --include=dev && npm pack --ignore-scripts=false`, then `npm install --global ./raft-lite-*.tgz`"
+      : "raft-lite: the devDependencies are not installed: in the checkout, run npm ci --include=dev " +
+          "(NODE_ENV=production and omit=dev make npm skip them)",
   );
   process.exit(1);
 }

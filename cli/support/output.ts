@@ -11,7 +11,9 @@ export function errorLine(error: unknown): string {
   const missing = code === "ERR_MODULE_NOT_FOUND" ? /package '([^']+)'/.exec(error.message)?.[1] : undefined;
   // A module can be missing only in a checkout, where some commands need devDependencies. The package includes everything.
   if (missing !== undefined)
-    return printable(`raft-lite: ${missing} is not installed: in the checkout, run npm ci --include=dev`);
+    return printable(
+      `raft-lite: ${missing} is not installed: in the checkout, run npm ci --include=dev (NODE_ENV=production and omit=dev make npm skip it)`,
+    );
   const known = code === undefined || error.message.includes(code) ? "" : ` (${code})`;
   return printable(`raft-lite: ${error.name}: ${error.message}${known}`);
 }

@@ -17,7 +17,8 @@ if (installed !== undefined) {
   const succeeds = (/** @type {string[]} */ ...args) => spawnSync(binaryOf(installed), args).status === 0;
   const npm = (/** @type {string[]} */ ...args) => {
     const line = [process.env.npm_execpath, ...args, "--ignore-scripts"];
-    if (spawnSync(binaryOf(installed), line, { stdio: "inherit" }).status !== 0) process.exit(1);
+    if (spawnSync(binaryOf(installed), line, { stdio: ["ignore", "ignore", "inherit"] }).status !== 0)
+      process.exit(1);
   };
   // npm 10 deletes the link when it skips the Nodes of other platforms, whose command has the same name (npm/cli#4362).
   const link = () => links.some(existsSync) || npm("rebuild", installed);
@@ -27,7 +28,7 @@ if (installed !== undefined) {
     // npm skips an optional package whose `engines` exclude npm's own Node. Before Node 20.19 and 22.12, those are the
     // binaries of the bundler and the parser.
     if (!succeeds("--eval", "require('rolldown')")) {
-      npm("install", "--no-save", "--no-audit");
+      npm("install", "--no-save", "--no-audit", "--include=dev");
       link();
     }
   } else {

@@ -7,7 +7,7 @@ import { CHECKOUT } from "../../support/process/sandbox.ts";
 /** Returns the path of the archive that `npm pack` makes of the checkout. All tests of a run share it. */
 export function packedTarball(): string {
   const folder = builtOnce("package", (destination) => {
-    const words = ["pack", "--pack-destination", destination];
+    const words = ["pack", "--ignore-scripts=false", "--pack-destination", destination];
     const { status, error, stdout, stderr } = spawnSync("npm", words, { cwd: CHECKOUT, encoding: "utf8" });
     if (status !== 0) throw new Error(`npm pack failed:\n${error?.message ?? stdout + stderr}`);
   });

@@ -1,5 +1,4 @@
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { expect } from "vitest";
 import { INSTALL } from "../../support/install-page.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -47,7 +46,7 @@ test.for([NODE_20, NODE_22, NODE_24])(
       'git clone -q --bare "raft lite" source && mkdir app && cd app && npm init --yes',
       user.home,
     );
-    await user.run(`npm install git+${pathToFileURL(join(user.home, "source"))}`, app);
+    await user.run(INSTALL.fromGit(join(user.home, "source")), app);
     const program = `import { createClient } from "raft-lite/client/node";
       const client = createClient({ nodes: ["http://127.0.0.1:${port}"] });
       console.log((await client.get("x")).text());`;

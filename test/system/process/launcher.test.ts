@@ -226,7 +226,7 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", { tags:
 
   test("if `npm ci` has supplied no Node, the launcher does not advise it again", async () => {
     rmSync(join(home, "node_modules/.bin"), { recursive: true });
-    mkdirSync(join(home, "node_modules/commander"));
+    mkdirSync(join(home, "node_modules/preact"));
     const output = launch("exit");
     expect(await once(output.process, "close")).toEqual([1, null]);
     expect(output.stderr).toMatch(
