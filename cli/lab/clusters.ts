@@ -68,7 +68,12 @@ export class Clusters {
       source.type === "own"
         ? (place: NodePlace) => source.commandOf(place, number)
         : readTemplate(source.template, this.#form);
-    return openProcessHarness({ commandOf, isOwn: source.type === "own" }, scratch, events);
+    const { avoidsClosedPorts } = this.#findings;
+    return openProcessHarness(
+      { commandOf, isOwn: source.type === "own", avoidsClosedPorts },
+      scratch,
+      events,
+    );
   }
 
   /**

@@ -40,6 +40,8 @@ export class LabFindings {
   electionMs = 0;
   /** The program seems to use pre-vote: a node that was cut off has kept its term. */
   hasPreVote = false;
+  /** `ProcessProgram.avoidsClosedPorts` for the next cluster. */
+  avoidsClosedPorts = false;
   /** A write was seen in the logs of all connected nodes. */
   hasJudgedWrite = false;
   /** Whether a write's entry itself was seen, in /status or in an RPC. A growing log length alone does not count. */

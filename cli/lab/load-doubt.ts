@@ -4,7 +4,13 @@ import type { LabResult } from "./report/result.ts";
 import type { LabSymptom, RuleName } from "./rules.ts";
 
 /** A correct program can break these rules if it gets too little processor time. */
-const TIMED_RULES: readonly RuleName[] = ["starts", "answers", "elects-leader", "serves", "catches-up"];
+export const TIMED_RULES: readonly RuleName[] = [
+  "starts",
+  "answers",
+  "elects-leader",
+  "serves",
+  "catches-up",
+];
 /** Matches the errors of a process that runs out of time, memory, threads or file descriptors. */
 const SHORTAGE =
   /SIGKILL|exit code (124|137)|timed out|Timeout(Error|Exception)|ETIMEDOUT|MemoryError|(out of|allocate) memory|ENOMEM|EAGAIN|E[MN]FILE|temporarily unavailable|start new thread|cannot fork|too many open files/i;

@@ -76,8 +76,11 @@ export function replyOrReason(url: string, request: JsonRequest): Promise<JsonRe
   return requestJson(url, request).catch((error: RaftLiteError) => String(error.details.reason));
 }
 
+/** The reason for a refused connection. */
+export const NOT_LISTENING = "nobody listens there";
+
 const REASONS = new Map<string | undefined, string>([
-  ["ECONNREFUSED", "nobody listens there"],
+  ["ECONNREFUSED", NOT_LISTENING],
   ["ENOTFOUND", "no such host"],
   ["EAI_AGAIN", "no such host"],
 ]);

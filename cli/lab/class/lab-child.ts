@@ -1,6 +1,5 @@
 import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync } from "node:fs";
-import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -10,6 +9,7 @@ import { supervisedEnvironment } from "../../support/supervision.ts";
 import { HAS_SIGNALS } from "../harness/shell-run.ts";
 import { fitsLoad } from "../load-doubt.ts";
 import type { LabResult } from "../report/result.ts";
+import { removeScratch } from "../scratch.ts";
 import { shortened } from "../words.ts";
 
 export interface LabChildOptions {
@@ -42,8 +42,7 @@ export async function runLabChild(options: LabChildOptions): Promise<LabChildEnd
   } catch (error) {
     return exited(`The lab could not be started: ${(error as Error).message}`);
   } finally {
-    // Ignore errors, because a submission may have created files that cannot be removed.
-    if (scratch) await rm(scratch, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined);
+    if (scratch) await removeScratch(scratch);
   }
 }
 

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
 import type { HttpMessage } from "../rpcs/http-reader.ts";
 import { HttpReader } from "../rpcs/http-reader.ts";
+import { rejectConnection } from "./reject-connection.ts";
 
 export interface LinkEvents {
   connected(): void;
@@ -17,8 +18,11 @@ export interface LinkEvents {
   readonly recordRpc?: ((request: HttpMessage) => (reply: HttpMessage | null) => void) | undefined;
 }
 
-/** The state of a proxy between two nodes. A `silent` proxy accepts connections, but forwards nothing. */
-export type LinkState = "open" | "refusing" | "silent";
+/**
+ * The state of a proxy between two nodes. Only a `refusing` proxy closes its port. A `rejecting` proxy accepts connections
+ * and fails them at once. A `silent` proxy accepts them, but forwards nothing.
+ */
+export type LinkState = "open" | "refusing" | "rejecting" | "silent";
 
 const RPC_ENDS_WITHIN_MS = 2000;
 
@@ -33,7 +37,7 @@ export class Link {
   readonly #events: LinkEvents;
   readonly #connections = new Set<LinkConnection>();
   readonly #silenced = new Set<Socket>();
-  #server: Server | null = null;
+  readonly #servers: Server[] = [];
   #state: LinkState = "refusing";
   #onReply: (() => void) | null = null;
 
@@ -55,14 +59,19 @@ export class Link {
     for (const socket of this.#silenced) socket.destroy();
     const ending = state === "open" ? [] : [...this.#connections].map((connection) => connection.finish());
     if (state === "refusing") {
-      this.#server?.close();
-      this.#server = null;
-    } else if (this.#server === null) {
-      const options = { allowHalfOpen: true, noDelay: true };
-      this.#server = createServer(options, (socket) => this.#accept(socket));
-      await once(this.#server.listen(this.port, LOCAL_HOST), "listening");
+      for (const server of this.#servers.splice(0)) server.close();
+    } else if (this.#servers.length === 0) {
+      // A program that calls `localhost` tries ::1 first, and must not find a closed port there either. IPv6 may be disabled.
+      const ipv6 = state === "rejecting" && this.#listen("::1").catch(() => undefined);
+      await Promise.all([this.#listen(LOCAL_HOST), ipv6]);
     }
     await Promise.all(ending);
+  }
+
+  async #listen(host: string): Promise<void> {
+    const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket));
+    this.#servers.push(server);
+    await once(server.listen(this.port, host), "listening");
   }
 
   /** Starts refusing connections at the next response, before the caller receives that response. */
@@ -71,6 +80,10 @@ export class Link {
   }
 
   #accept(caller: Socket): void {
+    if (this.#state === "rejecting") {
+      rejectConnection(caller);
+      return;
+    }
     this.#events.connected();
     if (this.#state === "silent") {
       this.#silenced.add(caller);

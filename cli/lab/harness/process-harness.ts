@@ -21,11 +21,16 @@ export interface ProcessProgram {
    * would take a refused connection for a crash, and start an election before its election timeout.
    */
   readonly isOwn: boolean;
+  /**
+   * Whether a cut link rejects connections instead of closing its port. On Windows, a closed port refuses only after 2 s,
+   * which delays the heartbeats of a program that calls its peers in turn. Node itself avoids that delay on loopback.
+   */
+  readonly avoidsClosedPorts: boolean;
 }
 
 /** Runs the nodes as processes of any program. Each node reaches each peer through a proxy that the lab can cut. */
 export async function openProcessHarness(
-  { commandOf, isOwn }: ProcessProgram,
+  { commandOf, isOwn, avoidsClosedPorts }: ProcessProgram,
   scratch: string,
   events: HarnessEvents,
 ): Promise<LabHarness> {
@@ -42,12 +47,15 @@ export async function openProcessHarness(
   const running = new Map<string, ShellRun>();
   const listening = new Set<string>();
   const paused = new Set<string>();
+  const down: LinkState = avoidsClosedPorts ? "rejecting" : "refusing";
   let openWays = WAYS;
+  let isClosed = false;
 
   function stateOf(from: string, to: string): LinkState {
-    if (!listening.has(to)) return "refusing";
+    if (isClosed) return "refusing";
+    if (!listening.has(to)) return down;
     if (openWays.some((way) => way[0] === from && way[1] === to)) return "open";
-    return isOwn ? "silent" : "refusing";
+    return isOwn ? "silent" : down;
   }
 
   /**
@@ -101,6 +109,7 @@ export async function openProcessHarness(
     running.get(id)?.signal(isPaused ? "SIGSTOP" : "SIGCONT");
   }
 
+  await setLinks();
   return {
     urlOf: (id) => `http://${LOCAL_HOST}:${portOf(id)}`,
     start,
@@ -121,6 +130,7 @@ export async function openProcessHarness(
     async close() {
       // Kill the nodes first, so that closing the links does not wait for an RPC to a hung node.
       const trees = [...running.values()];
+      isClosed = true;
       running.clear();
       listening.clear();
       for (const tree of trees) tree.signal("SIGKILL");

@@ -6,6 +6,7 @@ import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test } from "vitest";
 import { Link } from "../../../cli/lab/harness/link.ts";
 import { reservePorts } from "../../../cli/lab/harness/ports.ts";
+import { ownAddresses } from "../../../ec2-node/options/self.ts";
 
 /** Returns a lab link (a proxy between nodes) to a server whose responses the test sends by hand. */
 async function linked() {
@@ -87,4 +88,28 @@ test("a lab link in the `silent` state leaves connections hanging until the link
   await link.set("open");
   await closed;
   expect([socket.bytesRead, seen]).toEqual([0, []]);
+});
+
+test("a `rejecting` link resets connections until it is opened", async () => {
+  const { link, seen, rpc, arrival } = await linked();
+  await link.set("rejecting");
+  expect(await rpc("early")).toBe("ECONNRESET");
+  await link.set("open");
+  const calling = rpc("one");
+  (await arrival()).end("yes");
+  expect([await calling, seen]).toEqual(["yes", ["one yes"]]);
+});
+
+test("a `rejecting` link resets a caller that sends nothing", { tags: "long" }, async () => {
+  const { link } = await linked();
+  await link.set("rejecting");
+  await expect(text(connect(link.port, "127.0.0.1"))).rejects.toMatchObject({ code: "ECONNRESET" });
+});
+
+test.skipIf(!ownAddresses().includes("::1"))("a `rejecting` link also listens on ::1", async () => {
+  const { link } = await linked();
+  await link.set("rejecting");
+  const socket = connect(link.port, "::1");
+  socket.write("hello");
+  await expect(text(socket)).rejects.toMatchObject({ code: "ECONNRESET" });
 });
