@@ -64,8 +64,13 @@ export function ownAddresses(): string[] {
   return Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((entry) => entry.address));
 }
 
+/** The host by which this machine reaches a server that listens on `host`. */
+export function localHost(host: string): string {
+  return host === "0.0.0.0" ? "127.0.0.1" : host === "::" ? "::1" : host;
+}
+
 /** The `host:port` by which this machine reaches a server that listens on `host`. */
 export function localAddress(host: string, port: number): string {
-  const reachable = host === "0.0.0.0" ? "127.0.0.1" : host === "::" ? "::1" : host;
+  const reachable = localHost(host);
   return `${reachable.includes(":") ? `[${reachable}]` : reachable}:${port}`;
 }
