@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { CHECKOUT, test } from "../support/process/sandbox-test.ts";
 
-test("`npm test` has three workers with bounded heaps on a machine with 64 cores", { tags: "long" }, () => {
+test("`npm test` has two workers with bounded heaps on a machine with 64 cores", { tags: "long" }, () => {
   const program = `
     require("node:os").availableParallelism = () => 64;
     require("node:module").syncBuiltinESMExports();
@@ -14,7 +14,7 @@ test("`npm test` has three workers with bounded heaps on a machine with 64 cores
   const output = execFileSync(process.execPath, ["-e", program], { cwd: CHECKOUT, encoding: "utf8" });
   const execArgv = expect.arrayContaining([expect.stringMatching(/^--max-old-space-size=/)]);
   for (const name of ["unit", "mocking"])
-    expect(JSON.parse(output)).toContainEqual(expect.objectContaining({ name, maxWorkers: 3, execArgv }));
+    expect(JSON.parse(output)).toContainEqual(expect.objectContaining({ name, maxWorkers: 2, execArgv }));
 });
 
 test.runIf(process.platform === "linux" && process.getuid?.() === 0)(
