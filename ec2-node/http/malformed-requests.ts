@@ -25,8 +25,12 @@ export class MalformedRequests {
   /** Handles a parse error on a connection. Nothing more is read from that connection. */
   refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
     const whole = this.#unanswered.get(socket)?.findLast(({ req }) => req.complete);
-    if (whole !== undefined) whole.res.once("close", () => socket.destroy());
-    else if (!socket.writable || error.code === "ECONNRESET") socket.destroy();
+    if (whole !== undefined) {
+      whole.res.once("close", () => socket.destroy());
+      // The client hung up within a request. End the connection, as node:http does after a complete one, so that an earlier
+      // blocking read stops waiting.
+      if (socket.readableEnded) socket.end();
+    } else if (!socket.writable || error.code === "ECONNRESET") socket.destroy();
     else socket.end(replyTo(error));
   }
 }

@@ -61,6 +61,10 @@ describe.each([
     test.each([
       ["with nothing pipelined", ""],
       ["with a request pipelined behind it", get("x")],
+      [
+        "with an incomplete write pipelined behind it",
+        put("/v1/kv/y", "v".repeat(700_000)).slice(0, 128_000),
+      ],
       ["with large writes pipelined behind it", put("/v1/kv/y", "v".repeat(700_000)).repeat(2)],
     ])("a blocking read (%s) stops waiting when its client disconnects", async (_what, behind) => {
       const { ask, waiting, requests } = await serve({ hasFastPath });
