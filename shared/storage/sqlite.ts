@@ -126,8 +126,11 @@ export abstract class SqliteStorage implements DurableStorage {
   }
 
   async getAlarm(): Promise<number | null> {
-    if (this.#alarmTable() === null) return null;
-    const row = this.#exec("SELECT * FROM host_alarm", [])[0];
+    const table = this.#alarmTable();
+    if (table === null) return null;
+    // Name the columns, because in Node 22 a cached `SELECT *` fails after `ALTER TABLE`.
+    const columns = table.includes("checksum") ? "at, checksum" : "at";
+    const row = this.#exec(`SELECT ${columns} FROM host_alarm`, [])[0];
     if (row === undefined) return null;
     const { at, checksum = null } = row as { at: number; checksum?: number | null };
     if (checksum === null || checksum === rowChecksum(at)) return at;
