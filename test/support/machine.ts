@@ -8,6 +8,9 @@ import { join } from "node:path";
 /** Windows has no file modes, no signals other than kill and no POSIX shell. Only administrators can create symbolic links. */
 export const IS_WINDOWS: boolean = process.platform === "win32";
 
+/** Whether Windows is imitated by Wine. `npm run test:windows` sets the variable. */
+export const IS_WINE: boolean = process.env.TEST_WINE === "1";
+
 /** Whether git is installed. A downloaded copy of the sources must work without it. */
 export function hasGit(): boolean {
   return spawnSync("git", ["--version"]).status === 0;

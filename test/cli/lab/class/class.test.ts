@@ -119,27 +119,24 @@ describe("the submissions", () => {
     expect(submissions.map(({ name }) => name)).toEqual(["ann"]);
   });
 
-  test("the submissions are the non-hidden folders and links, in natural sort order", () => {
-    put(
-      "in/s10/a",
-      "in/s2/a",
-      "in/Ärne/a",
-      "in/.git/a",
-      "in/__MACOSX/a",
-      "in/late.zip",
-      "in/.DS_Store",
-      "far/a",
-    );
+  test("the submissions are the non-hidden folders, in natural sort order", () => {
+    put("in/s10/a", "in/s2/a", "in/Ärne/a", "in/.git/a", "in/__MACOSX/a", "in/late.zip", "in/.DS_Store");
     put("in/reports/old/a", "in/last year/.raft-lite-reports");
-    symlinkSync(join(root, "far"), join(root, "in/linked"), "junction");
-    symlinkSync(join(root, "gone"), join(root, "in/broken"), "junction");
     const { submissions, notes } = findSubmissions(join(root, "in"), join(root, "in/reports/new"));
-    expect(submissions.map(({ name }) => name)).toEqual(["Ärne", "broken", "linked", "s2", "s10"]);
-    expect(submissions.filter(({ obstacle }) => obstacle).map(({ name }) => name)).toEqual(["broken"]);
+    expect(submissions.map(({ name }) => name)).toEqual(["Ärne", "s2", "s10"]);
     expect(notes).toEqual([
       expect.stringMatching(/: late.zip\.$/),
       expect.stringMatching(/last year, reports/),
     ]);
+  });
+
+  test.skipIf(!canLinkDirectories())("a link is a submission, and a broken one has an obstacle", () => {
+    put("in/ann/a", "far/a");
+    symlinkSync(join(root, "far"), join(root, "in/linked"), "junction");
+    symlinkSync(join(root, "gone"), join(root, "in/broken"), "junction");
+    const { submissions } = findSubmissions(join(root, "in"), join(root, "out"));
+    expect(submissions.map(({ name }) => name)).toEqual(["ann", "broken", "linked"]);
+    expect(submissions.filter(({ obstacle }) => obstacle).map(({ name }) => name)).toEqual(["broken"]);
   });
 
   test("a submission's report folder is renamed if it would collide with a summary file such as class.csv", () => {
