@@ -170,3 +170,17 @@ test.each([
     expect.objectContaining({ code: "bad-ca", message: expect.stringContaining(words) }),
   );
 });
+
+test("a request that is given up during its handshake is not sent, and leaves its connection to the next one", async () => {
+  const { ca, handler, server } = await tlsServer("127.0.0.1");
+  const { url, sockets } = await listen(server, "https");
+  const transport = poolTransport(ca);
+  const [deadline, onConnecting] = [deadlineIn(20_000), vi.fn()];
+  const first = transport(url, { method: "PUT", target: "/first", onConnecting }, deadline, vi.fn());
+  deadline.expire();
+  expect(await first).toMatchObject({ type: "unsent" });
+  await expect.poll(() => onConnecting.mock.calls, { timeout: 20_000 }).toEqual([[true], [false]]);
+  await transport(url, { method: "GET", target: "/second" }, deadlineIn(20_000), vi.fn());
+  expect(handler.mock.calls.map(([request]) => request.url)).toEqual(["/second"]);
+  expect(sockets).toHaveLength(1);
+});

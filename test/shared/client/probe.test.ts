@@ -72,13 +72,14 @@ test("all watches of a client share the health probes of a node, and all fail ov
 });
 
 test.each([
-  ["is unhealthy", problem(503, "unhealthy")],
-  ["accepts no new connections", refused],
-])("a watch does not fail over if its health probe finds that the node %s", async (_what, health) => {
+  ["is unhealthy", problem(503, "unhealthy"), 8 + 5],
+  ["accepts no new connections", refused, 8],
+])("a watch does not fail over if its health probe finds that the node %s", async (_what, health, total) => {
   const { client, network } = cluster([A, B], health);
   const watch = follow(client.watch("x"));
   await pass(8500);
-  expect([readsOf(network).length, probesOf(network).length]).toEqual([2, 8]);
+  const ownProbes = probesOf(network).filter(({ node }) => node === network.asked[0]);
+  expect([readsOf(network).length, ownProbes.length, probesOf(network).length]).toEqual([2, 8, total]);
   await watch.stop();
 });
 
