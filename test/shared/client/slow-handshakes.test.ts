@@ -1,9 +1,11 @@
 import { expect, test, vi } from "vitest";
-import { TRANSPORT } from "../../../shared/client/caller.ts";
+import { createCaller, TRANSPORT } from "../../../shared/client/caller.ts";
+import { getCall } from "../../../shared/client/calls/reads.ts";
 import { Client } from "../../../shared/client/client.ts";
 import { sleep } from "../../../shared/client/deadline.ts";
 import type { ClientTransport } from "../../../shared/client/transport/exchange.ts";
 import { fetchTransport } from "../../../shared/client/transport/fetch-transport.ts";
+import { perform } from "../../../shared/client/transport/perform.ts";
 import {
   json,
   ScriptedNetwork,
@@ -111,4 +113,19 @@ test("over fetch, a slow first response from a TLS node causes no probe", async 
   });
   await success(scripted(script, { nodes: NODES }).client.get("x", { stale: true }));
   expect(script).toHaveBeenCalledOnce();
+});
+
+test("a slow handshake keeps its time limit if the node asks for no probes meanwhile", async () => {
+  const transport: ClientTransport = (_url, request, deadline) => {
+    request.onConnecting?.(true);
+    return deadline.whenOver();
+  };
+  const caller = createCaller({ nodes: NODES }, transport);
+  const node = caller.nodes.all[0]!;
+  const onError = vi.fn();
+  perform(caller, { ...getCall("x"), ask: node, isOnce: true }).catch(onError);
+  await pass(500);
+  node.refusesProbes = true;
+  await pass(2000);
+  expect(onError).toHaveBeenCalledWith(expect.objectContaining({ code: "timeout" }));
 });

@@ -131,3 +131,14 @@ test("writes return to a leader that was unhealthy for one slow commit", async (
   await success(client.put("x", "6"));
   expect(writes().at(-1)!.node).toBe(A);
 });
+
+test("the backoff of one outage does not delay a write in the next", async () => {
+  const { client, unhealthy } = cluster();
+  for (const node of [A, B, C]) unhealthy.add(node);
+  for (let count = 0; count < 4; count++) await success(client.put("x", "5"));
+  unhealthy.clear();
+  await pass(2100);
+  await success(client.put("x", "6"));
+  unhealthy.add(A);
+  expect(await timeOf(client.put("x", "7"))).toBeLessThan(500);
+});
