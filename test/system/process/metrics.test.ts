@@ -8,6 +8,7 @@ import { call } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
 import { till } from "../../support/remote-object.ts";
+import { POLLING } from "../../support/until.ts";
 
 test("/metrics reports the package version, sessions, held locks, and rejected requests on both ports", async ({
   sandbox,
@@ -71,6 +72,18 @@ test("/metrics times requests on both ports, via the HTTP fast path or node:http
   expect(samples.raft_lite_request_duration_seconds_sum).toBeLessThan(seconds);
   expect(samples.process_resident_memory_bytes! / process.memoryUsage.rss()).toBeCloseTo(1, 0);
   expect(samples.nodejs_heap_size_used_bytes).toBeLessThanOrEqual(samples.nodejs_heap_size_total_bytes!);
+});
+
+test("/metrics reports that the event loop was blocked", { tags: "long" }, async ({ sandbox }) => {
+  await using node = await startNode({ id: "A", host: "127.0.0.1", port: 0, dataDir: sandbox.folder("A") });
+  const longDelays = async (): Promise<number> => {
+    const samples = samplesOf((await call(`${node.url}/metrics`)).text);
+    const name = "raft_lite_event_loop_delay_seconds";
+    return samples[`${name}_count`]! - samples[`${name}_bucket{le="0.25"}`]!;
+  };
+  const before = await longDelays();
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400);
+  await expect.poll(longDelays, POLLING).toBeGreaterThan(before);
 });
 
 test("/metrics times method calls to a `defineObject` program, but not watches", async ({ sandbox }) => {

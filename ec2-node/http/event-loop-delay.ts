@@ -1,0 +1,24 @@
+import { DurationHistogram } from "../../shared/node/observe/duration-histogram.ts";
+
+/** A stall is underestimated by at most this much. A shorter interval would cost an idle node more CPU time. */
+const INTERVAL_MS = 100;
+
+/**
+ * Measures how late a periodic timer fires. Node's `monitorEventLoopDelay` has percentiles but no buckets, so Prometheus could
+ * not compute the delays of a time window from it.
+ */
+export class EventLoopDelay {
+  readonly histogram = new DurationHistogram();
+  readonly #timer = setInterval(() => this.#sample(), INTERVAL_MS).unref();
+  #sampledAt = performance.now();
+
+  #sample(): void {
+    const now = performance.now();
+    this.histogram.add(Math.max(0, now - this.#sampledAt - INTERVAL_MS));
+    this.#sampledAt = now;
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+}
