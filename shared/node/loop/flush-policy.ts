@@ -82,12 +82,13 @@ export class FlushPolicy {
   }
 
   /**
-   * Whether applied state must be flushed now. An active node flushes at its deadline. A quiet node flushes any
-   * remaining changes at once, unless it defers flushes. Changes remain if it became quiet while a write was in flight.
+   * Whether applied state must be flushed now. An active node flushes at its deadline, or earlier if the flush is overdue.
+   * A quiet node flushes any remaining changes at once, unless it defers flushes.
+   * Changes remain if it became quiet while a write was in flight.
    */
   isDue(now: number): boolean {
     const { raft, applier } = this.#context;
-    return raft.quiet ? applier.isDirty && !this.defers : now >= applier.flushAt;
+    return raft.quiet ? applier.isDirty && !this.defers : applier.isFlushOverdue || now >= applier.flushAt;
   }
 
   get deadline(): number {

@@ -17,6 +17,8 @@ import type { RangeTombstones } from "../tables/range-tombstones.ts";
  * over several flushes, and does not block the event loop for long.
  */
 const PART_PER_FLUSH = 1 / 4;
+/** A flush writes more rows than this only if it has as many changes, which the node limits (`IS_FLUSH_FULL`). */
+const MAX_PART_ROWS = 4096;
 
 /**
  * The smallest log entry that compaction trims to its live values. Trimming a smaller entry would save less than the row's
@@ -111,7 +113,8 @@ export class TableMaintenance {
     // without limit.
     this.backlog += changes;
     this.#justFlushed = changes;
-    const rows = Math.max(this.#limits.keysPerFlush, Math.ceil(PART_PER_FLUSH * this.backlog));
+    const part = Math.min(Math.ceil(PART_PER_FLUSH * this.backlog), Math.max(MAX_PART_ROWS, changes));
+    const rows = Math.max(this.#limits.keysPerFlush, part);
     this.backlog = Math.max(0, this.backlog - rows);
     this.#cache.writeSome(changes, rows);
     if (!this.#copies.areOpen) {

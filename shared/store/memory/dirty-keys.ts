@@ -2,6 +2,8 @@ import type { KeyRecord } from "./key-record.ts";
 
 /** The cost of sorting a record, as a multiple of the cost of scanning it. */
 const SORT_COST = 8;
+/** `sortAhead` leaves fewer records than this unsorted. */
+const MAX_UNSORTED = 4096;
 
 /**
  * Selects the records that a search needs, from records that are sorted by code units. It must drop those that fail
@@ -47,6 +49,11 @@ export class DirtyKeys {
     const found = select(sortedUnder(this.#sorted, prefix));
     for (const record of this.#recent) if (record.key.startsWith(prefix)) found.push(record);
     return found;
+  }
+
+  /** Sorts the recent records if there are many, so that `take` need not sort all records in one turn. */
+  sortAhead(): void {
+    if (this.#recent.length >= MAX_UNSORTED) this.#sort();
   }
 
   /** Removes all records, and returns them sorted as `sortedUnder` needs them. */

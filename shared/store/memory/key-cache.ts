@@ -71,6 +71,12 @@ export const DEFAULT_LIMITS: KeySpaceLimits = {
 
 /** How many changes startup replays before it yields. Reading them takes a few milliseconds. */
 const CHANGES_PER_STEP = 1024;
+/**
+ * A round of more than `LONG_ROUND_KEYS` writes faster than keys change, by this factor. The last flush of a round is only
+ * partly used, so under constant load each round would otherwise be longer than the previous one.
+ */
+const LONG_ROUND_PACE = 9 / 8;
+const LONG_ROUND_KEYS = 32_768;
 
 /** Scratch arrays for `locate` and `findCached`. They hold no state between function calls, so all caches share them. */
 const locatedHashes = new Int32Array(MAX_OPERATIONS);
@@ -205,7 +211,8 @@ export class KeyCache {
     const cached = this.findCached(key);
     if (cached !== undefined) return cached;
     const record = KeyRecord.named(key);
-    const state = this.#tables.find(record.keyBytes);
+    // A new record's `keys` holds only its own key. The view `keyBytes` would make the engine allocate a buffer for it.
+    const state = this.#tables.find(record.keys);
     if (state === null) return record;
     record.setState(state);
     record.rowSum = state.rowSum;
@@ -315,21 +322,31 @@ export class KeyCache {
     return this.#dropped === null ? found : found.concat(this.#droppedUnder(prefix, select));
   }
 
+  /** Whether a write-back round is running, or a flush of `changes` changes would reach the limit of dirty keys or changes. */
+  hasRoundAfter(changes: number): boolean {
+    const { dirtyKeys, dirtyChanges } = this.#limits;
+    return (
+      this.#round.length > 0 || this.#dirty.length >= dirtyKeys || this.#changes + changes >= dirtyChanges
+    );
+  }
+
   /**
    * Writes `rows` keys of the current write-back round to the key table, starting a round if one is due. Called in each
    * flush, with the number of changes since the previous flush. `isForced` starts a round regardless of the limits.
    */
   writeSome(changes: number, rows: number, isForced = false): void {
     this.#changes += changes;
-    const { dirtyKeys, dirtyChanges, dirtySegments = Number.POSITIVE_INFINITY } = this.#limits;
+    this.#dirty.sortAhead();
+    const { dirtySegments = Number.POSITIVE_INFINITY } = this.#limits;
     if (this.#roundResumesAt !== null) this.#restore();
     else if (this.#round.length === 0) {
       const isDue = isForced || this.#log.lastId - this.writtenSegment >= dirtySegments;
-      if (!isDue && this.#dirty.length < dirtyKeys && this.#changes < dirtyChanges) return;
+      if (!isDue && !this.hasRoundAfter(0)) return;
       this.#restore();
       this.#beginRound();
     }
-    const end = Math.min(this.#round.length, this.#written + rows);
+    const pace = this.#round.length > LONG_ROUND_KEYS ? LONG_ROUND_PACE : 1;
+    const end = Math.min(this.#round.length, this.#written + Math.ceil(pace * rows));
     this.#tables.write(this.#round, this.#written, end);
     this.#written = end;
     if (end === this.#round.length) this.#endRound();

@@ -1,7 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { createHandler } from "../../../../shared/http/handler.ts";
+import { webHost } from "../../../../shared/http/host.ts";
 import { FACES } from "../support.ts";
 import type { BatchBody, KvReply, Problem } from "./support.ts";
-import { Kv } from "./support.ts";
+import { Kv, SoloNode } from "./support.ts";
 
 const LIMIT = 1_048_576;
 
@@ -283,4 +285,21 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
     const reply = await kv.call("POST", "/", '{"ops":[{"put":"x","value":"v"}]}');
     expect(reply.status).toBe(200);
   });
+});
+
+test("large batches that arrive together are parsed in separate tasks, even after a malformed one", async () => {
+  const deferred: (() => void)[] = [];
+  const solo = new SoloNode();
+  const host = { ...webHost, defer: (task: () => void) => void deferred.push(task) };
+  const handler = createHandler(solo.api, solo.bench.store, { host });
+  const valid = JSON.stringify({ ops: [{ put: "key", value: "v".repeat(300_000) }] });
+  const [first, malformed, last] = [valid, valid.slice(1), valid].map((body) =>
+    handler(new Request("http://127.0.0.1/v1/kv", { method: "POST", body })),
+  );
+  expect((await first!).status).toBe(200);
+  deferred.shift()!();
+  expect((await malformed!).status).toBe(400);
+  expect(solo.log).toHaveLength(1);
+  deferred.shift()!();
+  expect((await last!).status).toBe(200);
 });

@@ -1,6 +1,6 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
-import { OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
+import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { DEFAULT_LIMITS, KeyCache } from "../../../../shared/store/memory/key-cache.ts";
 import type { SavedRecord } from "../../../../shared/store/memory/key-record.ts";
@@ -386,3 +386,32 @@ test.each([
     expect(() => bench.crash()).toThrow(`table keys_written, id=1: ${says}`);
   },
 );
+
+test("a small flush writes a limited part of a large backlog, and a little more in a long round", {
+  tags: "long",
+}, () => {
+  for (const [batches, rows] of [
+    [7, 4096],
+    [9, 4608],
+  ] as const) {
+    const bench = new Bench({});
+    for (let at = 0; at < batches; at++) {
+      // `bench.operations` would flush between the batches.
+      const operations = puts(names(4000).map((key) => at + key));
+      bench.store.apply(bench.append(OPERATIONS_SCHEMA, encodeOperations({ atomic: false, operations })));
+    }
+    bench.flush();
+    const before = writtenKeys(bench).length;
+    bench.flush();
+    expect(writtenKeys(bench).length - before).toBe(rows);
+  }
+});
+
+test("a flush sorts many dirty keys before their round begins", { tags: "long" }, () => {
+  const bench = new Bench({});
+  for (const last of "ab") bench.operations(puts(names(2048).map((key) => key + last)));
+  bench.flush();
+  using looks = vi.spyOn(String.prototype, "startsWith");
+  bench.store.lastChangeUnder("k0001");
+  expect(looks.mock.calls.length).toBeLessThan(100);
+});
