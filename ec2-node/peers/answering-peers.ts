@@ -1,5 +1,5 @@
 /** Only RPCs of at least this size get extra time. A smaller one crosses any usable link within its timeout. */
-const MIN_BYTES = 32 << 10;
+const MIN_BYTES = 16 << 10;
 /**
  * The slowest supported link, 128 kbit/s. A large RPC's timeout is extended at most to its transfer time at this rate.
  * Without that cap, an RPC would wait forever behind a proxy that drops large RPCs but passes small ones.

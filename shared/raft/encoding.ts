@@ -28,7 +28,13 @@ const moments = new Set([
  * These fields hold the end of a period. All past values are encoded as 0, because states that differ only in how long ago a
  * period ended behave the same.
  */
-const periodEnds = new Set(["leaderLostUntil", "leaderAskedUntil", "handOverAt", "hasClientsUntil"]);
+const periodEnds = new Set([
+  "leaderLostUntil",
+  "leaderAskedUntil",
+  "handOverAt",
+  "hasClientsUntil",
+  "avoidsLeadingUntil",
+]);
 
 /** Serializes the state with all times relative to now, so that the same situation at another time gives the same text. */
 export function encodeState(state: RaftState): string {

@@ -5,31 +5,40 @@ import { recordActivity } from "./quiescence.ts";
 import { isMember } from "./quorum.ts";
 import type { NodeId } from "./types.ts";
 
+type Transfer = NonNullable<LeaderState["transfer"]>;
+
 /**
  * Leadership transfer (thesis 3.10): the leader takes no more proposals, brings the target up to date, and tells it to
  * start an election.
  */
 
+/** How long a leader that could not replicate has low election priority. A follower cannot tell when its link is repaired. */
+const avoidsLeadingMs = 600_000;
+
 export function startTransfer(core: Core, to: NodeId | undefined): void {
   const { state } = core;
   if (state.role.type !== "leader" || state.role.transfer) return;
-  const target = pickTarget(core, state.role, to);
+  const target = pickTarget(core, state.role.progress, to);
   if (!target) return;
-  const deadline = state.now + electionTimeoutMinMs(core);
-  state.role.transfer = { to: target.id, deadline, sent: false };
-  recordActivity(core);
-  trace(core, { type: "transfer-started", to: target.id });
+  beginTransfer(core, state.role, target.id);
   advanceTransfer(core);
+}
+
+function beginTransfer(core: Core, leader: LeaderState, to: NodeId): Transfer {
+  leader.transfer = { to, deadline: core.state.now + electionTimeoutMinMs(core), sent: false };
+  recordActivity(core);
+  trace(core, { type: "transfer-started", to });
+  return leader.transfer;
 }
 
 /**
  * Returns the target of a leadership transfer: the voter `to`, or by default the voter with the longest log. The target must
  * have responded within an election timeout.
  */
-function pickTarget(core: Core, leader: LeaderState, to: NodeId | undefined): Progress | undefined {
+function pickTarget(core: Core, followers: readonly Progress[], to?: NodeId): Progress | undefined {
   const since = core.state.now - electionTimeoutMinMs(core);
   const configuration = configurationOf(core.state);
-  const alive = leader.progress.filter(
+  const alive = followers.filter(
     ({ id, answered, contactAt }) =>
       answered && contactAt > since && configuration !== null && isMember(configuration, id),
   );
@@ -47,13 +56,17 @@ function isBetter(one: Progress, other: Progress): boolean {
 }
 
 export function advanceTransfer(core: Core): void {
-  const { state, settings, out } = core;
+  const { state } = core;
   if (state.role.type !== "leader" || !state.role.transfer || state.role.transfer.sent) return;
   const { transfer, progress } = state.role;
   const target = progress.find(({ id }) => id === transfer.to);
   // Wait until the target has the whole log, so that it can win the election. A leader with a stalled disk does not wait: it
   // must give up leadership anyway, and the target may win even without the last entries.
   if (!target || (target.matchIndex < state.log.lastIndex && !state.stalled)) return;
+  sendTimeoutNow(core, transfer);
+}
+
+function sendTimeoutNow({ state, settings, out }: Core, transfer: Transfer): void {
   transfer.sent = true;
   out.send.push({ type: "TimeoutNow", from: settings.id, to: transfer.to, term: state.term });
 }
@@ -65,6 +78,23 @@ export function onTransferDeadline(core: Core): void {
   trace(core, { type: "transfer-aborted", to: state.role.transfer.to });
   state.role.transfer = null;
   if (state.stalled) becomeFollower(core, state.term, null, "storage-stalled");
+}
+
+/**
+ * Entries do not reach a majority, so no target can catch up. The leader tells one to campaign with the log that it has. If
+ * that voter does not campaign, this node keeps leading, and the next call tries another voter.
+ */
+export function onCannotReplicate(core: Core): void {
+  const { state } = core;
+  if (state.role.type !== "leader") return;
+  const { progress, triedTargets = [] } = state.role;
+  const untried = progress.filter(({ id }) => !triedTargets.includes(id));
+  const target = pickTarget(core, untried) ?? pickTarget(core, progress);
+  if (!target) return;
+  state.role.triedTargets = untried.includes(target) ? [...triedTargets, target.id] : [target.id];
+  // Otherwise this node's longer log could win the next election, or a successor of low priority would hand leadership back.
+  state.avoidsLeadingUntil = state.now + avoidsLeadingMs;
+  sendTimeoutNow(core, beginTransfer(core, state.role, target.id));
 }
 
 /**

@@ -233,7 +233,16 @@ export type RaftEvent =
   /** The `Work.persist` with this number, and all before it, are durable. */
   | { readonly type: "persisted"; readonly number: number }
   /** Hands leadership to `to`, or to the voter with the longest log. */
-  | { readonly type: "transfer"; readonly to?: NodeId }
+  | {
+      readonly type: "transfer";
+      readonly to?: NodeId;
+      /**
+       * Entries do not reach a majority. The leader chooses the target, and does not wait for it to catch up.
+       *
+       * @internal
+       */
+      readonly cannotReplicate?: true;
+    }
   /** Switches this node's temporary low election priority on or off. */
   | { readonly type: "demote"; readonly isDemoted: boolean }
   /** Assigns an unclaimed voter slot to a node from the peer list that has now been identified. Leader only. */

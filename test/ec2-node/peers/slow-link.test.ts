@@ -66,6 +66,13 @@ describe.concurrent("over a slow link", () => {
     context.expect(link.accepted).toBeLessThan(20_000);
   });
 
+  for (const kind of ["a stream", "a stream of an earlier release", "plain HTTP"] as const) {
+    test(`the transport knows whether it gets receipts over ${kind}`, async (context) => {
+      const { transport, url } = await slowPeer(kind, context);
+      context.expect(transport.getsReceipts(url)).toBe(kind === "a stream");
+    });
+  }
+
   test("binary bodies are sent without text encoding even while all streams are busy", async (context) => {
     const { transport, url } = await slowPeer("a stream", context);
     const busy = [transport.post(url, "", LONG_MS), transport.post(url, "", LONG_MS)];

@@ -1,0 +1,152 @@
+import { describe, expect, test } from "vitest";
+import type { Machine, Rpc } from "../../../../support/virtual/machine.ts";
+import type { Fate } from "../../../../support/virtual/world.ts";
+import { cluster, isCaughtUp, World } from "../../../../support/virtual/world.ts";
+
+const BROKEN: Fate = { failure: "broken" };
+const isLarge = ({ body }: Rpc): boolean => body.length > 1450;
+
+function writeLarge(leader: Machine, bytes = 2000): void {
+  leader.execute(`SET large=${"x".repeat(bytes)}`, { timeoutMs: 2000 });
+}
+
+/** Fails the leader's large RPCs to `followers`, and makes it send one. Returns the leader. */
+function block(
+  world: World,
+  { followers = world.followers, fate = "lost" as Fate, bytes = 2000 } = {},
+): Machine {
+  const { leader } = world;
+  world.fate = (rpc, to) =>
+    rpc.from === leader && followers.includes(to!) && isLarge(rpc) ? fate : "arrives";
+  writeLarge(leader, bytes);
+  return leader;
+}
+
+function rewriteRpcs(world: World, change: (rpc: Rpc) => Partial<Rpc>): void {
+  world.post = (rpc, settle) => World.prototype.post.call(world, { ...rpc, ...change(rpc) }, settle);
+}
+
+async function expectSuccessor(world: World, leader: Machine, withinMs = 8000): Promise<void> {
+  const { term } = leader.status;
+  await world.until(() => world.leaders.some((one) => one !== leader), withinMs);
+  await world.answer(world.leader.execute("SET small=1"), 100);
+  expect(world.leader.status.term).toBe(term + 1);
+}
+
+async function expectNoTransfer(world: World, leader: Machine, forMs = 9000): Promise<void> {
+  await world.run(forMs);
+  expect(leader.eventsOf("transfer-started")).toEqual([]);
+  expect(leader.leads).toBe(true);
+}
+
+describe("a leader whose entries do not arrive hands over", { tags: "long" }, () => {
+  test.each<Fate>(["lost", BROKEN])("after five seconds, with a warning: %j", async (fate) => {
+    const world = await cluster();
+    const leader = block(world, { fate });
+    await expectNoTransfer(world, leader, 4990);
+    await expectSuccessor(world, leader, 1000);
+    expect(leader.eventsOf("notice")).toMatchObject([{ message: expect.stringContaining("MTU") }]);
+  });
+
+  test("in time for the largest value", async () => {
+    const world = await cluster();
+    world.leader.getsReceipts = true;
+    await expectSuccessor(world, block(world, { bytes: 1 << 20 }));
+  });
+
+  test("to the only follower of four that has the entries, also if another is down", async () => {
+    const world = await cluster([..."ABCDE"]);
+    const { followers } = world;
+    followers.pop()!.crash();
+    const reached = followers.pop()!;
+    await expectSuccessor(world, block(world, { followers }));
+    expect(reached.leads).toBe(true);
+  });
+
+  test("to a voter of low priority, which does not hand back", async () => {
+    const world = await cluster();
+    for (const node of world.followers) {
+      node.crash();
+      node.options = { electionPriority: "low" };
+      await node.start();
+      await world.until(() => isCaughtUp(world, node));
+    }
+    await expectSuccessor(world, block(world));
+    await expectNoTransfer(world, world.leader);
+  });
+
+  test("to each voter in turn, and keeps leading if none campaigns", async () => {
+    const world = await cluster();
+    const { term } = world.leader.status;
+    rewriteRpcs(world, ({ body }) => ({ body: body.replace('"TimeoutNow"', '"Unknown"') }));
+    const leader = block(world);
+    await world.run(8000);
+    world.heal();
+    await world.answer(leader.execute("SET small=1"));
+    await world.run(3000);
+    const targets = leader.eventsOf("transfer-started").map(({ to }) => to);
+    expect(targets.sort()).toEqual(world.followers.map(({ id }) => id));
+    expect(leader.status).toMatchObject({ state: "Leader", term });
+  });
+});
+
+describe("a leader stays", { tags: "long" }, () => {
+  test.each(["ABC", "ABCDE"])("if its entries reach half of its followers: %s", async (ids) => {
+    const world = await cluster([...ids]);
+    await expectNoTransfer(world, block(world, { followers: world.followers.slice(ids.length >> 1) }));
+  });
+
+  test("if the others are no majority without it", async () => {
+    const world = await cluster();
+    world.followers[0]!.crash();
+    await expectNoTransfer(world, block(world));
+  });
+
+  test("if all members are Durable Objects", async () => {
+    const world = new World([..."ABC"]);
+    for (const node of world.machines) {
+      node.options = { isDurableObject: () => true };
+      await node.start();
+    }
+    await world.until(() => world.machines.every((one) => one.knowsAll && isCaughtUp(world, one)));
+    await expectNoTransfer(world, block(world));
+  });
+
+  test("while a slow RPC is in flight, even after failures", async () => {
+    const world = await cluster();
+    const leader = block(world, { fate: BROKEN });
+    await world.run(4000);
+    rewriteRpcs(world, () => ({ timeoutMs: 70_000 }));
+    world.fate = (rpc) => (isLarge(rpc) ? { afterMs: 65_000 } : "arrives");
+    await expectNoTransfer(world, leader);
+  });
+
+  test("after a single long timeout", async () => {
+    const world = await cluster();
+    const leader = block(world, { bytes: 1 << 20 });
+    await world.run(1000);
+    world.heal();
+    await expectNoTransfer(world, leader);
+  });
+
+  test("if RPCs fail now and then while the followers' disks hang", async () => {
+    const world = await cluster();
+    for (const node of world.followers) node.syncMs = 60_000;
+    for (let round = 0; round < 3; round++) {
+      const leader = block(world, { fate: BROKEN });
+      await world.run(2000);
+      world.heal();
+      await expectNoTransfer(world, leader, 1000);
+    }
+  });
+
+  test("if a follower's earlier failures came from a crash", async () => {
+    const world = await cluster();
+    const [crashed, blocked] = world.followers as [Machine, Machine];
+    crashed.crash();
+    const leader = block(world, { followers: [crashed, blocked], fate: BROKEN });
+    await world.run(6000);
+    await crashed.start();
+    await expectNoTransfer(world, leader, 3000);
+  });
+});
