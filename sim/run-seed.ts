@@ -1,5 +1,7 @@
 import type { LogEntry } from "../shared/storage/entry.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
+import type { ScriptOptions } from "./cluster/scripted-cluster.ts";
+import { simulateGray } from "./gray/simulate-gray.ts";
 import { simulateGroup } from "./groups/simulate-group.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { simulateObject } from "./objects/simulate-object.ts";
@@ -7,7 +9,6 @@ import { Random } from "./random.ts";
 import type { SimulationOptions, SimulationReport } from "./simulate.ts";
 import { simulate } from "./simulate.ts";
 import { simulateSpace } from "./space/simulate-space.ts";
-import type { SpaceOptions } from "./space/space-cluster.ts";
 import { simulateChanges } from "./workloads/changes/simulate-changes.ts";
 import { simulateExpiry } from "./workloads/expiry/simulate-expiry.ts";
 import { LockClients } from "./workloads/locks/clients.ts";
@@ -44,6 +45,8 @@ const seedsPerObjectRun = 5;
 const seedsPerExpiryRun = 5;
 /** The same for the simulation of mirrors by `client.changes`. */
 const seedsPerChangesRun = 10;
+/** The same for the simulation of gray failures. */
+const seedsPerGrayRun = 10;
 /**
  * Runs with locks often lower the fault rate. Each new leader resets all TTLs, and at the full rate few leaders last long
  * enough to expire a session.
@@ -86,6 +89,7 @@ export async function runSeed(seed: number, seedOptions: SeedOptions = {}): Prom
   const hasProgram = seedOptions.space === undefined && seed % seedsPerObjectRun === 2;
   const hasExpiry = seedOptions.space === undefined && seed % seedsPerExpiryRun === 0;
   const hasChanges = seedOptions.space === undefined && seed % seedsPerChangesRun === 3;
+  const hasGray = seedOptions.space === undefined && seed % seedsPerGrayRun === 4;
   const { space = seed % 10 === 9, group, ...given } = seedOptions;
   const objects = given.recordings === undefined && new Random(seed, "objects").chance(shareOfObjects);
   const options = { objects, ...given };
@@ -97,6 +101,7 @@ export async function runSeed(seed: number, seedOptions: SeedOptions = {}): Prom
     ...(hasProgram ? [runObject] : []),
     ...(hasExpiry ? [runExpiry] : []),
     ...(hasChanges ? [runChanges] : []),
+    ...(hasGray ? [runGray] : []),
   ]) {
     if (result.failure !== null) break;
     const { counts, failure } = await run(seed, options);
@@ -110,12 +115,12 @@ export async function runSeed(seed: number, seedOptions: SeedOptions = {}): Prom
  *
  * @internal
  */
-export function runGroup(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
+export function runGroup(seed: number, options: ScriptOptions = {}): Promise<SeedResult> {
   return resultOfSecond(seed, simulateGroup(seed, options));
 }
 
 /** Runs only the seed's simulation of a `defineObject` program. Never rejects. */
-export function runObject(seed: number, { trace, watched }: SpaceOptions = {}): Promise<SeedResult> {
+export function runObject(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
   return resultOfSecond(seed, simulateObject(seed, { trace, watched }));
 }
 
@@ -124,7 +129,7 @@ export function runObject(seed: number, { trace, watched }: SpaceOptions = {}): 
  *
  * @internal
  */
-export function runExpiry(seed: number, { trace, watched }: SpaceOptions = {}): Promise<SeedResult> {
+export function runExpiry(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
   return resultOfSecond(
     seed,
     simulateExpiry(seed, () => new KeyValueStore(storeLimits), { trace, watched }),
@@ -136,7 +141,7 @@ export function runExpiry(seed: number, { trace, watched }: SpaceOptions = {}): 
  *
  * @internal
  */
-export function runChanges(seed: number, { trace, watched }: SpaceOptions = {}): Promise<SeedResult> {
+export function runChanges(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
   return resultOfSecond(
     seed,
     simulateChanges(seed, () => new KeyValueStore(storeLimits), { trace, watched }),
@@ -148,8 +153,17 @@ export function runChanges(seed: number, { trace, watched }: SpaceOptions = {}):
  *
  * @internal
  */
-export function runSpace(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
+export function runSpace(seed: number, options: ScriptOptions = {}): Promise<SeedResult> {
   return resultOfSecond(seed, simulateSpace(seed, options));
+}
+
+/**
+ * Runs only the seed's simulation of gray failures. Never rejects.
+ *
+ * @internal
+ */
+export function runGray(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
+  return resultOfSecond(seed, simulateGray(seed, { trace, watched }));
 }
 
 /** Converts the report of a seed's additional cluster to a result. Its history does not count in the seed's figures. */

@@ -1,5 +1,6 @@
 import { Faults } from "../faults/faults.ts";
 import { SET_BACK_EVENTS } from "../faults/set-backs.ts";
+import { mustOccurWithGrayFaults } from "../gray/simulate-gray.ts";
 import { mustOccurInGroups } from "../groups/simulate-group.ts";
 import { mustOccurWithObjects } from "../objects/simulate-object.ts";
 import { mustOccurWithQuota } from "../space/simulate-space.ts";
@@ -135,6 +136,7 @@ export const mustOccur: readonly string[] = [
   "blocking recurse read, unchanged",
   ...mustOccurWithLocks,
   ...mustOccurWithExpiry,
+  ...mustOccurWithGrayFaults,
 ];
 
 interface Coverage {

@@ -81,6 +81,12 @@ export class SimulatedNetwork {
   readonly cuts = new Set<Cut>();
   /** The extra latency in milliseconds of each distant machine, added to every message from or to it. */
   readonly distances = new Map<string, number>();
+  /** The size of the largest message that a link carries. Larger ones vanish, as with a wrong MTU. */
+  maxBytes: ((from: NodeId, to: NodeId) => number) | null = null;
+  /** The speed at which each request travels. Its timeout does not run meanwhile. */
+  bytesPerMs = Number.POSITIVE_INFINITY;
+  /** See `Transport.getsReceipts`. */
+  sendsReceipts = false;
   /** A proxy retries requests whose connection breaks, without the caller's knowledge. */
   repeatsBroken = false;
   /** If true, no RPC is duplicated, regardless of the profile. */
@@ -214,8 +220,8 @@ export class SimulatedNetwork {
 
   #request(rpc: SimulatedRpc): void {
     const { from, to } = rpc;
-    if (this.#loses(rpc, from, to, "requests")) return;
-    this.#scheduler.after(this.#delay(from, to), () => {
+    if (this.#loses(rpc, from, to, "requests") || this.#isTooLarge(rpc.body, from, to)) return;
+    this.#scheduler.after(this.#delay(from, to) + rpc.body.length / this.bytesPerMs, () => {
       if (!this.isCut(from.id, to.id) && to.port !== "silent") rpc.inOrder(() => this.#arrive(rpc));
     });
   }
@@ -239,7 +245,7 @@ export class SimulatedNetwork {
   #reply(rpc: SimulatedRpc, reply: TransportReply): void {
     const { from, to, breaks } = rpc;
     if (!this.#rpcs.has(rpc)) return;
-    if (this.#loses(rpc, to, from, "replies")) return;
+    if (this.#loses(rpc, to, from, "replies") || this.#isTooLarge(reply.body, to, from)) return;
     this.#scheduler.after(this.#delay(to, from), () => {
       // A reply that is in flight when its connection breaks is lost.
       if (this.isCut(to.id, from.id) || rpc.breaks > breaks) return;
@@ -267,6 +273,10 @@ export class SimulatedNetwork {
     this.#counts.add(`lost ${what}`);
     if (this.#random.chance(0.2)) this.#fail(rpc, "broken");
     return true;
+  }
+
+  #isTooLarge(body: ExchangeBody, from: Endpoint, to: Endpoint): boolean {
+    return this.maxBytes !== null && body.length > this.maxBytes(from.id, to.id);
   }
 
   #draws(from: Endpoint, to: Endpoint, rate: number): boolean {

@@ -116,7 +116,7 @@ export function createSimulatedTransport(
       else if (rpcs[0] !== oldest) awaitReply(rpcs[0]);
     };
     return new Promise((resolve, reject) => {
-      const rpc: AwaitedReply = { timeoutMs, resolve, reject };
+      const rpc: AwaitedReply = { timeoutMs: timeoutMs + body.length / network.bytesPerMs, resolve, reject };
       if (rpcs.push(rpc) === 1) awaitReply(rpc);
       const replied = (reply: TransportReply) =>
         process.deliver(() => {
@@ -130,6 +130,7 @@ export function createSimulatedTransport(
 
   return {
     post,
+    getsReceipts: () => network.sendsReceipts,
     // Half of the nodes receive RPCs in the binary encoding, and the other half in JSON, so that every run tests both
     // encodings.
     carriesBytes: (address) => (network.at(address)?.id.charCodeAt(0) ?? 0) % 2 === 0,

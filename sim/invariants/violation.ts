@@ -132,6 +132,10 @@ export const invariantNames = [
   "nobody-is-refused",
   /** After the faults have ended, the nodes agree, and all of them serve. */
   "liveness",
+  /** While one node has a gray failure, the others commit within a bound. */
+  "healthy-majority-commits",
+  /** Slow links alone depose no leader, and leadership does not return to a node that could not replicate. */
+  "no-needless-election",
   /**
    * Writes are rejected for lack of space only when live data fills the quota. The space of deleted data is freed without
    * further writes.

@@ -1,9 +1,9 @@
 import type { Operation } from "../../shared/store/commands/operations.ts";
+import type { ScriptOptions } from "../cluster/scripted-cluster.ts";
+import { ScriptedCluster } from "../cluster/scripted-cluster.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { SimulationReport } from "../simulate.ts";
-import type { SpaceOptions } from "./space-cluster.ts";
-import { QUOTA, SpaceCluster } from "./space-cluster.ts";
 
 export const mustOccurWithQuota: readonly string[] = [
   "quota: filled",
@@ -13,6 +13,7 @@ export const mustOccurWithQuota: readonly string[] = [
   "quota: crashes after a deletion",
 ];
 
+const QUOTA = 3_000_000;
 const CYCLES = 2;
 const BATCH_BYTES = 40_000;
 /**
@@ -34,10 +35,10 @@ const FREED_WITHIN_MS = 5000;
  */
 export async function simulateSpace(
   seed: number,
-  options: SpaceOptions,
+  options: ScriptOptions,
 ): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
   const random = new Random(seed, "space");
-  const cluster = new SpaceCluster(random, options);
+  const cluster = new ScriptedCluster(random, options, { ids: ["A", "B", "C"], quota: QUOTA });
   const { counts, machines, scheduler } = cluster;
   /** The length of the value of each acknowledged key. */
   const live = new Map<string, number>();

@@ -6,6 +6,7 @@ import type { InvariantName } from "../../../sim/invariants/violation.ts";
 import type {
   runChanges,
   runExpiry,
+  runGray,
   runGroup,
   runObject,
   runSeed,
@@ -22,6 +23,7 @@ export interface Simulator {
   readonly runObject: typeof runObject;
   readonly runExpiry: typeof runExpiry;
   readonly runChanges: typeof runChanges;
+  readonly runGray: typeof runGray;
   readonly Recordings: typeof Recordings;
 }
 
@@ -132,6 +134,8 @@ const MUTANTS_OF_CHANGES: Mutants = [
   ["store-changes-miss-tombstone", "mirror-equals-list"],
 ];
 
+const MUTANTS_OF_GRAY_FAULTS: Mutants = [["node-blocked-leader-stays", "healthy-majority-commits"]];
+
 /** Mutants that are checked only on what the nodes recorded, each by one rule. */
 const RECORDED_MUTANTS = [
   ["core-second-vote-unguarded", "one-vote-per-term"],
@@ -201,6 +205,14 @@ function breaksMirror(mutant: string, invariant: InvariantName): PinnedCase {
     mutant,
     isShownBy: async (seed, { runChanges }) =>
       (await runChanges(seed, { watched: [invariant] })).failure?.invariant === invariant,
+  };
+}
+
+function breaksWithGrayFaults(mutant: string, invariant: InvariantName): PinnedCase {
+  return {
+    name: `${mutant} breaks ${invariant}`,
+    mutant,
+    isShownBy: async (seed, { runGray }) => (await runGray(seed)).failure?.invariant === invariant,
   };
 }
 
@@ -358,6 +370,7 @@ export const CASES: readonly PinnedCase[] = [
   ...MUTANTS_OF_OBJECTS.map(([mutant, invariant]) => breaksObject(mutant, invariant)),
   ...MUTANTS_OF_EXPIRY.map(([mutant, invariant]) => breaksExpiry(mutant, invariant)),
   ...MUTANTS_OF_CHANGES.map(([mutant, invariant]) => breaksMirror(mutant, invariant)),
+  ...MUTANTS_OF_GRAY_FAULTS.map(([mutant, invariant]) => breaksWithGrayFaults(mutant, invariant)),
   ...RECORDED_MUTANTS.map(([mutant, rule]) => isRefused(mutant, rule)),
   isRefused("core-vote-before-durability", "vote-is-durable", MEMBERS, "members: reused an id"),
   ...DIRECTORY_FAULTS.map(holdsWith),

@@ -3,23 +3,26 @@ import { defaultTimings } from "../../shared/node/defaults.ts";
 import type { Operation } from "../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/commands/operations.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import type { SimulatedMachine } from "../cluster/machine.ts";
-import { MachineClock } from "../cluster/machine-clock.ts";
-import { SimulatedNetwork } from "../cluster/network.ts";
-import { Scheduler } from "../cluster/scheduler.ts";
-import { createMachine, SimulatedDurableObject } from "../cluster/simulated-durable-object.ts";
 import { Counts } from "../counts.ts";
 import { Monitor } from "../invariants/monitor.ts";
 import type { InvariantName } from "../invariants/violation.ts";
 import { Violation } from "../invariants/violation.ts";
 import type { Random } from "../random.ts";
 import type { SimulationOptions } from "../simulate.ts";
+import type { SimulatedMachine } from "./machine.ts";
+import { MachineClock } from "./machine-clock.ts";
+import { SimulatedNetwork } from "./network.ts";
+import { Scheduler } from "./scheduler.ts";
+import { createMachine, SimulatedDurableObject } from "./simulated-durable-object.ts";
 
-export type SpaceOptions = Pick<SimulationOptions, "trace" | "watched" | "objects">;
+export type ScriptOptions = Pick<SimulationOptions, "trace" | "watched" | "objects">;
 
-export const QUOTA = 3_000_000;
+interface ClusterShape {
+  readonly ids: readonly string[];
+  readonly lowPriority?: readonly string[];
+  readonly quota?: number;
+}
 
-const IDS = ["A", "B", "C"];
 /** Virtual milliseconds in which a command must be answered, or all members must catch up. */
 const TIMEOUT_MS = 60_000;
 /**
@@ -29,16 +32,21 @@ const TIMEOUT_MS = 60_000;
 const STORE_LIMITS = { deletedKeys: 20 };
 
 /**
- * A simulated cluster of three nodes and one client, with the production compaction limits and a small disk quota. The
+ * A simulated cluster with the production timings and compaction limits, whose faults all come from the caller. The
  * simulator's invariants are checked.
  */
-export class SpaceCluster {
+export class ScriptedCluster {
   readonly scheduler = new Scheduler(256);
   readonly counts = new Counts();
   readonly machines: readonly SimulatedMachine<KeyValueStore>[];
+  readonly network: SimulatedNetwork;
   readonly #monitor: Monitor;
 
-  constructor(random: Random, { trace, watched, objects = false }: SpaceOptions) {
+  constructor(
+    random: Random,
+    { trace, watched, objects = false }: ScriptOptions,
+    { ids, lowPriority, quota }: ClusterShape,
+  ) {
     const { scheduler } = this;
     const text = (details: unknown) => (typeof details === "string" ? details : JSON.stringify(details));
     // This cluster's events are counted separately from the events of the same seed's main simulation.
@@ -48,7 +56,8 @@ export class SpaceCluster {
       ...{ lossRate: 0, duplicateRate: random.pick([0, 0.05]), longDelayRate: 0, longDelayMs: 0 },
     });
     network.deliversOnce = objects;
-    this.#monitor = new Monitor(IDS, {
+    this.network = network;
+    this.#monitor = new Monitor(ids, {
       now: () => scheduler.now,
       counts,
       trace: trace
@@ -66,7 +75,7 @@ export class SpaceCluster {
       faultsHaveEnded: true,
     };
     const addressOf = (id: string) => `http://${id.toLowerCase()}.example:8000`;
-    this.machines = IDS.map((id) => {
+    this.machines = ids.map((id) => {
       const machine = createMachine<KeyValueStore>(
         {
           ...{
@@ -78,11 +87,13 @@ export class SpaceCluster {
             runsAsDurableObject: objects,
             compaction: {},
           },
-          peers: IDS.filter((other) => other !== id).map((other) => ({
-            address: addressOf(other),
-            id: other,
-          })),
-          electionPriority: "normal",
+          peers: ids
+            .filter((other) => other !== id)
+            .map((other) => ({
+              address: addressOf(other),
+              id: other,
+            })),
+          electionPriority: lowPriority?.includes(id) ? "low" : "normal",
           clock: new MachineClock(scheduler, { rate: 1, offsetMs: 0 }),
           maxSyncMs: 2,
           createStateMachine: () => new KeyValueStore(STORE_LIMITS),
@@ -93,7 +104,7 @@ export class SpaceCluster {
         },
         world,
       );
-      machine.quota = QUOTA;
+      if (quota !== undefined) machine.quota = quota;
       if (machine instanceof SimulatedDurableObject) machine.isKeptRunning = true;
       network.add(machine, [addressOf(id)]);
       machine.start();
