@@ -15,9 +15,10 @@ import {
   RECEIPT_STATUS,
   RECEIPTS_HEADER,
 } from "./peer-frames.ts";
+import { FIRST_RESPONSE_WITHIN_MS } from "./pending-connections.ts";
 import { processClock, SendWindow } from "./send-window.ts";
 import type { PeerEndpoint } from "./transport.ts";
-import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS, verifiedBy } from "./transport.ts";
+import { noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS, verifiedBy } from "./transport.ts";
 
 export interface StreamHooks {
   /** Called when the stream's last RPC in flight is answered. */
@@ -175,18 +176,17 @@ export type NoStream = "plain" | "silent";
 
 /**
  * Asks a peer for a stream, and resolves with its socket. Resolves with `plain` if the peer, or a proxy in front of it,
- * speaks only plain HTTP. Resolves with `silent` if the peer was reached but does not answer within half of the time: a
- * device on the path may drop upgrades. In both cases nothing of the RPC has been sent. Rejects with the connection's error,
- * or with a TransportError if no connection was made in time.
+ * speaks only plain HTTP. Resolves with `silent` if the peer was reached but does not answer. Rejects with the connection's
+ * error, or with a TransportError if the TCP handshake takes over `connectMs`. `onAccepted` is called after that handshake.
  */
 export function openStream(
   { address, tls, host, port, path }: PeerEndpoint,
   credentials: Readonly<Record<string, string>>,
-  timeoutMs: number,
+  connectMs: number,
   signal: AbortSignal,
   secureContext?: SecureContext,
+  onAccepted?: () => void,
 ): Promise<UpgradedSocket | NoStream> {
-  const openMs = Math.min(timeoutMs, CONNECT_WITHIN_MS);
   return new Promise((resolve, reject) => {
     const headers = {
       connection: "upgrade",
@@ -199,16 +199,18 @@ export function openStream(
     const options = { agent: false, host, port, lookup, path, method: "GET", headers, signal };
     const upgrade = tls ? requestHttps({ ...options, ...verifiedBy(secureContext) }) : requestHttp(options);
     const giveUp = () => {
-      const leftMs = end - performance.now();
-      if (upgrade.socket?.pending === false) {
-        resolve("silent");
-        upgrade.destroy();
-      } else if (leftMs > 0) timer = setTimeout(giveUp, leftMs);
-      else upgrade.destroy(noReply(address, host, openMs));
+      resolve("silent");
+      upgrade.destroy();
     };
     const idleAt = processClock.idle();
-    const end = performance.now() + openMs;
-    let timer = setTimeout(giveUp, openMs / 2);
+    let timer = setTimeout(() => upgrade.destroy(noReply(address, host, connectMs)), connectMs);
+    upgrade.on("socket", (socket) =>
+      socket.once("connect", () => {
+        clearTimeout(timer);
+        timer = setTimeout(giveUp, FIRST_RESPONSE_WITHIN_MS);
+        onAccepted?.();
+      }),
+    );
     upgrade.on("upgrade", (reply, socket) => {
       const pipelines = Number(reply.headers[PIPELINE_HEADER]) >= MAX_PIPELINED_RPCS;
       const sendsReceipts = RECEIPTS_HEADER in reply.headers;

@@ -1,6 +1,7 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { Agent, request as requestHttp } from "node:http";
 import { request as requestHttps, Agent as TlsAgent } from "node:https";
+import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
 import { authorization } from "../../shared/http/access/auth.ts";
 import type { CredentialText } from "../../shared/http/access/credentials.ts";
@@ -12,6 +13,7 @@ import { USER_AGENT } from "../../shared/protocol/user-agent.ts";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
+import { FIRST_RESPONSE_WITHIN_MS, PendingConnections, replyMs } from "./pending-connections.ts";
 
 /** The size limit of a reply. It is a little above the limit of a request, because a reply carries its own batch of messages. */
 export const REPLY_LIMIT_BYTES = RAFT_BODY_LIMIT_BYTES + 1_048_576;
@@ -25,6 +27,8 @@ export const TCP_KEEP_ALIVE_MS = 5_000;
  * it would block the messages that are queued behind it for all that time.
  */
 export const CONNECT_WITHIN_MS = 3_000;
+/** A larger RPC is aborted at its timeout even on a new connection, because it would compete with its retry for the link. */
+const MAX_SPARE_BYTES = 16 << 10;
 
 export interface HttpTransportOptions {
   /** The cluster's secret, sent with every RPC. */
@@ -54,6 +58,7 @@ export class HttpTransport implements Transport {
   readonly #agent = new Agent({ keepAlive: true, keepAliveMsecs: TCP_KEEP_ALIVE_MS });
   readonly #tlsAgent: TlsAgent;
   readonly #targets = new Map<string, PeerEndpoint>();
+  readonly #pending = new Map<string, PendingConnections>();
   readonly #open = new Set<ClientRequest>();
   readonly #secret: (() => string) | undefined;
   #closed = false;
@@ -76,11 +81,32 @@ export class HttpTransport implements Transport {
     return this.#secret === undefined ? {} : { authorization: authorization(this.#secret()) };
   }
 
-  post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+  async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+    if (typeof body !== "string") throw new TransportError("broken", "only text travels by plain HTTP");
+    const target = getOrAdd(this.#targets, address, () => parseTarget(address));
+    const pending = getOrAdd(this.#pending, address, () => new PendingConnections());
+    const startedAt = performance.now();
+    const deadline = startedAt + timeoutMs;
+    let leftMs = timeoutMs;
+    while (performance.now() < pending.opensAt(timeoutMs) && this.#idleSockets(target).length === 0) {
+      if (performance.now() >= deadline) throw noReply(address, target.host, timeoutMs);
+      await pending.wait(Math.min(deadline, pending.opensAt(timeoutMs)));
+      leftMs = replyMs(startedAt, timeoutMs);
+    }
+    return await this.#send(target, pending, body, timeoutMs, leftMs);
+  }
+
+  /** `leftMs` is the part of `timeoutMs` that remains for the reply to begin. */
+  #send(
+    target: PeerEndpoint,
+    pending: PendingConnections,
+    body: string,
+    timeoutMs: number,
+    leftMs: number,
+  ): Promise<TransportReply> {
     return new Promise((resolve, reject) => {
-      if (typeof body !== "string") throw new TransportError("broken", "only text travels by plain HTTP");
       if (this.#closed) throw new TransportError("broken", "the transport is closed");
-      const target = getOrAdd(this.#targets, address, () => parseTarget(address));
+      const { address } = target;
       const startedAt = performance.now();
       const request = (target.tls ? requestHttps : requestHttp)({
         agent: target.tls ? this.#tlsAgent : this.#agent,
@@ -97,14 +123,24 @@ export class HttpTransport implements Transport {
         },
       });
       this.#open.add(request);
+      const connection = request.reusedSocket ? null : pending.add(timeoutMs);
       const giveUp = () => request.destroy(noReply(address, target.host, performance.now() - startedAt));
       const onTimeout = () => {
         const extraMs = this.answering.extraMs(address, body.length, startedAt);
         if (extraMs > 0) timer = setTimeout(onTimeout, Math.ceil(extraMs));
-        else giveUp();
+        else if (connection?.isAccepted && body.length <= MAX_SPARE_BYTES) {
+          // The RPC fails, but its request goes on, so that the agent gets the connection after a late reply.
+          connection.isSpare = true;
+          timer = setTimeout(giveUp, FIRST_RESPONSE_WITHIN_MS);
+          reject(new TransportError("timeout", `no reply from ${address} within ${timeoutMs} ms`));
+        } else giveUp();
       };
-      let timer = setTimeout(onTimeout, timeoutMs);
+      let timer = setTimeout(onTimeout, leftMs);
       request.on("socket", (socket) => {
+        if (connection !== null)
+          socket.once("connect", () => {
+            connection.isAccepted = true;
+          });
         if (!socket.connecting || timeoutMs <= CONNECT_WITHIN_MS) return;
         const connecting = setTimeout(giveUp, CONNECT_WITHIN_MS);
         socket.once("connect", () => clearTimeout(connecting)).once("close", () => clearTimeout(connecting));
@@ -127,6 +163,8 @@ export class HttpTransport implements Transport {
       request.on("close", () => {
         clearTimeout(timer);
         this.#open.delete(request);
+        if (connection === null) pending.wake();
+        else pending.remove(connection, answered ? "answered" : "failed");
         if (!answered)
           reject(classify(address, new Error("the connection closed before the whole reply came")));
       });
@@ -137,11 +175,15 @@ export class HttpTransport implements Transport {
   closeIdle(address: string): void {
     const target = this.#targets.get(address);
     if (target === undefined) return;
-    const { freeSockets } = target.tls ? this.#tlsAgent : this.#agent;
+    for (const socket of this.#idleSockets(target)) socket.destroy();
+  }
+
+  #idleSockets({ tls, host, port }: PeerEndpoint): Socket[] {
+    const { freeSockets } = tls ? this.#tlsAgent : this.#agent;
     // An agent names a pool by its host and port, followed by other options.
-    for (const [name, sockets = []] of Object.entries(freeSockets))
-      if (name.startsWith(`${target.host}:${target.port}:`))
-        for (const socket of [...sockets]) socket.destroy();
+    return Object.entries(freeSockets).flatMap(([name, sockets = []]) =>
+      name.startsWith(`${host}:${port}:`) ? sockets : [],
+    );
   }
 
   /** Aborts all RPCs and closes every connection. Later RPCs fail as `broken`. */

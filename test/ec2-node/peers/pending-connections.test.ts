@@ -1,0 +1,100 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo, Socket } from "node:net";
+import { createServer as createTcpServer } from "node:net";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { PeerStreamsIn } from "../../../ec2-node/peers/peer-streams-in.ts";
+import { PeerTransport } from "../../../ec2-node/peers/peer-transport.ts";
+import { PendingConnections, replyMs } from "../../../ec2-node/peers/pending-connections.ts";
+
+const TIMEOUT_MS = 500;
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] }));
+afterEach(() => void vi.useRealTimers());
+
+function addSpare(pending: PendingConnections, isAccepted: boolean): number {
+  Object.assign(pending.add(TIMEOUT_MS), { isAccepted, isSpare: true });
+  return Math.max(0, pending.opensAt(TIMEOUT_MS) - performance.now());
+}
+
+test("each slow connection doubles the pause before the next, until a newer one is answered", () => {
+  const pending = new PendingConnections();
+  expect([1, 2, 3, 4].map(() => addSpare(pending, true))).toEqual([1000, 2000, 3000, 3000]);
+  pending.remove(pending.add(TIMEOUT_MS), "answered");
+  expect(addSpare(pending, true)).toBe(1000);
+});
+
+test("connections that are lost in a partition cause no pause", () => {
+  const pending = new PendingConnections();
+  expect([1, 2, 3].map(() => addSpare(pending, false))).toEqual([0, 0, 0]);
+});
+
+test("an RPC that gets its connection at the last moment still has time for the reply", () => {
+  expect(replyMs(performance.now() - TIMEOUT_MS + 1, TIMEOUT_MS)).toBe(TIMEOUT_MS / 2);
+});
+
+describe.each([
+  ["streams", ""],
+  ["plain HTTP", "/prefix"],
+])("a peer that is slow to serve new connections, with %s", (_, prefix) => {
+  /** Returns after an RPC has timed out on a connection that the peer has accepted but not served. */
+  async function afterTimeout() {
+    const exchange = async () => ({ status: 200, body: "{}", peer: null });
+    const streams = new PeerStreamsIn({ secret: undefined, exchange, onPeer: () => undefined });
+    const server = createServer((req, res) => req.resume().on("end", () => res.end("{}")));
+    server.on("upgrade", (_req, socket, head) => streams.take(socket as Socket, head));
+    const sockets: Socket[] = [];
+    const front = createTcpServer((socket) => sockets.push(socket.on("error", () => undefined)));
+    await once(front.listen(0, "127.0.0.1"), "listening");
+    const address = `http://127.0.0.1:${(front.address() as AddressInfo).port}${prefix}`;
+    const transport = new PeerTransport();
+    onTestFinished(() => {
+      transport.close();
+      front.close();
+      for (const socket of sockets) socket.destroy();
+    });
+    const post = () => transport.post(address, "{}", TIMEOUT_MS).catch((error: unknown) => error);
+    const serve = (socket: Socket) => server.emit("connection", socket);
+    front.once("connection", serve);
+    await post();
+    transport.closeIdle(address);
+    const rpc = post();
+    const [slow] = (await once(front, "connection")) as [Socket];
+    await once(slow, "readable");
+    await vi.advanceTimersByTimeAsync(TIMEOUT_MS);
+    expect(await rpc).toMatchObject({ failure: "timeout" });
+    return { front, sockets, slow, post, serve, transport };
+  }
+
+  test("later RPCs share the slow connection, and open no other", async () => {
+    const { sockets, slow, post, serve } = await afterTimeout();
+    const rpc = post();
+    serve(slow);
+    expect([await rpc, await post()]).toMatchObject([{ status: 200 }, { status: 200 }]);
+    expect(sockets).toHaveLength(2);
+  });
+
+  test("a lost connection is replaced after the pause", async () => {
+    const { front, post, serve } = await afterTimeout();
+    front.on("connection", serve);
+    await vi.advanceTimersByTimeAsync(TIMEOUT_MS / 2);
+    const rpc = post();
+    await vi.advanceTimersByTimeAsync(TIMEOUT_MS / 2);
+    expect(await rpc).toMatchObject({ status: 200 });
+  });
+
+  test("a waiting RPC fails at once if the peer dies", async () => {
+    const { front, slow, post } = await afterTimeout();
+    const rpc = post();
+    front.close();
+    slow.destroy();
+    expect(await rpc).toMatchObject({ failure: "refused" });
+  });
+
+  test("a waiting RPC fails at once if the transport is closed", async () => {
+    const { post, transport } = await afterTimeout();
+    const rpc = post();
+    transport.close();
+    expect(await rpc).toMatchObject({ failure: "broken" });
+  });
+});
