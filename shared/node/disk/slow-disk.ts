@@ -60,11 +60,17 @@ export class SlowDisk {
     return usualMs > timeoutMs ? Math.min(STALL_FACTOR * usualMs, MAX_STALL_TIMEOUTS * timeoutMs) : timeoutMs;
   }
 
+  /** How long the sync in flight has taken so far; 0 if there is none. */
+  get waitedMs(): number {
+    const now = this.#context.clock.now();
+    return now - (this.#syncStartedAt() ?? now);
+  }
+
   /** A one-line warning if the last sync, or the sync in flight, has exceeded the minimum election timeout; otherwise null. */
   get problem(): string | null {
     const now = this.#context.clock.now();
     const lastMs = now - this.#syncedAt <= SHOWN_MS ? (this.#syncsMs.at(-1) ?? 0) : 0;
-    const waitedMs = now - (this.#syncStartedAt() ?? now);
+    const { waitedMs } = this;
     if (Math.max(lastMs, waitedMs) <= this.#timeoutMs) return null;
     return this.#text(
       waitedMs > lastMs ? `has taken ${seconds(waitedMs)} so far` : `took ${seconds(lastMs)}`,

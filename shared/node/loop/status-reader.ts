@@ -190,7 +190,7 @@ export class StatusReader {
   }
 
   metrics(): readonly Metric[] {
-    const { applier, log, reporter, view } = this.#context;
+    const { applier, log, reporter, slowDisk, view } = this.#context;
     const space = this.#space();
     const { commands, reads, blockingQueries } = this.#clients;
     const { counters } = reporter;
@@ -223,6 +223,11 @@ export class StatusReader {
             ...this.#fullnessGauges(space),
             gauge("database_size_bytes", "The database with its free pages.", space.allocated ?? space.used),
           ]),
+      gauge(
+        "sync_pending_seconds",
+        "How long the sync in flight has taken; 0 if there is none.",
+        slowDisk.waitedMs / 1000,
+      ),
       ...this.#expiryGauges(),
       counter("elections_total", "Elections this node has stood for.", counters.elections),
       counter("commands_total", "Commands accepted from clients here.", counters.commands),

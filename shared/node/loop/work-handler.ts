@@ -1,4 +1,4 @@
-import type { LogIndex, RaftTrace, Work } from "../../raft/types.ts";
+import type { LogIndex, RaftTrace, RaftView, Work } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { lifecycleOf } from "../context/hibernation.ts";
 import type { NodeContext, Uses } from "../context/node-context.ts";
@@ -38,7 +38,19 @@ export class WorkHandler {
     this.#persistAndSend.dispatch(work, staged);
     if (work.commit) this.#commit(work.commit.first, work.commit.last);
     for (const { readId, readIndex } of work.reads) this.#clients.reads.recordOutcome(readId, readIndex);
-    if (raft.hardStateIsDurable()) this.#context.view = raft.view();
+    this.#context.view = raft.hardStateIsDurable() ? raft.view() : this.#viewOfDurableTerm();
+  }
+
+  /** The view while a term or a vote is being written. It gains nothing that a crash would undo, but loses what has ended. */
+  #viewOfDurableTerm(): RaftView {
+    const { raft, view } = this.#context;
+    return {
+      ...view,
+      role: view.role === "Candidate" && raft.role !== "Follower" ? "Candidate" : "Follower",
+      leader: view.role !== "Leader" && view.leader === raft.leader ? view.leader : null,
+      quiet: view.quiet && raft.quiet,
+      peers: [],
+    };
   }
 
   #report(traces: readonly RaftTrace[], appended: readonly LogEntry[] | null): void {

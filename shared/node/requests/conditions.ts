@@ -258,11 +258,11 @@ export class NodeConditions {
   }
 
   #describeSilence(): string | null {
-    const { raft, clock, view, maxElectionTimeoutMs } = this.#context;
+    const { raft, clock, maxElectionTimeoutMs } = this.#context;
     const now = clock.now();
     const silentMs = now - (raft.contactAt() ?? now);
     if (silentMs <= maxElectionTimeoutMs) return null;
-    const whom = view.role === "Leader" ? "no majority" : `nothing of leader ${view.leader}`;
+    const whom = raft.role === "Leader" ? "no majority" : `nothing of leader ${raft.leader}`;
     return `${whom} was heard for ${(silentMs / 1000).toFixed(1)} s`;
   }
 }

@@ -123,6 +123,27 @@ const CASES: Record<string, Case> = {
       await cluster.scrape(MINUTES, (round) => round % 4 === 1 && put(leader, `key${round}?timeout=60000`));
     },
   },
+  "a sync that never ends": {
+    ids: "A",
+    fires: ["SlowDisk"],
+    mayFire: ["NoLeader", "Unhealthy"],
+    async run(cluster) {
+      const leader = await cluster.leader();
+      await put(leader, "first");
+      const { fdatasync } = realSyncs;
+      const repaired = Promise.withResolvers<void>();
+      const hung = vi
+        .spyOn(realSyncs, "fdatasync")
+        .mockImplementation((file) => repaired.promise.then(() => fdatasync(file)));
+      try {
+        await put(leader, "second?timeout=400");
+        await cluster.scrape(MINUTES);
+      } finally {
+        hung.mockRestore();
+        repaired.resolve();
+      }
+    },
+  },
   "a key that is not deleted at its moment": {
     ids: "A",
     fires: ["ExpiryOverdue"],
