@@ -12,6 +12,23 @@ export interface KnownStore {
   readonly term: Term;
 }
 
+/** What a node knew about a member when the member last responded at its usual address. A later difference suggests a move. */
+export interface PeerContact {
+  readonly storeId: string;
+  /** Where the member responded. */
+  readonly address: string;
+  /** The member's address in the log, or null until it has one. */
+  readonly stored: string | null;
+  /** The address that the member announced. */
+  readonly text: string;
+  /** The IP address that the member's RPCs came from, if known. */
+  readonly from?: string | undefined;
+  /** Whether the member has ever announced `address` itself. */
+  readonly isDirect: boolean;
+  /** A different announcement that has arrived since. The member does not repeat it when this node restarts. */
+  readonly changed?: Pick<PeerContact, "text" | "from"> | undefined;
+}
+
 /** All records share one small row, to minimise the writes of a Durable Object that wakes only briefly. */
 const TABLE = `CREATE TABLE IF NOT EXISTS raft_peers (
   id INTEGER PRIMARY KEY CHECK (id = 1), records TEXT NOT NULL, checksum INTEGER NOT NULL)`;
@@ -21,6 +38,8 @@ interface StoredPeers {
   readonly problem: string | null;
   /** See `PeerRecords.out`. Earlier releases ignore this field. */
   readonly out?: readonly NodeId[];
+  /** See `PeerRecords.contacts`. Earlier releases ignore this field. */
+  readonly contacts?: readonly (readonly [NodeId, PeerContact])[];
   /** The node was removed from its cluster. */
   readonly isRemoved?: true;
 }
@@ -36,14 +55,17 @@ export class PeerRecords {
    * their log differs.
    */
   readonly out: Set<NodeId>;
+  /** The last contact with each member. */
+  readonly contacts: Map<NodeId, PeerContact>;
   isRemoved: boolean;
   readonly #sql: SqlStorage;
 
-  private constructor(sql: SqlStorage, { stores, problem, out, isRemoved }: StoredPeers) {
+  private constructor(sql: SqlStorage, { stores, problem, out, contacts, isRemoved }: StoredPeers) {
     this.#sql = sql;
     this.stores = new Map(stores.map((known) => [known.storeId, known]));
     this.problem = problem;
     this.out = new Set(out);
+    this.contacts = new Map(contacts);
     this.isRemoved = isRemoved === true;
   }
 
@@ -67,6 +89,7 @@ export class PeerRecords {
       stores: [...this.stores.values()],
       problem: this.problem,
       ...(this.out.size > 0 && { out: [...this.out] }),
+      ...(this.contacts.size > 0 && { contacts: [...this.contacts] }),
       ...(this.isRemoved && { isRemoved: true as const }),
     } satisfies StoredPeers);
     this.#sql.exec(

@@ -54,7 +54,9 @@ export class Dialing {
     dial.nextAt = Number.POSITIVE_INFINITY;
     const discovery = this.#discovery;
     const { discoveries } = discovery;
+    const endProbe = discovery.beginProbe(address);
     const end = (answered: boolean) => {
+      endProbe();
       dial.isInFlight = false;
       if (!answered) dial.pauseMs = Math.min(2 * dial.pauseMs, maxPauseMs);
       else dial.pauseMs = discovery.isSizePendingAt(address) ? sizePendingPauseMs : maxPauseMs;

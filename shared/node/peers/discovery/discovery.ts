@@ -153,6 +153,11 @@ export class Discovery {
     return this.outside !== null || hasNoSlot(this.#list.at(address));
   }
 
+  /** See `MovedPeers.beginProbe`. */
+  beginProbe(address: string): () => void {
+    return this.#known.moved.beginProbe(address);
+  }
+
   /** Records that no node responded at `address`. `asked` is the value of `discoveries` when the RPC began. */
   recordNoAnswer(address: string, asked = this.#discoveries): void {
     const listed = this.#list.at(address);

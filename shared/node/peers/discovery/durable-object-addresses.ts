@@ -1,4 +1,4 @@
-import { baseUrlOf } from "./moved-peers.ts";
+import { baseUrlOf } from "./announced-address.ts";
 
 /** The placeholder base URL of a Worker that does not know its own URL. Its Durable Objects reach each other without one. */
 export const DURABLE_OBJECT_BASE = "http://object";

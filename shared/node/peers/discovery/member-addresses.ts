@@ -2,8 +2,8 @@ import { findNode, nodesOf } from "../../../raft/configuration.ts";
 import type { Configuration, LogIndex, Member, NodeId } from "../../../raft/types.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { Introduction } from "../../wire/messages.ts";
+import { announcedAddress, baseUrlOf } from "./announced-address.ts";
 import { asSeenFrom, isDurableObjectAddress } from "./durable-object-addresses.ts";
-import { announcedAddress, baseUrlOf } from "./moved-peers.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
 /**
