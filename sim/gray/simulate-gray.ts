@@ -128,7 +128,7 @@ function put({ machines }: ScriptedCluster, bytes: number, onCommit?: () => void
   } as const;
   const command = encodeOperations({ atomic: false, operations: [operation] });
   for (const { node } of machines.filter(({ isLeader }) => isLeader))
-    node?.execute(OPERATIONS_SCHEMA, command, { timeoutMs: 2000 }).then(onCommit, () => {});
+    node?.execute(OPERATIONS_SCHEMA, command, { timeoutMs: 2000, forward: false }).then(onCommit, () => {});
 }
 
 function linksOf({ id }: SimulatedMachine): Cut {
