@@ -1,10 +1,11 @@
 /** Only RPCs of at least this size get extra time. A smaller one crosses any usable link within its timeout. */
-const MIN_BYTES = 16 << 10;
+const MIN_BYTES = 4 << 10;
 /**
- * The slowest supported link, 128 kbit/s. A large RPC's timeout is extended at most to its transfer time at this rate.
+ * A little under half of the slowest supported link, 128 kbit/s, because heartbeats may take the other half.
+ * A large RPC's timeout is extended at most to its transfer time at this rate.
  * Without that cap, an RPC would wait forever behind a proxy that drops large RPCs but passes small ones.
  */
-const MIN_BYTES_PER_MS = 16;
+const MIN_BYTES_PER_MS = 7;
 /**
  * A large RPC gets no more extra time once its peer has not responded to any RPC for this long. The value exceeds the
  * interval between a follower's RPCs to its leader, even if one is lost.
