@@ -75,6 +75,26 @@ describe("a leader whose entries do not arrive hands over", { tags: "long" }, ()
     await expectNoTransfer(world, world.leader);
   });
 
+  test("every five seconds if no link carries entries, and each leader names the cause", async () => {
+    const world = await cluster();
+    const tooLarge: Fate = { reply: { status: 413, body: "" } };
+    world.fate = ({ body }) => (body.includes('"entries":[{') ? tooLarge : "arrives");
+    const write = world.leader.execute("SET x=1", { timeoutMs: 60_000 });
+    for (let round = 0; round < 4; round++) {
+      const { leader } = world;
+      await world.run(4900);
+      expect(leader.leads).toBe(true);
+      for (const { status } of world.machines) expect(status.raft.writeProblem).toContain("status 413");
+      await world.until(() => !leader.leads, 1000);
+      await world.until(() => world.leaders.length > 0, 3000);
+    }
+    const { term } = world.leader.status;
+    world.heal();
+    await world.answer(write, 1000);
+    await world.run(9000);
+    expect(world.leader.status).toMatchObject({ term, log: [{ cmd: "SET x=1" }] });
+  });
+
   test("to each voter in turn, and keeps leading if none campaigns", async () => {
     const world = await cluster();
     const { term } = world.leader.status;
@@ -127,6 +147,21 @@ describe("a leader stays", { tags: "long" }, () => {
     await world.run(1000);
     world.heal();
     await expectNoTransfer(world, leader);
+  });
+
+  test("after one failure, long after an RPC timed out whose entries were acknowledged", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    // After a slow sync, a follower sends its acknowledgement in an RPC of its own.
+    for (const node of world.followers) node.syncMs = 300;
+    world.fate = (rpc) => (isLarge(rpc) ? { afterMs: 0, replyMs: 2000 } : "arrives");
+    writeLarge(leader);
+    await world.run(6000);
+    expect(isCaughtUp(world, leader)).toBe(true);
+    block(world, { fate: BROKEN });
+    await world.run(50);
+    world.heal();
+    await expectNoTransfer(world, leader, 1000);
   });
 
   test("if RPCs fail now and then while the followers' disks hang", async () => {
