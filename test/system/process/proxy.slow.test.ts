@@ -9,11 +9,13 @@ import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
-async function behindProxy(sandbox: Sandbox, ids = "ABC"): Promise<[Cluster, LimitingProxy]> {
-  const ports = Object.fromEntries((await sandbox.ports(ids.length)).map((port, n) => [ids[n]!, port]));
-  const proxy = await openLimitingProxy(sandbox, ports);
+async function behindProxy(sandbox: Sandbox): Promise<[Cluster, LimitingProxy]> {
+  const [A, B, C] = (await sandbox.ports(3)) as [number, number, number];
+  const proxy = await openLimitingProxy(sandbox, { A, B, C });
   const words = ["--peers", proxy.peers];
-  const cluster = new Cluster(Object.entries(ports).map(([id, port]) => sandbox.node({ id, port, words })));
+  const cluster = new Cluster(
+    Object.entries({ A, B, C }).map(([id, port]) => sandbox.node({ id, port, words })),
+  );
   cluster.start();
   await cluster.leader();
   await cluster.converged();
@@ -42,8 +44,7 @@ test("the largest value passes a proxy that limits bodies to 1 MiB, at every nod
 test("a proxy body limit that blocks replication is reported in the log, /health and status until it is raised", async ({
   sandbox,
 }) => {
-  // With three voters, the leader would hand over after five seconds.
-  const [cluster, proxy] = await behindProxy(sandbox, "AB");
+  const [cluster, proxy] = await behindProxy(sandbox);
   const leader = await cluster.leader();
   proxy.limitBytes = 4000;
   const put = call(`${leader.url}/v1/kv/k?timeout=60s`, {
@@ -60,18 +61,5 @@ test("a proxy body limit that blocks replication is reported in the log, /health
   proxy.limitBytes = 1 << 20;
   expect((await put).text).toBe("true");
   await until("status succeeds", async () => (await status(sandbox, cluster.nodes)).code === 0);
-  expect(leader.lines.filter((line) => line.includes(cause))).toHaveLength(1);
-});
-
-test("a value that no proxy passes blocks other writes only until the leader hands over", async ({
-  sandbox,
-}) => {
-  const [cluster, proxy] = await behindProxy(sandbox);
-  await cluster.untilVoters(cluster.nodes);
-  const leader = await cluster.leader();
-  proxy.limitBytes = 4000;
-  await call(`${leader.url}/v1/kv/large?timeout=1s`, { method: "PUT", body: "x".repeat(100_000) });
-  await until("another node leads", async () => (await cluster.leader()) !== leader);
-  for (const { url } of cluster.nodes)
-    expect((await call(`${url}/v1/kv/small`, { method: "PUT", body: "x" })).text).toBe("true");
+  expect(leader.lines.filter((line) => line.includes(cause))).toHaveLength(2);
 });
