@@ -8,7 +8,8 @@ import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.
 test.skipIf(process.platform !== "linux")(
   "the benchmark installs the package, and runs its workloads on loopback with and without added latency",
   async ({ sandbox }) => {
-    const parts = "speed,library,transactions,watchers,locks,list,large-put,join,start,distance,gaps";
+    const parts =
+      "speed,library,transactions,watchers,locks,uncontended,burst,list,large-put,join,start,distance,gaps";
     const flags = [
       "--quick",
       "--only",
@@ -47,10 +48,12 @@ test.skipIf(process.platform !== "linux")(
       "watchers",
       "polling watchers",
       "lock",
+      "uncontended lock",
       "list",
       "large put",
     ] as const)
       expect(loads[load]?.["Raft Lite"]?.serversUs?.median, load).toBeGreaterThan(0);
+    expect(loads["burst of gets"]?.["Raft Lite"]?.burstMs?.median).toBeGreaterThan(0);
     expect(loads.join?.["Raft Lite"]?.joinMs?.median).toBeGreaterThan(0);
     expect(loads.start?.["Raft Lite"]?.firstWriteCpuMs?.median).toBeGreaterThan(0);
     // The followers of a frozen leader wait for their election timeout.
