@@ -7,7 +7,7 @@ import type { KeyCache } from "../memory/key-cache.ts";
 import type { KeyRecord } from "../memory/key-record.ts";
 import type { Span } from "../tables/key-blocks.ts";
 import { SPAN_ROWS } from "../tables/key-blocks.ts";
-import type { ReadAhead } from "./read-ahead.ts";
+import type { KeysAhead, ReadAhead } from "./read-ahead.ts";
 import type { Scan } from "./scan.ts";
 
 /** Reads one page of a list, in either direction. */
@@ -93,30 +93,48 @@ function placeOf(keys: Uint8Array): KeyPlace {
   return { keys, keyOffset: 0, keyLength: keys.length };
 }
 
-/** Reads the page from `scan`, and closes the scan. */
-export function* pageRows(scan: Scan, readAhead: ReadAhead, span: Span, request: PageRequest): PageRows {
-  let hasMore = false;
-  function* pages(): Generator<readonly KeyState[], void> {
-    let rows = 0;
-    let bytes = 0;
-    for (const states of (request.isReverse ? backwards : forwards)(scan, span, request.size + 1)) {
-      const taken: KeyState[] = [];
-      for (const state of states) {
-        hasMore = rows++ === request.size || bytes >= PAGE_VALUE_BYTES;
-        if (hasMore) break;
-        bytes += state.valueLength;
-        taken.push(state);
-      }
-      yield taken;
-      if (hasMore) return;
-    }
-  }
+/** Reads the page from `scan`, and closes the scan. `openScan` opens another, which also has the keys of later pages. */
+export function* pageRows(
+  scan: Scan,
+  readAhead: ReadAhead,
+  span: Span,
+  request: PageRequest,
+  openScan: () => Scan,
+): PageRows {
+  const walk = request.isReverse ? backwards : forwards;
+  const positionAfter = (key: string | null): string => JSON.stringify([scan.prefix, request.isReverse, key]);
+  const openAhead = (): KeysAhead => {
+    const ahead = openScan();
+    return { scan: ahead, parts: walk(ahead, span, SPAN_ROWS) };
+  };
+  const cursor = readAhead.cursors.take(positionAfter(request.after));
+  let next: string | null = null;
   try {
-    yield* readAhead.rows({ pages, check: () => scan.check() }, span.from, true);
+    const { states, hasMore } = yield* keysOfPage(walk(scan, span, request.size + 1), request.size);
+    yield* readAhead.pageRows(scan, states, cursor, openAhead);
+    if (hasMore) next = positionAfter(states.at(-1)!.key);
   } finally {
+    readAhead.cursors.release(cursor, next);
     scan.close();
   }
-  yield hasMore;
+  yield next !== null;
+}
+
+function* keysOfPage(
+  parts: Iterable<readonly KeyState[]>,
+  size: number,
+): Generator<null, { states: KeyState[]; hasMore: boolean }> {
+  const states: KeyState[] = [];
+  let bytes = 0;
+  for (const part of parts) {
+    for (const state of part) {
+      if (states.length === size || bytes >= PAGE_VALUE_BYTES) return { states, hasMore: true };
+      bytes += state.valueLength;
+      states.push(state);
+    }
+    yield null;
+  }
+  return { states, hasMore: false };
 }
 
 /** Yields the span's keys in parts. The first has about `wanted` rows, and the later ones grow. */

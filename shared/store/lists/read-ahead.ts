@@ -4,6 +4,8 @@ import type { StoredKey } from "../keys/stored-key.ts";
 import { toStoredKey } from "../keys/stored-key.ts";
 import type { EntryValues } from "../tables/entry-values.ts";
 import { hasValue } from "../tables/entry-values.ts";
+import type { PageCursor } from "./page-cursors.ts";
+import { PageCursors } from "./page-cursors.ts";
 import type { Scan } from "./scan.ts";
 
 const DEFAULT_READ_AHEAD_BYTES = 48 << 20;
@@ -18,6 +20,14 @@ const MIN_WINDOW_BYTES = 64 << 10;
 const COSTLY_FACTOR = 4;
 /** The memory that a state takes in addition to its key and value. */
 const STATE_BYTES = 320;
+/** A page reads ahead at most this multiple of the pages before it, so a client that stops early wastes little. */
+const PAGE_GROWTH = 16;
+
+/** The keys from a page's first key on, in the page's direction. */
+export interface KeysAhead {
+  readonly scan: Scan;
+  readonly parts: Iterable<readonly KeyState[]>;
+}
 
 /** Consecutive keys of a list, whose values are read together. */
 class Window {
@@ -60,7 +70,9 @@ class Window {
  * once per window. All other lists use small windows.
  */
 export class ReadAhead {
+  readonly cursors: PageCursors = new PageCursors();
   readonly #values: EntryValues;
+  /** The memory that no window uses. The cursors borrow from it. */
   #freeBytes: number;
 
   /** `maxBytes` limits the total memory of all large read-ahead windows. */
@@ -78,7 +90,65 @@ export class ReadAhead {
     from: Uint8Array,
     asViews: boolean,
   ): Generator<StoredKey | null, void> {
-    const pages = scan.pages(from);
+    yield* this.#rows(scan, scan.pages(from), asViews, null);
+  }
+
+  /** Like `rows`, for the keys of one page. If they are scattered, it also reads the next pages' values into `cursor`. */
+  *pageRows(
+    scan: Scan,
+    states: readonly KeyState[],
+    cursor: PageCursor,
+    openAhead: () => KeysAhead,
+  ): Generator<StoredKey | null, void> {
+    let known = states.map((state) => cursor.withValue(state));
+    // A few overwritten keys are no reason to read everything again.
+    const isUsedUp = cursor.rowsAhead < states.length || 2 * known.filter(hasValue).length < states.length;
+    const bytes = states.reduce((sum, state) => sum + memoryOf(state), 0);
+    if (cursor.isCostly && isUsedUp && isScattered(known)) {
+      const share = this.cursors.makeRoom(
+        cursor,
+        PAGE_GROWTH * cursor.servedBytes,
+        LIST_SHARE * this.#freeBytes,
+      );
+      if (share > bytes) yield* this.#fill(cursor, share, openAhead());
+      known = known.map((state) => cursor.withValue(state));
+    }
+    cursor.servedBytes += bytes;
+    cursor.rowsAhead -= states.length;
+    yield* this.#rows(scan, [known].values(), true, cursor);
+  }
+
+  /** Reads values into `cursor` until they take `maxBytes`, and closes the scan. */
+  *#fill(cursor: PageCursor, maxBytes: number, { scan, parts }: KeysAhead): Generator<null, void> {
+    try {
+      cursor.bytes = maxBytes;
+      const window = yield* firstWindow(parts, maxBytes);
+      cursor.bytes = window.bytes;
+      cursor.rowsAhead = window.states.length;
+      const states = window.states.filter((state) => !hasValue(state) && state.valueLength > 0);
+      let at = 0;
+      for (const row of this.#withValues(scan, states, true)) {
+        if (row !== null) cursor.keep(states[at++]!, row.value);
+        yield null;
+      }
+    } finally {
+      scan.close();
+    }
+  }
+
+  /** The size that a large window may have. A list that needs more takes the memory of the waiting cursors. */
+  #allowedBytes(reserved: number, needed: number, isList: boolean): number {
+    const free = this.#freeBytes + reserved;
+    if (isList && needed > LIST_SHARE * (free - this.cursors.bytes)) this.cursors.dropWaiting();
+    return Math.max(MIN_WINDOW_BYTES, LIST_SHARE * (free - this.cursors.bytes));
+  }
+
+  *#rows(
+    scan: Pick<Scan, "check">,
+    pages: Iterator<readonly KeyState[]>,
+    asViews: boolean,
+    cursor: PageCursor | null,
+  ): Generator<StoredKey | null, void> {
     let page: readonly KeyState[] = [];
     let at = 0;
     let isLarge = false;
@@ -104,10 +174,11 @@ export class ReadAhead {
             yield null;
             continue;
           }
-          const allowed = Math.max(MIN_WINDOW_BYTES, isLarge ? LIST_SHARE * (this.#freeBytes + reserved) : 0);
+          const needed = window.bytes + memoryOf(state);
+          const allowed = isLarge ? this.#allowedBytes(reserved, needed, cursor === null) : MIN_WINDOW_BYTES;
           // End the window when it is full. If the list's first window would be large, end it after one key, so that the
           // response can start early.
-          if (!isEmpty && ((isFirst && isLarge) || window.bytes + memoryOf(state) > allowed)) break;
+          if (!isEmpty && ((isFirst && isLarge) || needed > allowed)) break;
           window.add(state);
           at++;
           if (!isLarge) continue;
@@ -118,6 +189,7 @@ export class ReadAhead {
         if (window.states.length === 0) return;
         const readBytes = yield* this.#withValues(scan, window.states, asViews);
         costly = readBytes > COSTLY_FACTOR * Math.max(MIN_WINDOW_BYTES, window.bytes) ? costly + 1 : 0;
+        if (cursor !== null && readBytes > 2 * window.bytes) cursor.isCostly = true;
       } finally {
         this.#freeBytes += reserved;
       }
@@ -143,6 +215,19 @@ export class ReadAhead {
     for (let at = 0; at < states.length; at++) yield toStoredKey(states[at]!, step.value(at));
     return readBytes;
   }
+}
+
+/** Collects the first keys that fit into `maxBytes`. */
+function* firstWindow(parts: Iterable<readonly KeyState[]>, maxBytes: number): Generator<null, Window> {
+  const window = new Window();
+  for (const states of parts) {
+    for (const state of states) {
+      if (window.bytes + memoryOf(state) > maxBytes) return window;
+      window.add(state);
+    }
+    yield null;
+  }
+  return window;
 }
 
 function memoryOf({ keyBytes, valueLength }: KeyState): number {
