@@ -105,6 +105,23 @@ test("a proxy that normalizes paths serves the keys that it leaves alone", LONG,
   }
 });
 
+const addsFolder: Rewrite = (path) => path.replace("/v1/kv/", "/v1/kv/public/");
+
+test("a gateway may put a folder before every key", LONG, async ({ sandbox }) => {
+  const { client, direct } = await behind(sandbox, addsFolder);
+  for (const key of ["db/", "a b", "/a"]) {
+    await direct.put(`public/${key}`, key);
+    expect((await client.get(key))?.text()).toBe(key);
+    expect(await client.list(key)).toHaveLength(1);
+  }
+});
+
+test("a gateway must not merge its folder's slash with the key's", LONG, async ({ sandbox }) => {
+  const { client } = await behind(sandbox, (path) => normalizes(addsFolder(path)));
+  await expect(client.get("/a")).rejects.toMatchObject(REFUSED);
+  await expect(client.list("/")).rejects.toMatchObject(REFUSED);
+});
+
 test("a # that a proxy has decoded stays a part of the key", LONG, async ({ sandbox }) => {
   const { client } = await behind(sandbox, decodeURIComponent);
   for (const key of ["a", "a#b", "a#bc"]) await client.put(key, key);
