@@ -123,19 +123,30 @@ export async function awaitTimers(
 
 /**
  * Runs the final checks after the clients have stopped. The nodes must converge, serve more requests, converge again, hold
- * the same data, and stop. If `isAtFirstLevel` is set, nodes may reject commands that need a higher feature level.
+ * the same data, and stop. If `isLevelHeldBack` or `waitsForLevel`, nodes may reject commands that need a higher level.
  */
-export async function finish(recovery: Recovery, isAtFirstLevel = false): Promise<void> {
+export async function finish(recovery: Recovery, isLevelHeldBack = false): Promise<void> {
+  const mayLackLevel = isLevelHeldBack || waitsForLevel(recovery.cluster);
   await agree(recovery);
   for (const machine of members(recovery)) {
     for (let request = 0; request < requestsPerNode; request++) {
-      if (machine.process !== null) await serve(recovery, machine, isAtFirstLevel, true);
+      if (machine.process !== null) await serve(recovery, machine, mayLackLevel, true);
     }
   }
   await agree(recovery);
   compare(recovery);
   await stop(recovery);
   compareStored(recovery);
+}
+
+/**
+ * Whether the cluster is stuck at the first feature level because a voter has lost its disk. The leader waits ten minutes
+ * for an absent member before it raises the level (docs/operating/upgrading.md), and no simulation runs that long.
+ */
+export function waitsForLevel({ machines, monitor }: Recovery["cluster"]): boolean {
+  const configuration = monitor.logs.committedConfiguration;
+  if (configuration?.level !== undefined) return false;
+  return machines.some(({ id, hasLostDisk }) => hasLostDisk && roleIn(configuration, id) === "voter");
 }
 
 async function agree(recovery: Recovery): Promise<void> {
@@ -157,14 +168,14 @@ async function agree(recovery: Recovery): Promise<void> {
 async function serve(
   recovery: Recovery,
   machine: SimulatedMachine,
-  isAtFirstLevel: boolean,
+  mayLackLevel: boolean,
   mayInstall: boolean,
 ): Promise<void> {
   let heard = "no answer";
   let isInstalling = false;
   recovery.ask(machine, ({ operation, outcome }) => {
     const isTooNew = outcome.type === "none" && outcome.code === "older-members";
-    const isServed = outcome.type === "ok" || (isAtFirstLevel && isTooNew);
+    const isServed = outcome.type === "ok" || (mayLackLevel && isTooNew);
     const health = "code" in outcome && outcome.code === "stopping" ? machine.node?.health() : undefined;
     isInstalling = health?.healthy === false && health.reason === "it is starting from a snapshot";
     heard = isServed ? "" : `outcome ${outcome.type} of ${operation.name}`;
@@ -172,7 +183,7 @@ async function serve(
   await recovery.runUntil(() => heard !== "no answer", answerMs);
   if (isInstalling && mayInstall) {
     await agree(recovery);
-    return serve(recovery, machine, isAtFirstLevel, false);
+    return serve(recovery, machine, mayLackLevel, false);
   }
   if (heard !== "") throw fail(recovery, "liveness", `${machine.id} does not serve: ${heard}`);
 }

@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import { waitsForLevel } from "../checkers/recovery.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { pickMachine } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
@@ -319,18 +320,9 @@ export class MemberChanges {
     }
   }
 
-  /**
-   * Whether the cluster is stuck at the first feature level because a voter has lost its disk. The leader waits ten minutes
-   * for an absent member before it raises the level (docs/operating/upgrading.md), and no simulation runs that long.
-   */
-  waitsForLevel(): boolean {
-    const level = this.#cluster.monitor.logs.committedConfiguration?.level;
-    return level === undefined && this.#those("voter").some(({ hasLostDisk }) => hasLostDisk);
-  }
-
   /** Returns a legitimate reason why the machine cannot join, or null if it should be able to join. */
   #obstacleOf({ id }: SimulatedMachine): string | null {
-    if (this.waitsForLevel()) return "at the first level";
+    if (waitsForLevel(this.#cluster)) return "at the first level";
     const voters = this.#those("voter");
     const others = voters.filter((one) => nodeIdOf(one.id) !== nodeIdOf(id));
     const living = others.filter(({ hasLostDisk }) => !hasLostDisk);
