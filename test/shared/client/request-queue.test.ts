@@ -54,6 +54,12 @@ test("the limit grows over a link with a round trip of 200 ms", { tags: "long" }
   expect(Math.max(...(await finish(burst(4_000))))).toBeLessThanOrEqual(1_200);
 });
 
+test("an earlier fast response, as to a stale read, does not throttle a slow burst", async () => {
+  const { seen, burst } = client(() => (performance.now() === 0 ? 1 : 200));
+  await finish(burst(1).then(() => burst(500)));
+  expect(seen.peak).toBeGreaterThan(128);
+});
+
 test("the limit stops growing at a saturated node", { tags: "long" }, async () => {
   let freeAt = 100;
   const { seen, burst } = client(() => ++freeAt - performance.now());
@@ -81,10 +87,11 @@ test("renewals, reads and blocking reads do not wait behind writes", async () =>
   expect(new Set(times.flat())).toEqual(new Set([1]));
 });
 
-test("a call with a short timeout goes to the front", async () => {
+test("calls with a short timeout go to the front", async () => {
   const { caller, burst } = client(() => 10);
   void burst(400);
-  expect(await finish(perform({ ...caller, timeoutMs: 25 }, WRITE))).toBe(20);
+  const short = [25, 25, 26].map((timeoutMs) => perform({ ...caller, timeoutMs }, WRITE).catch(String));
+  expect(await finish(Promise.all(short))).toEqual([20, 20, 20]);
 });
 
 test("queued calls leave a frozen node, although the writes in flight must stay", async () => {
