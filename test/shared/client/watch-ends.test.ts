@@ -106,7 +106,7 @@ describe("failures", () => {
 
   test.each([
     ["401", problem(401, "unauthorized"), "unauthorized"],
-    ["404 from a server that is not a node", () => new Response("not here", { status: 404 }), "no-node"],
+    ["404 from a node", problem(404, "unknown-route"), "unknown-route"],
     ["an HTML page", () => new Response("<h1>welcome</h1>"), "no-node"],
   ] satisfies [string, Script, string][])(
     "a watch rejects after a permanent failure: %s",
