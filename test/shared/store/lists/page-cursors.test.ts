@@ -9,10 +9,10 @@ const DATA_BYTES = KEYS.length * 500;
 const valueFor = (key: string) => key.padEnd(500, ".");
 const VALUES = KEYS.toSorted().map(valueFor);
 
-function imported(readAheadBytes = 8 << 20): Bench {
+function imported(readAheadBytes = 8 << 20, toValue = valueFor): Bench {
   const limits = { dirtyKeys: 1, keysPerFlush: 1e6, cachedBytes: 64 << 10, readAheadBytes };
   const bench = new Bench(limits).atLevel(LEVEL_WITH_TRIMMING);
-  for (const batch of batchesOf(KEYS, 100)) bench.operations(batch.map((key) => put(key, valueFor(key))));
+  for (const batch of batchesOf(KEYS, 100)) bench.operations(batch.map((key) => put(key, toValue(key))));
   bench.flush();
   return bench;
 }
@@ -49,6 +49,30 @@ test("a page shows the writes since its values were read ahead", () => {
   bench.operations([put(changed!, valueFor("new")), del(deleted!)]);
   bench.flush();
   expect(scan(1).slice(100, 102)).toEqual([valueFor("new"), VALUES[102]]);
+});
+
+test("a scan continues after compaction has trimmed the entries that it read ahead", { tags: "long" }, () => {
+  const bench = imported();
+  const scan = reader(bench);
+  scan(2);
+  const isKept = (_: string, at: number) => at < 100 || at % 10 === 0;
+  bench.operations(KEYS.toSorted().flatMap((key, at) => (isKept(key, at) ? [] : del(key))));
+  for (let step = 0; step < 100; step++) bench.compact();
+  const log = bench.storage.sql.exec<{ bytes: number }>("SELECT total(length(body)) AS bytes FROM entries");
+  expect(log.one().bytes).toBeLessThan(DATA_BYTES / 2);
+  expect(scan(4)).toEqual(VALUES.filter(isKept));
+});
+
+test("a scan forgets its values when the store is reopened, as after a snapshot or a restore", {
+  tags: "long",
+}, () => {
+  const bench = imported();
+  const scan = reader(bench);
+  scan(2);
+  // The other values lie at the same places in their log.
+  const other = imported(undefined, () => valueFor("other"));
+  bench.store.open(other.storage, other.durable);
+  expect(new Set(scan(1).slice(100))).toEqual(new Set([valueFor("other")]));
 });
 
 test.each<[string, (bench: Bench) => unknown]>([
