@@ -1,4 +1,5 @@
 import { execFile } from "node:child_process";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import type { RequestListener } from "node:http";
 import { createServer } from "node:http";
@@ -184,3 +185,21 @@ test("a request that is given up during its handshake is not sent, and leaves it
   expect(handler.mock.calls.map(([request]) => request.url)).toEqual(["/second"]);
   expect(sockets).toHaveLength(1);
 });
+
+test.each(["before", "after"])(
+  "tracers see an AbortError for a request that is ended %s it was sent",
+  async (when) => {
+    const deadline = deadlineIn(20_000);
+    const { url } = await listen(createServer(() => deadline.abort()));
+    const traced = Promise.withResolvers<Error>();
+    const onError = (message: unknown) => {
+      const { request, error } = message as { request: { origin: string }; error: Error };
+      if (request.origin === url) traced.resolve(error);
+    };
+    subscribe("undici:request:error", onError);
+    onTestFinished(() => void unsubscribe("undici:request:error", onError));
+    void poolTransport(undefined)(url, { method: "GET", target: "/" }, deadline, vi.fn());
+    if (when === "before") deadline.abort();
+    expect((await traced.promise).name).toBe("AbortError");
+  },
+);

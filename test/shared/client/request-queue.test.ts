@@ -68,11 +68,8 @@ test("the limit stops growing at a saturated node", { tags: "long" }, async () =
 });
 
 test("the limit does not grow while the client's own event loop is busy", async () => {
-  vi.spyOn(performance, "eventLoopUtilization").mockImplementation(() => ({
-    active: performance.now(),
-    idle: 0,
-    utilization: 1,
-  }));
+  // This `performance` is the fake one, which ends with the test.
+  Object.assign(performance, { eventLoopUtilization: () => ({ active: performance.now() }) });
   const { seen, burst } = client(() => 200);
   await finish(burst(500));
   expect(seen.peak).toBe(128);
