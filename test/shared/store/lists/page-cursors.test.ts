@@ -25,7 +25,7 @@ function reader({ store }: Bench, isReverse = false) {
       for (const row of store.readListPage("", { size: 50, after, isReverse })) {
         if (row === null || typeof row === "boolean") continue;
         after = row.key;
-        values.push(text(row.value));
+        values.push(text(row.value)!);
       }
     }
     return values;
