@@ -3,22 +3,33 @@ import type { Clock, Timer } from "../ports.ts";
 /** The longest delay that `setTimeout` supports. With a longer delay it fires after 1 ms. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
 
+function afterTimeout(task: () => void, ms: number): () => void {
+  const timeout = setTimeout(task, ms);
+  return () => clearTimeout(timeout);
+}
+
 /**
  * Implements `Timer` with `setTimeout`. A deadline of Infinity never fires. A deadline in the past is scheduled with `soon`,
- * which runs a task after pending input is read, and returns a function that cancels the task.
+ * which runs a task after pending input is read, and returns a function that cancels the task. `later` replaces `setTimeout`.
  */
 export class TimeoutTimer implements Timer {
   readonly #clock: Clock;
   readonly #soon: (task: () => void) => () => void;
+  readonly #later: typeof afterTimeout;
   #wake: () => void = () => {};
   #at = Number.POSITIVE_INFINITY;
   /** The deadline for which the host's timer is armed; Infinity if it is not armed. */
   #armedFor = Number.POSITIVE_INFINITY;
   #cancel: () => void = () => {};
 
-  constructor(clock: Clock, soon: (task: () => void) => () => void) {
+  constructor(
+    clock: Clock,
+    soon: (task: () => void) => () => void,
+    later: typeof afterTimeout = afterTimeout,
+  ) {
     this.#clock = clock;
     this.#soon = soon;
+    this.#later = later;
   }
 
   set(at: number, wake: () => void): void {
@@ -43,8 +54,7 @@ export class TimeoutTimer implements Timer {
       this.#cancel = this.#soon(() => this.#fire());
       return;
     }
-    const timeout = setTimeout(() => this.#fire(), Math.min(Math.ceil(delay), MAX_DELAY_MS));
-    this.#cancel = () => clearTimeout(timeout);
+    this.#cancel = this.#later(() => this.#fire(), Math.min(Math.ceil(delay), MAX_DELAY_MS));
   }
 
   #fire(): void {
