@@ -3,7 +3,7 @@ import { readFile, rm } from "node:fs/promises";
 import { loadavg } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { createClient } from "../../exports/client-node.ts";
+import { createClient } from "../../ec2-node/client/client.ts";
 import { until } from "../../test/support/until.ts";
 import { inTurn, rangeText, spread, sum, whole } from "../support/figures.ts";
 import { readFlags, refuse } from "../support/flags.ts";
