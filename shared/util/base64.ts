@@ -71,7 +71,7 @@ function decodedLength(text: string): number {
 
 const CODES = Uint8Array.from(ALPHABET, (character) => character.charCodeAt(0));
 const PADDING = "=".charCodeAt(0);
-const ascii = new TextDecoder();
+let ascii: InstanceType<typeof TextDecoder> | undefined;
 
 function encodeByTable(bytes: Uint8Array): string {
   const text = new Uint8Array(Math.ceil(bytes.length / 3) * 4);
@@ -82,6 +82,7 @@ function encodeByTable(bytes: Uint8Array): string {
     text[to + 2] = from + 1 < bytes.length ? CODES[(group >> 6) & 63]! : PADDING;
     text[to + 3] = from + 2 < bytes.length ? CODES[group & 63]! : PADDING;
   }
+  ascii ??= new TextDecoder();
   return ascii.decode(text);
 }
 

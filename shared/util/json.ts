@@ -1,7 +1,8 @@
-const decoder = new TextDecoder("utf-8", { fatal: true });
+let decoder: InstanceType<typeof TextDecoder> | undefined;
 
 /** Parses JSON from text or bytes. Returns undefined if the input is invalid. */
 export function parseJson(json: string | Uint8Array): unknown {
+  decoder ??= new TextDecoder("utf-8", { fatal: true });
   try {
     return JSON.parse(typeof json === "string" ? json : decoder.decode(json));
   } catch {
@@ -11,6 +12,7 @@ export function parseJson(json: string | Uint8Array): unknown {
 
 /** Like `parseJson`, but a field named "flags", in any letter case, becomes a bigint if it exceeds 2^53-1. */
 export function parseWithFlags(json: string | Uint8Array): unknown {
+  decoder ??= new TextDecoder("utf-8", { fatal: true });
   try {
     const text = typeof json === "string" ? json : decoder.decode(json);
     // Use the reviver only if the text has a large `flags` value, because it makes parsing several times as slow.

@@ -89,5 +89,5 @@ describe("an entry point imports only the modules that it needs", () => {
 test("every entry point's file exists, and every file in exports/ is an entry point", () => {
   const files = Object.values(entryFiles());
   expect(files.filter((file) => !existsSync(file))).toEqual([]);
-  expect(files).toHaveLength(11);
+  expect(files).toHaveLength(12);
 });

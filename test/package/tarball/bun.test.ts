@@ -6,7 +6,7 @@ import { startNode } from "../../../ec2-node/start-node.ts";
 import { writeSet } from "../../ec2-node/tls/support.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { blocksOf } from "./blocks-of.ts";
-import { pack, run } from "./project.ts";
+import { HAS_ONE_COPY, pack, run } from "./project.ts";
 
 const BUN = "bun@1.5.0";
 
@@ -38,6 +38,8 @@ test("under Bun, the README's program runs, and the Node entry takes `ca`", asyn
     expect(await app.ended()).toEqual({ code: 0, signal: null });
     return app.lines;
   };
+
+  expect(await printed(HAS_ONE_COPY)).toEqual(["true"]);
 
   const cluster = await sandbox.cluster("ABC");
   cluster.start();

@@ -1,20 +1,30 @@
 import { globSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { expect, test } from "vitest";
-import type { Import } from "../../../scripts/imports.ts";
 import { importsOf } from "../../../scripts/imports.ts";
 import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import { START_SCRIPT_PATH } from "../../support/class-guide.ts";
 import { CHECKOUT } from "../../support/process/sandbox.ts";
 import type { Project } from "./project.ts";
 
+/** Returns the package's files that a compiled file imports or requires. Declarations import only declarations. */
+function importedFiles(file: string, code: string): string[] {
+  const specifiers = file.endsWith(".cjs")
+    ? (code.match(/(?<=\brequire\(["'])[^"']+/g) ?? [])
+    : importsOf(file, code).flatMap(({ specifier }) => specifier ?? []);
+  return specifiers
+    .filter((specifier) => specifier.startsWith("."))
+    .map((specifier) => join(dirname(file), specifier))
+    .map((path) => (file.endsWith("ts") ? path.replace(/\.(c?)js$/, ".d.$1ts") : path));
+}
+
 /** The tests of the installed files. */
 export function testContents(project: () => Project): void {
   const installed = () => project().installed;
   const read = (file: string) => readFileSync(join(installed(), file), "utf8");
   // Cache the imports, because the chunks of the AWS SDK are slow to parse.
-  const parsed = new Map<string, Import[]>();
-  const imports = (file: string) => getOrAdd(parsed, file, () => importsOf(file, read(file)));
+  const parsed = new Map<string, string[]>();
+  const imports = (file: string) => getOrAdd(parsed, file, () => importedFiles(file, read(file)));
   const files = () =>
     globSync("**/*", { cwd: installed() })
       .map((file) => file.split(sep).join("/"))
@@ -31,8 +41,10 @@ export function testContents(project: () => Project): void {
       "examples/",
       "package.json",
     ]);
-    const kinds = new Set(files().map((file) => /(\.d\.ts|\.[a-z]+|[A-Z]+|[a-z]+)$/.exec(file)?.[0]));
+    const kinds = new Set(files().map((file) => /(\.d\.c?ts|\.[a-z]+|[A-Z]+|[a-z]+)$/.exec(file)?.[0]));
     expect([...kinds].sort()).toEqual([
+      ".cjs",
+      ".d.cts",
       ".d.ts",
       ".gz",
       ".js",
@@ -60,29 +72,23 @@ export function testContents(project: () => Project): void {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project().tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(2_750_000);
-    expect(unpacked).toBeLessThan(10_000_000);
+    expect(packed).toBeLessThan(3_300_000);
+    expect(unpacked).toBeLessThan(12_250_000);
     const all = globSync("node_modules/**", { cwd: project().directory });
     const onDisk = all.reduce((sum, path) => sum + 512 * statSync(join(project().directory, path)).blocks, 0);
     console.log(`${onDisk} bytes on the disk with its dependencies`);
-    expect(onDisk).toBeLessThan(16_000_000);
+    expect(onDisk).toBeLessThan(18_250_000);
   });
 
   test("the package keeps doc comments in its type declarations, but not in its JavaScript", () => {
-    expect(read("dist/shared/node/node.d.ts")).toContain("/** ");
+    expect(read("dist/shared/node/node.d.cts")).toContain("/** ");
     expect(read("dist/shared/node/node.js")).not.toContain("/** ");
   });
 
   test("every relative import in the package resolves to a file", () => {
-    const compiled = files().filter((file) => /^dist\/.*\.[jt]s$/.test(file));
+    const compiled = files().filter((file) => /^dist\/.*\.c?[jt]s$/.test(file));
     const missing = compiled.flatMap((file) =>
-      imports(file).flatMap(({ specifier }) => {
-        if (!specifier?.startsWith(".")) return [];
-        const target = join(dirname(file), specifier);
-        // When a declaration file imports a .js file, the compiler needs the .d.ts file next to it.
-        const wanted = file.endsWith(".d.ts") ? [target, target.replace(/\.js$/, ".d.ts")] : [target];
-        return wanted.every((path) => compiled.includes(path)) ? [] : [`${file} names ${specifier}`];
-      }),
+      imports(file).flatMap((target) => (compiled.includes(target) ? [] : `${file} names ${target}`)),
     );
     expect(missing).toEqual([]);
     expect(compiled.length).toBeGreaterThan(300);
@@ -94,15 +100,9 @@ export function testContents(project: () => Project): void {
       ...startedByPath,
       ...files().filter((file) => file.startsWith("dist/exports/")),
     ]);
-    for (const file of reached) {
-      for (const { specifier } of imports(file)) {
-        if (!specifier?.startsWith(".") || !specifier.endsWith(".js")) continue;
-        const target = join(dirname(file), specifier);
-        reached.add(target);
-        if (file.endsWith(".d.ts")) reached.add(target.replace(/\.js$/, ".d.ts"));
-      }
-    }
-    expect(files().filter((file) => /\.[jt]s$/.test(file) && !reached.has(file))).toEqual([]);
+    for (const file of reached)
+      for (const target of imports(file)) if (/\.(c?js|d\.c?ts)$/.test(target)) reached.add(target);
+    expect(files().filter((file) => /\.c?[jt]s$/.test(file) && !reached.has(file))).toEqual([]);
   });
 
   test("the package includes the licence of every dependency that is bundled into the CLI", () => {
@@ -115,6 +115,10 @@ export function testContents(project: () => Project): void {
     const listed = new Set(read("dist/cli/THIRD-PARTY-LICENSES").match(/^\S+(?= \d+\.\d+\.\d+$)/gm));
     expect([...bundled]).toEqual(expect.arrayContaining(["@aws-sdk/client-ec2", "@peculiar/x509"]));
     expect([...bundled].filter((name) => !listed.has(name))).toEqual([]);
+  });
+
+  test("the package includes the licence of the dependency that is bundled into the CommonJS copy", () => {
+    expect(read("dist/commonjs/THIRD-PARTY-LICENSES")).toMatch(/^srvx \d/);
   });
 
   test("the package has four dependencies and no transitive ones", () => {

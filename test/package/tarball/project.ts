@@ -16,6 +16,23 @@ interface Runtime {
 /** The Node versions to test: the oldest that package.json supports, and those in RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0". */
 const VERSIONS = ["22.12.0", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
 
+/** The entry points that also work in CommonJS projects. */
+export const COMMONJS_ENTRIES: readonly string[] = [
+  "raft-lite",
+  "raft-lite/client",
+  "raft-lite/client/node",
+  "raft-lite/node-host",
+  "raft-lite/testing",
+];
+
+/** A CommonJS program that prints `true` if `require` and `import` give the same exports for each of these entry points. */
+export const HAS_ONE_COPY: string = `
+  const same = ${JSON.stringify(COMMONJS_ENTRIES)}.map(async (entry) => {
+    const imported = await import(entry);
+    return Object.keys(imported).every((name) => imported[name] === require(entry)[name]);
+  });
+  Promise.all(same).then((all) => console.log(String(all.every(Boolean))));`;
+
 export const PINNED = "the pinned Node";
 export const RUNTIME_NAMES: readonly string[] = [...VERSIONS.map((version) => `Node ${version}`), PINNED];
 
