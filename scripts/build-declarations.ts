@@ -11,12 +11,7 @@ export function buildDeclarations(): void {
   const entries = globSync("dist/exports/*.d.ts");
   const reached = new Set(entries);
   for (const path of reached) for (const imported of writeAsCommonJs(path)) reached.add(imported);
-  for (const path of globSync("dist/**/*.d.ts")) {
-    rmSync(path);
-    // Also remove the empty module that a types-only file compiles to.
-    const compiled = path.replace(/\.d\.ts$/, ".js");
-    if (readFileSync(compiled, "utf8").trim() === "export {};") rmSync(compiled);
-  }
+  for (const path of globSync("dist/**/*.d.ts")) rmSync(path);
   for (const path of entries) writeFileSync(path, `export * from "./${basename(path, ".d.ts")}.cjs";\n`);
 }
 

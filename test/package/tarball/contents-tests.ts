@@ -73,7 +73,7 @@ export function testContents(project: () => Project): void {
     const packed = statSync(project().tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
     expect(packed).toBeLessThan(3_300_000);
-    expect(unpacked).toBeLessThan(12_250_000);
+    expect(unpacked).toBeLessThan(11_750_000);
     const all = globSync("node_modules/**", { cwd: project().directory });
     const onDisk = all.reduce((sum, path) => sum + 512 * statSync(join(project().directory, path)).blocks, 0);
     console.log(`${onDisk} bytes on the disk with its dependencies`);
