@@ -94,6 +94,8 @@ function withMembers(what: string, members: readonly string[]): string {
 
 function classMember(element: ClassElement): string[] {
   if (element.type === "StaticBlock" || element.type === "TSIndexSignature") return [];
+  // A member under a symbol has no name that users could write.
+  if (element.computed) return [];
   const { key, accessibility } = element;
   if (key.type !== "Identifier" || accessibility === "private" || accessibility === "protected") return [];
   if (element.type === "MethodDefinition" && element.kind === "constructor") return [];
