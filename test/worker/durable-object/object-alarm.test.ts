@@ -169,6 +169,23 @@ describe("the application's alarm time in a Durable Object", () => {
     expect(pauses).toEqual([10, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600, 3600]);
   });
 
+  it.each([15_000, 60 * MINUTE])(
+    "the alarm backoff grows while the log's time is %i ms ahead, and a new entry resets it",
+    (aheadMs) => {
+      const { alarm, writes } = alarmOver();
+      const pauseAfterRing = (lastEntryTime: number) => {
+        alarm.ring(lastEntryTime);
+        alarm.follow("none", lastEntryTime);
+        now += writes.at(-1)!;
+        return writes.at(-1)! / 1000;
+      };
+      const written = now + aheadMs;
+      alarm.setProgramTime(now, written);
+      expect(Array.from({ length: 5 }, () => pauseAfterRing(written))).toEqual([10, 10, 20, 40, 80]);
+      expect(pauseAfterRing(now + aheadMs)).toBe(10);
+    },
+  );
+
   it("an alarm backoff found at startup ends if an entry was appended since it began", () => {
     const due = now - 120 * MINUTE;
     const quiet = alarmOver(now + 60 * MINUTE, true);
