@@ -104,6 +104,8 @@ async function programOf(output: { stdout: string }): Promise<number> {
 
 function stateOf(pid: number): string | undefined {
   try {
+    // Other systems have no /proc, and under Wine it lists unrelated processes.
+    if (process.platform !== "linux" && process.kill(pid, 0)) return "R";
     return /\) (.)/.exec(readFileSync(`/proc/${pid}/stat`, "latin1"))?.[1];
   } catch {
     return undefined;
