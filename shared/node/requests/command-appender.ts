@@ -174,7 +174,6 @@ export class CommandAppender {
     awaitedBy: NodeId | undefined,
     now: number,
   ): Appended {
-    // `data` comes first, or V8 would share this shape with the disk's `{ size, available }`, whose size is a float.
     const proposals = payloads.map((data) => ({ data, size: data.bytes.length }));
     const bytes = proposals.reduce((sum, { size }) => sum + size, 0);
     if (!this.#reserveSpace(bytes, deletes)) return { outcome: "refused", reason: STORAGE_FULL };

@@ -60,6 +60,7 @@ test("under a mixed load, V8 turns no index, and no field of a key's record, int
       await send("GET", `/v1/kv/${keys[1]}`);
       await send("GET", `/v1/kv/${number}/0/?recurse`);
       await send("DELETE", `/v1/kv/${keys[2]}`);
+      await client.put(`expiring/${number}/${round}`, value, { expireInMs: 1000 });
       await (await client.lock(`lock-${number % 4}`)).release();
     }
   };
