@@ -30,7 +30,7 @@ test.skipIf(IS_WINDOWS)(
       return terminal.lines.filter((line) => line !== "");
     };
 
-    const [, firstUse, withCurl] = blocks;
+    const [, , firstUse, withCurl] = blocks;
     expect(await outputOf(firstUse!)).toEqual([
       "green",
       expect.stringMatching(/^[ABC] has crashed, and stays down$/),

@@ -63,7 +63,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     wine.raftLite(sandbox, "start", "--port", `${ports[0]}`);
     for (const port of ports) await healthy(port);
     const outputs: string[] = [];
-    for (const line of blocksOf("README.md", "sh")[1]!.trim().split("\n")) {
+    for (const line of blocksOf("README.md", "sh")[2]!.trim().split("\n")) {
       const local = line.replace(/(?<=127\.0\.0\.1:)800(\d)/g, (_, at) => `${ports[at]}`);
       const urls = (line.includes(" chaos ") ? ports : ports.slice(0, 1)).map(urlOf);
       // Redirect in cmd.exe, because under Wine `kv get` cannot fstat a file that a Unix process has opened.
