@@ -1,4 +1,4 @@
-# Backs up the volume of a stopped pod. Follow "One surviving claim" in docs/operating/containers.md.
+# Backs up the volume of a stopped pod. Follow "Recover from a surviving claim" in docs/operating/containers.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -146,7 +146,7 @@ describe.skipIf(!canRun("podman", "runc", "docker-compose", "curl"))("the Docker
     );
     await curl(2, "/livez");
     await expect(namespace.run("podman healthcheck run raft-lite-node2-1")).rejects.toThrow("unhealthy");
-    await follow("After a lost volume");
+    await follow("Replace a lost volume");
     await expectServing(5);
 
     await namespace.run("touch stop");
@@ -168,7 +168,7 @@ describe.skipIf(!canRun("podman", "runc", "docker-compose", "curl"))("the Docker
     await namespace.run(
       "docker compose rm --stop --force node1 node3; docker volume rm raft-lite_node1 raft-lite_node3",
     );
-    await follow("One surviving volume");
+    await follow("Recover from a surviving volume");
     await namespace.run(procedure("Compose", "Restore").replace("latest.backup", "survivor.backup"));
     await untilHealthyVoters(3);
     await expectStored(3, [...writer.lines, "k-survives"]);

@@ -184,7 +184,7 @@ describe.skipIf(!hasPrograms)("the Kubernetes manifests", () => {
   test("back up a surviving volume with all pods stopped, and restore that backup", async () => {
     const before = await claims();
     const [printed, pod] = await Promise.all([
-      follow("One surviving claim"),
+      follow("Recover from a surviving claim"),
       endJob("survivor", "Succeeded"),
     ]);
     const [line, name] = /^backup=(.+)$/m.exec(printed)!;

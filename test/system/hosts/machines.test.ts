@@ -55,7 +55,7 @@ test.skipIf(whyNoHosts() !== null)(
         host.write(`/usr/local/bin/${name}`, `#!/bin/sh\n${script}\n`, 0o755);
     }
 
-    await workstation.type(local(manual.script("2. Make the credentials")));
+    await workstation.type(local(manual.script("2. Create the credentials")));
     expect(manual.text).toContain(`scp ${COPIED.join(" ")} `);
     const [prepare, start] = [manual.script("3. Prepare each machine"), manual.script("4. Start the nodes")];
     for (const at of IDS.keys()) {
@@ -74,13 +74,13 @@ test.skipIf(whyNoHosts() !== null)(
 
     await type("systemctl stop raft-lite; rm -r /var/lib/raft-lite/B/*; systemctl start raft-lite", 1);
     await until("B is refused", async () => (await type("journalctl -u raft-lite", 1)).includes("wiped"));
-    await type(manual.script("After a lost disk"), 1);
-    const replace = `echo $$ > pid; exec ${manual.script("After a lost disk")}`;
+    await type(manual.script("Replace a lost disk"), 1);
+    const replace = `echo $$ > pid; exec ${manual.script("Replace a lost disk")}`;
     const byHand = hosts[1]!.spawn(sandbox, "B by hand", ...typed(replace, 1));
     await byHand.line(/Has joined the cluster as a voter/);
     await type("kill -INT $(cat pid)", 1);
     expect((await byHand.ended()).code).toBe(0);
-    await type(manual.script("After a lost disk"), 1);
+    await type(manual.script("Replace a lost disk"), 1);
     expect(manual.left, "blocks that were not run").toEqual([]);
 
     const upgrading = new Manual(["upgrading"]);
