@@ -1,0 +1,8 @@
+const SETUP = /^import \{ createClient \}.*?^const client = .*?;\n/ms;
+
+/** A guide creates its client only in its first example. Copies that setup into the others, so that each is a complete program. */
+export function withClientSetup([first = "", ...others]: readonly string[]): string[] {
+  const setup = SETUP.exec(first)?.[0];
+  if (setup === undefined) throw new Error("the guide's first example does not create a client");
+  return [first, ...others.map((example) => setup + example)];
+}
