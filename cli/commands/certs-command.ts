@@ -11,9 +11,9 @@ import { quoted } from "../support/shell-text.ts";
 /** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
 export function certsCommand(): Command {
   return new Command("certs")
-    .description("create a CA and a certificate for the nodes; a second run renews the certificate")
-    .argument("<dir>", "where the files go")
-    .option("--hosts <list...>", "names and IP addresses of the nodes (default: as in the last run)")
+    .description("create a CA and a node certificate; run it again to renew the certificate")
+    .argument("<dir>", "output directory")
+    .option("--hosts <list...>", "host names and IP addresses of the nodes (default: same as the last run)")
     .option("--days <days>", "how long the certificate is valid", "730")
     .action(async (directory: string, flags: { hosts?: string[]; days: string }) => {
       if (directory === "") throw usageError("the name of the directory is empty");

@@ -43,12 +43,12 @@ type ChaosFlags = Partial<Record<"command" | "tokenFile" | "ca", string | undefi
 
 /** `raft-lite chaos cut B`: injects or undoes a fault, in a cluster that allows fault injection. */
 export function chaosCommand(): Command {
-  return callingCommand("chaos", "those of npm start")
-    .description("crash or partition a node; needs npm start, npm run dev or RAFT_CHAOS=1")
+  return callingCommand("chaos", "the nodes that npm start runs")
+    .description("crash or partition a node; requires npm start, npm run dev or RAFT_CHAOS=1")
     .addArgument(
       new Argument("<action>", "start undoes stop, and reconnect undoes cut").choices(CHAOS_ACTIONS),
     )
-    .argument("[id]", 'the node, or "leader"; without it, start and reconnect apply to all nodes')
+    .argument("[id]", 'node ID or "leader"; if omitted, start and reconnect apply to all nodes')
     .option(
       "--command <command>",
       'with cut: send this command to the node right after the cut, e.g. "SET x=7"',

@@ -8,7 +8,7 @@ export function commandCommand(): Command {
   return callingCommand("command")
     .description('run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
     .argument("<command...>", "the command, in quotes")
-    .option("--json", "print the node's reply as it is")
+    .option("--json", "print the node's raw JSON response")
     .action(async (words: string[], flags: { json?: boolean }, command: Command) => {
       const token = givenToken(command);
       await sendCommand(clusterUrls(command), withoutQuotes(words.join(" ")), {

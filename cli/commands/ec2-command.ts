@@ -34,45 +34,45 @@ export function ec2Command(): Command {
       .command(name)
       .description(description)
       .option("--name <name>", "name of the cluster", readClusterName, DEFAULT_CLUSTER_NAME)
-      .option("--region <region>", "the AWS region (default: as for the AWS CLI)")
+      .option("--region <region>", "AWS region (default: same as the AWS CLI)")
       .option("--json", "print one JSON document; progress goes to stderr")
       .action((flags: Options<Ec2CommandName>) => run(name, flags));
 
-  subcommand("up", "create the cluster or its missing parts, and wait until it is ready")
+  subcommand("up", "create the cluster or any missing resources, and wait until it is ready")
     .option("--nodes <3|5>", "3 or 5 nodes (default: 3)", readNodes)
     .option("--instance-type <type>", "instance type of the nodes (default: t3.small)", readInstanceType)
     .option(
       "--client-cidr <cidr>",
-      "IPv4 blocks that may reach the client port; auto means this machine (default: auto; with --private, the VPC)",
+      "IPv4 CIDR blocks allowed to reach the client port; auto means this machine (default: auto; with --private, the VPC)",
     )
     .option("--data-gb <gb>", "size of each node's data volume (default: 10)", readDataGb)
     .option(
       "--subnets <ids>",
-      "subnets in at least three zones (default: those of the default VPC)",
+      "subnets in at least three zones (default: the default VPC's subnets)",
       readSubnets,
     )
-    .option("--private", "give the nodes no Elastic IPs: clients connect from within the VPC")
+    .option("--private", "do not assign Elastic IPs; clients connect from within the VPC")
     .option(
       "--instance-profile <name>",
-      "an existing instance profile for the nodes, if the account may create no role (default: create one)",
+      "use an existing instance profile, for accounts that cannot create roles (default: create one)",
       readInstanceProfile,
     )
     .option(
       "--wait <seconds>",
-      "how long to wait for a leader and for all nodes; 0 does not wait",
+      "how long to wait for a leader and all nodes; 0 skips the wait",
       readWait,
       DEFAULT_WAIT_SECONDS,
     )
-    .option("--dry-run", "show the plan and what it costs, and change nothing")
+    .option("--dry-run", "show the plan and its cost without changing anything")
     .option("--yes", "do not ask for confirmation")
     .action((flags: Options<"up"> & RequestedCluster) => run("up", { ...flags, requested: flags }));
 
-  subcommand("status", "show instances and nodes; exit code 1 without a quorum");
+  subcommand("status", "show instances and nodes; exits with 1 if there is no quorum");
 
-  subcommand("logs", "print the nodes' logs, through Systems Manager")
-    .option("-f, --follow", "keep printing new lines until CTRL+C")
+  subcommand("logs", "fetch the nodes' logs through Systems Manager")
+    .option("-f, --follow", "keep printing new lines until you press Ctrl+C")
     .option("--node <id>", "print only this node's log (default: all)")
-    .option("--lines <count>", "how many earlier lines to print for each node", readLines, 200);
+    .option("--lines <count>", "number of recent lines to print per node", readLines, 200);
 
   subcommand("command", 'run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
     .argument("<command...>", "the command, in quotes")
@@ -80,46 +80,46 @@ export function ec2Command(): Command {
 
   subcommand(
     "stop",
-    "crash a node with kill -9; it stays down until start, an update to another version or a reboot",
+    "crash a node with kill -9; it stays down until you start it, update to another version or reboot",
   )
-    .argument("<node>", 'id of the node, such as A, or "leader"')
-    .option("--force", "stop it even if that leaves no majority")
+    .argument("<node>", 'node ID, such as A, or "leader"')
+    .option("--force", "stop the node even if the cluster would lose quorum")
     .action((node: string, flags: Options<"stop">) => run("stop", { ...flags, node }));
 
-  subcommand("start", "start a stopped node again")
-    .argument("[node]", "id of the node (default: every stopped node)")
+  subcommand("start", "start a stopped node")
+    .argument("[node]", "node ID (default: all stopped nodes)")
     .action((node: string | undefined, flags: Options<"start">) => run("start", { ...flags, node }));
 
-  subcommand("lab", "run the lab on the instances, with two crashes, and write its report")
-    .option("--out <dir>", "where report.html and report.md go", "lab-report")
-    .option("--student <name>", "your name, for the top of the report")
+  subcommand("lab", "run the lab on the instances, including two crashes, and write a report")
+    .option("--out <dir>", "output directory for report.html and report.md", "lab-report")
+    .option("--student <name>", "your name, printed at the top of the report")
     .option("--yes", "do not ask for confirmation");
 
-  subcommand("ca", "print the certificate of the cluster's CA, for --ca and curl --cacert");
+  subcommand("ca", "print the cluster's CA certificate, for use with --ca or curl --cacert");
 
-  subcommand("update", "install this release on one node at a time, the leader last")
-    .option("--rollback", "go back to the version before the last update")
+  subcommand("update", "install this release on one node at a time, ending with the leader")
+    .option("--rollback", "roll back to the version before the last update")
     .option(
       "--wait <seconds>",
-      "how long to wait for each node; 0 does not wait",
+      "how long to wait for each node; 0 skips the wait",
       readWait,
       DEFAULT_WAIT_SECONDS,
     )
     .option("--yes", "do not ask for confirmation");
 
   subcommand("replace", "move a node and its data to a new instance; if the data is lost, start a new node")
-    .argument("<node>", "id of the node, such as A")
-    .option("--instance-type <type>", "the cluster's instance type from now on", readInstanceType)
+    .argument("<node>", "node ID, such as A")
+    .option("--instance-type <type>", "new instance type for the cluster", readInstanceType)
     .option(
       "--wait <seconds>",
-      "how long to wait for the node; 0 does not wait (default: 300, or 0 if no node answers beforehand)",
+      "how long to wait for the node; 0 skips the wait (default: 300, or 0 if no node was responding)",
       readWait,
     )
-    .option("--new-node", "for damaged data: start a node with a new id instead")
+    .option("--new-node", "for damaged data: start a node with a new ID instead")
     .addOption(
       new Option(
         "--keep-id",
-        "for lost or damaged data: keep the node's id and addresses, with an empty volume",
+        "for lost or damaged data: keep the node's ID and addresses, but use an empty volume",
       ).conflicts("newNode"),
     )
     .option(
@@ -132,7 +132,7 @@ export function ec2Command(): Command {
   subcommand("authorize", "set which addresses may reach the client port")
     .option(
       "--client-cidr <cidr>",
-      "IPv4 blocks, separated by commas; auto means this machine, or a private cluster's VPC",
+      "comma-separated IPv4 CIDR blocks; auto means this machine, or a private cluster's VPC",
       "auto",
     )
     .option("--add", "keep the blocks that are already allowed");
@@ -146,21 +146,21 @@ export function ec2Command(): Command {
     "check credentials, region, quotas and permissions, and print the IAM policy if a check fails",
   )
     .option("--policy", "print only the IAM policy")
-    .option("--nodes <3|5>", "check for 3 or 5 nodes (default: 3, or as many as the cluster has)", readNodes)
+    .option("--nodes <3|5>", "check for 3 or 5 nodes (default: 3, or the existing cluster's size)", readNodes)
     .option(
       "--instance-type <type>",
-      "check for this instance type (default: t3.small, or the cluster's)",
+      "check for this instance type (default: t3.small, or the existing cluster's type)",
       readInstanceType,
     )
     .option(
       "--subnets <ids>",
-      "check these subnets (default: those of the default VPC, or the cluster's)",
+      "check these subnets (default: the subnets of the default VPC or the existing cluster)",
       readSubnets,
     )
     .option("--private", "check for nodes without Elastic IPs")
     .option(
       "--instance-profile <name>",
-      "check for nodes with this existing instance profile (default: a new one, or the cluster's)",
+      "check for this existing instance profile (default: a new profile, or the one the cluster uses)",
       readInstanceProfile,
     )
     .action((flags: Options<"doctor"> & RequestedCluster) => run("doctor", { ...flags, requested: flags }));

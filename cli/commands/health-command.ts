@@ -21,10 +21,10 @@ interface Target extends Pick<JsonRequest, "token" | "acceptsAnyCertificate"> {
 export function healthCommand(): Command {
   const command = callingCommand("health");
   command.options.find(({ long }) => long === "--url")!.description =
-    "one node (default: the node at RAFT_HOST and RAFT_PORT, or 127.0.0.1:8000)";
+    "node to check (default: the node at RAFT_HOST and RAFT_PORT, or 127.0.0.1:8000)";
   return command
-    .description("check one node: exit with 0 if it is healthy, and otherwise with 1")
-    .argument("[url]", "the same as --url")
+    .description("check one node; exits with 0 if it is healthy and 1 otherwise")
+    .argument("[url]", "same as --url")
     .action(async (typed: string | undefined) => {
       const { url, ...request } = targetOf(command, typed === undefined ? [] : [typed]);
       const reply = await requestJson(`${url}/health`, { ...request, timeoutMs: HEALTH_TIMEOUT_MS });

@@ -21,42 +21,49 @@ Examples:
   See how Raft Lite handles crashes and partitions:
     raft-lite lab
 
-  Test your own program. The lab fills in the braces for each node:
+  Test your own program. The lab fills in the placeholders for each node:
     raft-lite lab --cmd "${EXAMPLE_TEMPLATE}"
 
-  Test only its election and its replication:
+  Test only leader election and replication:
     raft-lite lab --scenarios 1,2 --cmd "${EXAMPLE_TEMPLATE}"
 
-  Grade a class that has a folder for each student (docs/start/class.md explains the script):
+  Grade a class with one folder per student (docs/start/class.md explains the script):
     raft-lite lab --each submissions --cmd "node examples/start-submission.mjs {submission} {dir} {id} {port} {peers}"`;
 
 /** `raft-lite lab`: tests a Raft implementation with the scenarios of a course's lab assignment. */
 export function labCommand(): Command {
   return new Command("lab")
     .description(
-      "run the lab's scenarios on three fresh nodes and write the report; exit code 1: failed, 3: not judged",
+      "run the lab scenarios on three new nodes and write a report; exits with 1 (failed) or 3 (not judged) unless they pass",
     )
     .addOption(new Option("--edge", "run the nodes as Durable Objects").conflicts("cmd"))
-    .option("--out <dir>", "where report.html and report.md go", "lab-report")
+    .option("--out <dir>", "output directory for report.html and report.md", "lab-report")
     .option(
       "--cmd <template>",
-      `judge another program, e.g. "${EXAMPLE_TEMPLATE}"; also {dir}, {addresses}, {named-peers}, {ports}`,
+      `test another program, e.g. "${EXAMPLE_TEMPLATE}"; other placeholders: {dir}, {addresses}, {named-peers}, {ports}`,
     )
     .addOption(
       new Option(
         "--each <dir>",
-        "judge each subfolder, passed to --cmd as {submission}; writes class.csv and index.html; exit code 0",
+        "test each subfolder, passed to --cmd as {submission}; writes class.csv and index.html and exits with 0",
       ).conflicts(["edge", "name"]),
     )
-    .option("--jobs <n>", "with --each: how many labs run at a time; default: the cores plus one, at most 8")
-    .option("--command-route <path>", "the program's route for commands, if the lab does not find it")
+    .option(
+      "--jobs <n>",
+      "with --each: number of labs to run in parallel (default: CPU cores plus one, at most 8)",
+    )
+    .option("--command-route <path>", "the program's command route, if the lab does not detect it")
     .option(
       "--scenarios <list>",
-      "run only these: numbers, ranges or names, e.g. 1-8 or election,replication",
+      "scenarios to run, by number, range or name, e.g. 1-8 or election,replication",
     )
-    .option("--name <text>", "the submission's name in the report; default: the current folder's")
-    .option("--in-memory", "the program need not keep anything over a restart")
-    .option("--patience <seconds>", "how long the program may take to elect, commit or catch up", "12")
+    .option("--name <text>", "submission name shown in the report (default: the current folder's name)")
+    .option("--in-memory", "do not require the program to persist state across restarts")
+    .option(
+      "--patience <seconds>",
+      "how long the program may take to elect a leader, commit or catch up",
+      "12",
+    )
     .option("--json", "print the result as JSON")
     .addHelpText("after", EXAMPLES)
     .action(runFlags);

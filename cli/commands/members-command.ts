@@ -16,8 +16,8 @@ const REMOVE_TIMEOUT_MS = 30_000;
 export function membersCommand(): Command {
   return callingCommand("members")
     .alias("member")
-    .description("list the members of a cluster, as its leader sees them")
-    .argument("[url...]", "nodes to try until one responds; the same as --url")
+    .description("list the cluster's members, as reported by the leader")
+    .argument("[url...]", "nodes to try until one responds; same as --url")
     .option("--json", "print JSON")
     .action(async (words: string[], flags: { json?: boolean }, command: Command) => {
       const [verb = ""] = words;
@@ -42,7 +42,7 @@ function removeCommand(): Command {
   return callingCommand("remove")
     .aliases(["rm", "delete", "del"])
     .description("remove a member permanently; its data directory can never be used again")
-    .argument("<id>", "the member")
+    .argument("<id>", "member ID")
     .option("--json", "print JSON")
     .action(async (id: string, _flags: unknown, command: Command) => {
       // Read the parent command's flags too. `members` also defines `--json`, so commander stores the flag there even if it

@@ -23,12 +23,12 @@ interface RestoreFlags {
 /** `raft-lite restore`: makes a new cluster with one member from a backup. */
 export function restoreCommand(): Command {
   return new Command("restore")
-    .description("fill an empty data directory from a backup, for a new cluster with one member")
-    .argument("<file>", "a backup file, plain or gzipped; - for standard input")
+    .description("restore a backup into an empty data directory, creating a single-member cluster")
+    .argument("<file>", "backup file (plain or gzipped), or - for standard input")
     .requiredOption("--data-dir <dir>", "an empty or new directory")
-    .requiredOption("--id <id>", "name of the new member")
+    .requiredOption("--id <id>", "ID of the new member")
     .option("--port <port>", `port that the new member will listen on (default: ${DEFAULT_PORT})`)
-    .option("--advertise <url>", "the new member's URL for other machines")
+    .option("--advertise <url>", "URL that other machines use to reach the new member")
     .action(async (file: string, flags: RestoreFlags) => {
       const { dataDir, id } = flags;
       checkId(id);

@@ -20,7 +20,10 @@ export function serviceCommand(): Command {
   return command
     .name("service")
     .description("print a hardened systemd unit that runs a node with these flags")
-    .option("--user <name>", `the user that runs the node (default: you; for root: ${SERVICE_USER})`)
+    .option(
+      "--user <name>",
+      `user to run the node as (default: the current user, or ${SERVICE_USER} if you are root)`,
+    )
     .action((flags: NodeFlags & { readonly user?: string }) => {
       if (process.platform === "win32")
         throw usageError(

@@ -10,20 +10,20 @@ import { nodeCommand } from "./node-command.ts";
 /** `raft-lite start`: runs a cluster on this machine, each node in a process of its own. */
 export function startCommand(): Command {
   const start: Command = new Command("start")
-    .description("run a cluster on this machine; CTRL+C stops all of it")
-    .option("--nodes <count>", "how many nodes, 1 to 9", String(DEFAULT_NODES))
-    .option("--port <port>", "port of the first node; the others use the next ports", String(DEFAULT_PORT))
-    .option("--data-dir <dir>", "where the nodes keep their state", DEFAULT_DATA_DIRECTORY)
+    .description("run a cluster on this machine; Ctrl+C stops all nodes")
+    .option("--nodes <count>", "number of nodes, from 1 to 9", String(DEFAULT_NODES))
+    .option("--port <port>", "port of the first node; the others use consecutive ports", String(DEFAULT_PORT))
+    .option("--data-dir <dir>", "directory for the nodes' data", DEFAULT_DATA_DIRECTORY)
     .option("--host <host>", "address to listen on", LOCAL_HOST)
     .option("--allow-origin <list>", ALLOW_ORIGIN_HELP, append)
     .option("--host-name <list>", HOST_NAME_HELP, append)
     .option(
       "--lab-timing",
-      "use the lab's timing: heartbeat 50, election timeout 150-300, also for the first election",
+      "use the lab's timing: 50 ms heartbeats and a 150-300 ms election timeout, even for the first election",
     )
     .option(
       "--trace <dir|off>",
-      "the directory of the recordings that verify checks, or off (default: in the data directory)",
+      "directory for the recordings that verify checks, or off (default: inside the data directory)",
     )
     .option("--verbose", "log every event and every entry")
     .action(async (flags: StartFlags) => {

@@ -14,9 +14,9 @@ const TIMEOUT_MS = 2000;
 export function statusCommand(): Command {
   return callingCommand("status")
     .description(
-      "show the nodes of a cluster; exit code 1 when writes cannot commit, or the nodes are of different clusters",
+      "show the status of each node; exits with 1 if writes cannot commit or the nodes belong to different clusters",
     )
-    .argument("[url...]", "nodes to ask, like --url; one is enough to find all members")
+    .argument("[url...]", "nodes to query, same as --url; one is enough to discover all members")
     .option("--json", "print JSON")
     .action(async (words: string[], flags: { json?: boolean }, command: Command) => {
       const token = givenToken(command);

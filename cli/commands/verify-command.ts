@@ -11,11 +11,8 @@ import { verdictText } from "../verify/verdict-text.ts";
  */
 export function verifyCommand(): Command {
   return new Command("verify")
-    .description("check the nodes' recordings; exit code 1 when they break a rule of Raft, or were changed")
-    .argument(
-      "<dir...>",
-      "data directories, directories of recordings, or a parent directory such as .raft-lite",
-    )
+    .description("check the nodes' recordings; exits with 1 if they violate a Raft rule or were modified")
+    .argument("<dir...>", "data directories, recording directories, or a parent directory such as .raft-lite")
     .option("--json", "print JSON")
     .action(async (paths: string[], flags: { readonly json?: boolean }) => {
       const verdict = await checkRecordings(paths).catch((error: unknown) => {

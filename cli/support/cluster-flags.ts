@@ -12,10 +12,7 @@ const DEFAULT_URL: string = `${LOCAL_HOST}:${DEFAULT_PORT}`;
 
 /** A command that calls a cluster: it takes `--url` or RAFT_ADDRESS, `--token-file`, and `--ca` or RAFT_CA. */
 export function callingCommand(name: string, defaultUrls: string = DEFAULT_URL): Command {
-  const url = new Option(
-    "--url <urls>",
-    `nodes of the cluster, separated by commas (default: ${defaultUrls})`,
-  )
+  const url = new Option("--url <urls>", `comma-separated node URLs (default: ${defaultUrls})`)
     .env("RAFT_ADDRESS")
     .argParser((text: string, earlier: string[] = []) => [...earlier, text]);
   return new Command(name)

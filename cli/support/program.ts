@@ -39,7 +39,7 @@ function drained(stream: NodeJS.WriteStream): Promise<void> {
 /** Resolves with the exit code: 0 stopped or done, 1 failed, 2 wrong usage. */
 async function runCommandLine(argv: readonly string[], commands: readonly Command[]): Promise<number> {
   const program = new Command("raft-lite")
-    .description("A replicated log and key-value store on Raft")
+    .description("A replicated log and key-value store built on Raft")
     .version(RELEASE)
     // Accept the program's options only before the subcommand. Otherwise -V would match any later argument, such as the
     // value -Verbose.

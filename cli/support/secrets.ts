@@ -17,7 +17,7 @@ export function secretOf(environment: string | undefined): string | null {
   return text;
 }
 
-export const TOKEN_FLAG = ["--token-file <file>", "a file with the client's token"] as const;
+export const TOKEN_FLAG = ["--token-file <file>", "file containing the client token"] as const;
 
 /** Returns the remedy for a 401. */
 export function tokenAdvice(hasToken: boolean): string {
