@@ -25,6 +25,8 @@ export interface PeerContact {
   readonly from?: string | undefined;
   /** Whether the member has ever announced `address` itself. */
   readonly isDirect: boolean;
+  /** Set if an earlier contact had another announcement or source address. */
+  readonly hasMoved?: true | undefined;
   /** A different announcement that has arrived since. The member does not repeat it when this node restarts. */
   readonly changed?: Pick<PeerContact, "text" | "from"> | undefined;
 }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { PeerRecords } from "../../../../../shared/storage/peer-records.ts";
 import { Random } from "../../../../../sim/random.ts";
 import { seeds } from "../../../../support/seed.ts";
 import type { Machine } from "../../../../support/virtual/machine.ts";
@@ -71,6 +72,18 @@ describe.each([true, false])("with ids in the peer list: %s", (listsIds) => {
     await expectFailover(cluster);
   });
 
+  test.each([true, false])(
+    "two followers find each other if proxies hide both moves from the leader (URLs announced: %s)",
+    async (advertises) => {
+      const cluster = await MovingCluster.start({ listsIds, advertises, hasProxy: () => true });
+      const { leader, followers } = cluster.world;
+      await cluster.move(...followers);
+      for (const proxy of cluster.proxies) if (proxy.from === leader) proxy.target = proxy.to.address;
+      await cluster.settle();
+      await expectFailover(cluster);
+    },
+  );
+
   test("a node that restarts while its proxies are down does not dial around them", async () => {
     const cluster = await MovingCluster.start({ listsIds, hasProxy: () => true });
     const { world } = cluster;
@@ -79,6 +92,48 @@ describe.each([true, false])("with ids in the peer list: %s", (listsIds) => {
     await world.run(4000);
     expect([...cluster.bypasses]).toEqual([]);
   });
+});
+
+describe("a node without contacts, as after an upgrade", () => {
+  /** Restarts a follower while the proxy in front of the leader is down. With `listed`, it has that address for the leader. */
+  async function upgrade(listed?: string) {
+    const cluster = await MovingCluster.start({ listsIds: true, hasProxy: () => true, sharesProxies: true });
+    const { leader, followers } = cluster.world;
+    const node = followers[0]!;
+    node.crash();
+    const records = PeerRecords.open(node.storage);
+    records.contacts.clear();
+    node.storage.transactionSync(() => records.save());
+    node.options = {
+      peers: node.options.peers!.map((peer) =>
+        listed && peer.id === leader.id ? { ...peer, address: listed } : peer,
+      ),
+    };
+    for (const proxy of cluster.proxies) proxy.isUp = proxy.to !== leader;
+    await node.start();
+    await cluster.world.run(3000);
+    return { cluster, leader, dialed: () => node.raft.peers.find(({ id }) => id === leader.id)?.address };
+  }
+
+  test("does not dial around a proxy through which a peer has reached the member, until the member moves", async () => {
+    const { cluster, leader } = await upgrade();
+    expect([...cluster.bypasses]).toEqual([]);
+    await cluster.move(leader);
+    await cluster.connect();
+  });
+
+  test("replaces a wrong address in its peer list with the announced one", async () => {
+    const { leader, dialed } = await upgrade("http://wrong.example");
+    expect(dialed()).toBe(leader.address);
+  });
+});
+
+test("a source address that differs between links is not taken for a move", async () => {
+  const cluster = await MovingCluster.start({ listsIds: true, hasProxy: () => true, hidesSourcesFrom: "A" });
+  for (const proxy of cluster.proxies) proxy.isUp = proxy.from.id === "B" || proxy.to.id === "B";
+  await cluster.move(cluster.world.machine("A"));
+  await cluster.world.run(3000);
+  expect([...cluster.bypasses]).toEqual([]);
 });
 
 test.each(seeds(12))(
@@ -96,12 +151,9 @@ test.each(seeds(12))(
     });
     const { world, proxies } = cluster;
     const some = (machines: readonly Machine[]) => random.shuffle(machines).slice(0, random.int(1, 2));
-    // Two moved nodes find each other through the log. So each must form a majority with the nodes that stay, and no proxy
-    // may hide their moves from the leader.
     const redirects = proxyShare > 0 && random.chance(0.5);
-    const movable = random
-      .shuffle(world.machines)
-      .slice(0, redirects ? 1 : Math.ceil(world.machines.length / 2));
+    // Moved nodes find each other through a node that stays.
+    const movable = random.shuffle(world.machines).slice(1);
     const steps: (() => unknown)[] = [
       () => cluster.move(...some(movable)),
       () => cluster.restart(...some(world.machines)),
