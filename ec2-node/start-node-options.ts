@@ -20,65 +20,67 @@ import { ownAddresses } from "./options/self.ts";
 import type { NodeSettings } from "./run-node.ts";
 import type { TlsSettings } from "./tls/settings.ts";
 
-/** The options of a node that runs inside a program. Only `id` and `dataDir` are required. */
+/** Options for an embedded node. Only `id` and `dataDir` are required. */
 export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> {
   /** The node's id: 1 to 32 characters from A-Z, a-z, 0-9, _ and -. It must not be the name of a route. */
   readonly id: string;
-  /** Where the node keeps its state. No other node may ever use the directory. It is created if it is missing. */
+  /** The node's data directory, which is created if it does not exist. It must never be used by another node. */
   readonly dataDir: string;
   /** The maximum size of the node's data, in bytes (docs/operating/disks.md). Default: the size of its file system. */
   readonly quota?: number | undefined;
   /** The port to listen on, or 0 for any free port. Default: 8000. */
   readonly port?: number | undefined;
   /**
-   * A second port for clients, or 0 for any free port. The Raft routes are closed on it (403 `raft-routes-closed`), so a
-   * firewall can restrict `port` to the nodes. By default, clients use `port`.
+   * A second port for clients, or 0 for any free port. The Raft routes are disabled on this port (403 `raft-routes-closed`),
+   * so a firewall can restrict `port` to the nodes. By default, clients use `port`.
    */
   readonly clientPort?: number | undefined;
   /**
-   * Name or address of the interface to listen on. Default: 127.0.0.1, so that the network cannot reach the node by
-   * accident. With nodes on other machines use 0.0.0.0, for example, and a secret.
+   * The host name or address to listen on. The default, 127.0.0.1, avoids exposing the node to the network by accident. If
+   * nodes run on other machines, use an address such as 0.0.0.0 and set a secret.
    */
   readonly host?: string | undefined;
   /**
-   * The other nodes: `http://host:port`, `host:port` or `ID=host:port`. An entry that names this node is ignored. The list
-   * defines the members when the cluster is founded, and only supplies addresses afterwards. Default: a single-node cluster.
+   * The other nodes: `http://host:port`, `host:port` or `ID=host:port`. An entry for this node is ignored. The list defines
+   * the members when the cluster is bootstrapped, and only supplies addresses afterwards. Default: a single-node cluster.
    */
   readonly peers?: readonly string[] | undefined;
   /**
-   * Lets a node without a cluster join the cluster that it finds among `peers`. The node founds a new cluster only if all
-   * peers respond and none has a cluster. Otherwise it waits. Every node needs the same `peers`, with at least three
-   * entries.
+   * Lets a node without a cluster join the cluster that it finds among `peers`. The node bootstraps a new cluster only if
+   * all peers respond and none belongs to a cluster. Otherwise it waits. Every node needs the same `peers`, with at least
+   * three entries.
    */
   readonly autoJoin?: boolean | undefined;
   /**
-   * The addresses of one or more nodes of a running cluster to join. With this option, the node never founds a cluster. Use
-   * it instead of `peers`.
+   * The addresses of one or more nodes of a running cluster to join. With this option, the node never bootstraps a cluster.
+   * Use it instead of `peers`.
    */
   readonly join?: readonly string[] | undefined;
   /**
-   * With `join`: the member that this node replaces. Give the node's own id if it has lost its data and returns with an
-   * empty directory.
+   * The member that this node replaces. Requires `join`. Pass the node's own id if it has lost its data and is rejoining
+   * with an empty directory.
    */
   readonly replace?: string | undefined;
-  /** With `join`: the node stays a learner, and never votes. */
+  /** Keeps the node a learner, so that it never votes. Requires `join`. */
   readonly learner?: boolean | undefined;
   /** The URL at which other nodes reach this node, if it differs from the address in their peer lists. */
   readonly advertise?: string | undefined;
   /**
    * The heartbeat interval and the election timeouts. A missing value is derived from the given ones, or taken from
-   * `defaultTimings`. Give both election timeouts or neither. With `labTimings`, even the first election waits for a
-   * timeout.
+   * `defaultTimings`. Set both election timeouts or neither. With `labTimings`, even the first election waits for a timeout.
    */
   readonly timings?: Partial<Timings> | undefined;
   /**
-   * While this node leads, the cluster stops its heartbeats after this many milliseconds without proposals and
-   * reads. The next request wakes it. Default: 0, which means never.
+   * While this node is the leader, the cluster stops its heartbeats after this many milliseconds without proposals or reads.
+   * The next request wakes it. Default: 0, which means never.
    */
   readonly quiesceAfterMs?: number | undefined;
-  /** `low`: this node leads only if no other can, and transfers leadership as soon as one can. Default: `normal`. */
+  /**
+   * With `low`, this node becomes the leader only if no other node can, and transfers leadership as soon as possible.
+   * Default: `normal`.
+   */
   readonly electionPriority?: ElectionPriority | undefined;
-  /** Where the node records what it does, for `raft-lite verify`. false: nowhere. Default: `trace` in `dataDir`. */
+  /** Where the node records its trace for `raft-lite verify`, or false to disable recording. Default: `trace` in `dataDir`. */
   readonly trace?: string | false | undefined;
   /**
    * The cluster's secret, which callers of the Raft routes must present. Like `token`, it may be a function
@@ -87,11 +89,11 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly secret?: string | (() => string) | undefined;
   /** If set, `port` and `clientPort` serve HTTPS, and RPCs to peers use HTTPS too (docs/operating/security.md). */
   readonly tls?: TlsSettings | undefined;
-  /** The token that clients must present, also on the program's own routes. */
+  /** The token that clients must present, including on your custom routes. */
   readonly token?: string | (() => string) | undefined;
   /**
-   * Other sites whose pages may send requests to this node, e.g. `["https://tools.example"]`. The pages of the
-   * cluster's own nodes may too. All others are refused (403 `cross-site`).
+   * Additional origins whose pages may send requests to this node, such as `["https://tools.example"]`. Pages served by the
+   * cluster's own nodes are always allowed. All others are rejected with 403 `cross-site`.
    */
   readonly allowOrigins?: readonly string[] | undefined;
   /**
@@ -115,25 +117,26 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
       ) => Response | undefined | Promise<Response | undefined>)
     | undefined;
   /**
-   * Runs on the leader, at least once, when the `alarmAt` of an object (`defineObject`) is due. The callback may do I/O, and
-   * must send a command that changes `alarmAt`. If it does not, or if it throws, it runs again with a backoff from 1 s to an
-   * hour.
+   * Runs on the leader, at least once, when the `alarmAt` of an object (`defineObject`) is due. The callback may perform I/O
+   * and must send a command that changes `alarmAt`. If it does not, or if it throws, it runs again after a backoff that
+   * grows from 1 s to one hour.
    */
   // biome-ignore lint/suspicious/noExplicitAny: with `unknown`, a result that uses the constant being defined has a circular type.
   readonly alarm?: ((node: EmbeddedNode<Machine>) => any) | undefined;
   /**
    * Receives the log lines that `raft-lite node` prints. If neither `log` nor `onEvent` is set, errors thrown by the
-   * functions given to `defineObject` go to stderr.
+   * functions passed to `defineObject` go to stderr.
    */
   readonly log?: ((line: string) => void) | undefined;
   /** Receives the node's events. It is called synchronously by the node, so it must be quick and must not throw. */
   readonly onEvent?: NodeEventSink | undefined;
   /**
-   * Called when the node has stopped permanently: its disk failed, or its state cannot be trusted. End the process and start
-   * it again. Default: the error is thrown as an uncaught one, which ends the process unless the program prevents it.
+   * Called when the node has stopped permanently because its disk failed or its state cannot be trusted. Exit and restart
+   * the process. By default, the error is thrown as an uncaught exception, which terminates the process unless your program
+   * handles it.
    */
   readonly onFatal?: ((error: unknown) => void) | undefined;
-  /** Called for an error in `fetch` or in a route of the node. The client has received a generic error response. */
+  /** Called when `fetch` or a built-in route throws an error. The client receives a generic error response. */
   readonly onRequestError?: ((error: unknown) => void) | undefined;
 }
 

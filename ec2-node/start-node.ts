@@ -35,7 +35,7 @@ export class HostedNode<Machine extends StateMachine> extends EmbeddedNode<Machi
     this.#atStop = atStop;
   }
 
-  /** Base URL by which this machine reaches the node. */
+  /** The base URL for reaching the node from this machine. */
   get url(): string {
     return this.#running.url;
   }
@@ -44,33 +44,34 @@ export class HostedNode<Machine extends StateMachine> extends EmbeddedNode<Machi
     return this.#running.port;
   }
 
-  /** The clients' port, if they have one of their own; null otherwise. */
+  /** The dedicated client port, or null if there is none. */
   get clientPort(): number | null {
     return this.#running.clientPort;
   }
 
   /**
-   * Hands leadership over, answers what can be answered and closes everything, within two seconds unless the disk
-   * stalls. Call it at SIGTERM and SIGINT; a process that is killed instead loses nothing that was acknowledged. May be
-   * called again. Rejects when the disk failed.
+   * Transfers leadership, completes pending requests where possible, and releases all resources. This takes at most two
+   * seconds unless the disk stalls. Call it on SIGTERM and SIGINT, although killing the process does not lose acknowledged
+   * writes. Safe to call more than once. Rejects if the disk has failed.
    */
   stop(): Promise<void> {
     this.#stopped ??= this.#running.stop().finally(this.#atStop);
     return this.#stopped;
   }
 
-  /** For `await using`. */
+  /** Supports `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
 }
 
 /**
- * Starts a node of a cluster within this process: storage in `dataDir`, HTTP server, timers, and `stateMachine` on top.
- * Resolves once it listens; `execute` and `read` then wait for a leader by themselves.
+ * Starts a cluster node in this process, including its storage in `dataDir`, HTTP server, timers and `stateMachine`.
+ * Resolves once the node is listening. `execute` and `read` wait for a leader automatically.
  *
- * Throws RaftLiteErrors of one line each: `wrong-usage`, `bad-tls-file` and `bad-credential` for options, `port-in-use` and its like,
- * `directory-in-use`, `directory-unusable`, `storage-damaged`, `restored-directory`, `sqlite-missing` for what is found on this machine.
+ * Throws a RaftLiteError with a one-line message. Invalid options cause `wrong-usage`, `bad-tls-file` or `bad-credential`.
+ * Problems on this machine cause `port-in-use` (or a similar code), `directory-in-use`, `directory-unusable`,
+ * `storage-damaged`, `restored-directory` or `sqlite-missing`.
  *
  * @example
  * const node = await startNode({ id: "A", port: 9001, peers: ["B=127.0.0.1:9002", "C=127.0.0.1:9003"], dataDir: "data/A" });

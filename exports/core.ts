@@ -1,5 +1,5 @@
 /**
- * Consensus as a pure state machine: it receives one event at a time, and returns the work for its host to do. It has no
+ * Consensus as a pure state machine: it receives one event at a time and returns the work for its host to do. It has no
  * I/O, clock, timer or randomness of its own, and no dependencies.
  *
  * @module raft-lite/core

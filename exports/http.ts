@@ -1,5 +1,5 @@
 /**
- * A node's whole HTTP API as one function from a fetch Request to a Response.
+ * A node's complete HTTP API as a single function from a fetch Request to a Response.
  *
  * @module raft-lite/http
  */

@@ -1,5 +1,5 @@
 /**
- * A node of a cluster within a Node process, started by one call.
+ * Starts a cluster node inside a Node process with a single call.
  *
  * @module raft-lite/node-host
  */

@@ -1,6 +1,6 @@
 /**
- * A deterministic simulator. It runs whole nodes with your state machine in virtual time, injects crashes, partitions and
- * other faults, and checks the results. The same seed produces the same run. It needs Node, because it simulates disks with
+ * A deterministic simulator. It runs complete nodes with your state machine in virtual time, injects crashes, partitions and
+ * other faults, and checks the results. The same seed produces the same run. It requires Node because it simulates disks with
  * SQLite.
  *
  * @module raft-lite/sim

@@ -1,5 +1,5 @@
 /**
- * A store in memory, for the tests of a program that uses the client.
+ * An in-memory store for testing programs that use the client.
  *
  * @module raft-lite/testing
  */

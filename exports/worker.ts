@@ -1,6 +1,6 @@
 /**
- * Runs a cluster of Durable Objects, or a group of three for every name, in your own Worker project. It imports no platform
- * module: your program passes in `DurableObject`.
+ * Runs a cluster of Durable Objects, or named groups of three, in your own Worker project. It does not import any
+ * platform modules: your program passes in `DurableObject`.
  *
  * @module raft-lite/worker
  */

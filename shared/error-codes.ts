@@ -1,12 +1,14 @@
 /**
- * The `code` of an error. In a program that uses the package it is any string, because the program may throw codes of its own.
+ * The `code` of an error. In a program that uses the package it can be any string, because the program may throw custom
+ * codes.
  *
- * The projects of shared, ec2-node and worker include scripts/only-listed-codes.d.ts. There it is one of the listed codes, so the
- * compiler refuses a code that the manual lacks. `as ErrorCode` is only for a code that a peer or a program has made.
+ * The shared, ec2-node and worker projects include scripts/only-listed-codes.d.ts, which restricts this type to the listed
+ * codes so that the compiler rejects undocumented ones. Use `as ErrorCode` only for codes that come from a peer or a user's
+ * program.
  */
 export type ErrorCode = "onlyListedErrorCodes" extends keyof typeof globalThis ? ListedCode : string;
 
-/** The codes of docs/reference/errors.md, grouped by its sections. A test checks that both lists match. */
+/** The codes in docs/reference/errors.md, grouped by section. A test checks that both lists match. */
 type ListedCode =
   // The request is wrong
   | "bad-http"

@@ -1,15 +1,15 @@
 import type { ErrorCode } from "./error-codes.ts";
 
 /**
- * The one error type of Raft Lite. `code` is kebab-case and stable: it becomes the `code` of a problem+json reply (RFC
- * 9457) and names the failure in logs; `message` is one line that says what is wrong and, where it can, how to fix it.
+ * The common error type in Raft Lite. `code` is a stable, kebab-case identifier that appears in logs and in problem+json
+ * responses (RFC 9457). `message` is a single line that describes the problem and, where possible, how to fix it.
  */
 export class RaftLiteError extends Error {
   override readonly name: string = "RaftLiteError";
   readonly code: ErrorCode;
-  /** HTTP status a handler answers with when this error reaches it. */
+  /** The HTTP status code that a handler returns for this error. */
   readonly status: number;
-  /** Further members of the problem+json body, e.g. `outcome` or `leader`. */
+  /** Additional fields for the problem+json body, such as `outcome` or `leader`. */
   readonly details: Readonly<Record<string, unknown>>;
 
   constructor(
@@ -24,7 +24,7 @@ export class RaftLiteError extends Error {
   }
 }
 
-/** Thrown when a rule that the code relies on does not hold. The node must stop: going on could lose data. */
+/** Thrown when an internal invariant is violated. The node must stop, because continuing could lose data. */
 export class InvariantViolation extends Error {
   override readonly name = "InvariantViolation";
   readonly rule: string;

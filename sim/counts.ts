@@ -1,4 +1,4 @@
-/** How often each kind of event happened. */
+/** Counts how many times each type of event occurred. */
 export class Counts {
   readonly #counts = new Map<string, number>();
 

@@ -1,6 +1,6 @@
 /**
- * Random numbers from a seed: sfc32 (Chris Doty-Humphrey's PractRand), 128 bits of state. Every part of the simulation has
- * its own stream, so a change of one part does not change what the others draw.
+ * A seeded random number generator: sfc32 (Chris Doty-Humphrey's PractRand), with 128 bits of state. Every part of the
+ * simulation has its own stream, so changing one part does not affect the numbers that the others draw.
  */
 export class Random {
   #a: number;
@@ -16,7 +16,7 @@ export class Random {
     for (let round = 0; round < 15; round++) this.uint32();
   }
 
-  /** A new stream, whose seed is drawn from this one. */
+  /** Returns a new stream whose seed is drawn from this one. */
   fork(label: string): Random {
     return new Random(this.uint32(), label);
   }
@@ -30,17 +30,17 @@ export class Random {
     return sum >>> 0;
   }
 
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   float(): number {
     return this.uint32() / 0x1_0000_0000;
   }
 
-  /** Uniform in [low, high). */
+  /** Returns a uniformly distributed number in [low, high). */
   between(low: number, high: number): number {
     return low + this.float() * (high - low);
   }
 
-  /** A whole number from `low` to `high`, both included. */
+  /** Returns an integer from `low` to `high`, inclusive. */
   int(low: number, high: number): number {
     return low + Math.floor(this.float() * (high - low + 1));
   }

@@ -14,7 +14,7 @@ export interface HandlerOptions {
    * a list of tokens with permissions (docs/operating/security.md).
    */
   readonly token?: string | (() => string) | undefined;
-  /** Called when a token lacks the rights for a request, with the token's name and a one-line message. */
+  /** Called when a token lacks permission for a request, with the token's name and a one-line message. */
   readonly onForbidden?: ((token: string, message: string) => void) | undefined;
   /**
    * If true, the Raft routes reject every caller (403 `raft-routes-closed`) unless a secret is set. For hosts whose nodes
@@ -28,10 +28,10 @@ export interface HandlerOptions {
   readonly clientsOnly?: boolean | undefined;
   /**
    * The web pages that may send requests, besides the members' own pages. All other pages get 403 `cross-site`. Pass false
-   * to skip the check because a Cloudflare Worker in front has made it.
+   * to skip the check because a Cloudflare Worker in front has already performed it.
    */
   readonly pages?: PageOptions | false | undefined;
-  /** Called before each of the Raft routes, and before the secret is checked. Throws a RaftLiteError to refuse the caller. */
+  /** Called before each of the Raft routes, and before the secret is checked. Throws a RaftLiteError to reject the caller. */
   readonly checkPeer?: ((request: HttpRequest) => void) | undefined;
   /**
    * Returns when the node's certificate expires, in milliseconds since 1970. /metrics always reports the expiry; /health
@@ -44,11 +44,11 @@ export interface HandlerOptions {
   readonly onError?: ((error: unknown) => void) | undefined;
   /** Faster, runtime-specific ways to read requests and build responses. Default: the standard `Request` and `Response`. */
   readonly host?: HttpHost | undefined;
-  /** Turns a text into a command of a custom state machine (`StateMachine.acceptText`). If set, POST /command is served. */
+  /** Converts text into a command for a custom state machine (`StateMachine.acceptText`). If set, POST /command is served. */
   readonly acceptText?: ((text: string) => Uint8Array) | undefined;
   /** What GET /v1/observe reports about the host. */
   readonly facts?: HostFacts | undefined;
-  /** Additional routes of the program that embeds the node. */
+  /** Additional routes provided by the program that embeds the node. */
   readonly fetch?: OwnRoutes | undefined;
 }
 

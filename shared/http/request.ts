@@ -1,5 +1,5 @@
 /**
- * The part of a request that the node's routes use. Fetch's `Request` fits it. So does the cheaper object that the Node
+ * The part of a request that the node's routes use. Fetch's `Request` satisfies it, as does the cheaper object that the Node
  * host parses from a socket.
  */
 export interface HttpRequest {
@@ -7,6 +7,6 @@ export interface HttpRequest {
   readonly url: string;
   readonly headers: { get(name: string): string | null };
   readonly body: ReadableStream<Uint8Array> | Uint8Array | null;
-  /** Aborted when the client has gone. */
+  /** Aborted when the client disconnects. */
   readonly signal?: AbortSignal | undefined;
 }

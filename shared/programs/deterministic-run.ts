@@ -3,16 +3,19 @@ import type { LogIndex } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import { isOffStack } from "./call-stack.ts";
 
-/** A command's time and position in the log. */
+/** A command's timestamp and position in the log. */
 export interface Moment {
-  /** Milliseconds since the epoch, at the leader that appended the command. Never decreases along the log. */
+  /**
+   * Milliseconds since the epoch, according to the leader that appended the command. Never decreases from one entry to the
+   * next.
+   */
   readonly time: number;
   /** The Raft index of the command's entry, which is unique to the command. */
   readonly index: LogIndex;
 }
 
 /**
- * A handler's only permitted input besides its state and argument. The random values are the same on every node and at every
+ * A handler's only permitted input besides its state and argument. The random values are the same on every node and on every
  * replay. They are not secret.
  */
 export interface CommandMoment extends Moment {
@@ -91,7 +94,7 @@ function restoreGlobals(): void {
 
 /**
  * Builds a handler's `CommandMoment`. Its functions are not enumerable, so that it looks like plain `{ time, index }` data.
- * Programs compare moments and store them in their state, and a function there could not be serialized.
+ * Programs compare `Moment` values and store them in their state, and a function there could not be serialized.
  */
 export function momentOf(entry: LogEntry): CommandMoment {
   const moment = { time: entry.data.time, index: entry.index };

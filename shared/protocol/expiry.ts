@@ -11,7 +11,7 @@ export const MAX_EXPIRING_VALUE_BYTES = 750_000;
 
 /** The start of 2020. A smaller number is probably in seconds, or a duration, and would delete the key at once. */
 const MIN_EXPIRES_AT = 1_577_836_800_000;
-/** The last moment that a Date can hold. */
+/** The latest timestamp that a Date can hold. */
 const MAX_EXPIRES_AT = 8.64e15;
 
 export const MOMENT_RANGE = "a whole number of milliseconds since 1970, and not before 2020";

@@ -2,16 +2,16 @@ import type { ErrorCode } from "../error-codes.ts";
 import { RaftLiteError } from "../errors.ts";
 
 /**
- * What a state machine returns for a command that it could not execute: nothing was changed. It is an ordinary result:
- * equal on all nodes, and plain data that can be sent as JSON. The command's caller gets it as an error.
+ * The result that a state machine returns to reject a command without changing anything. Like any other result, it is
+ * identical on all nodes and is plain data that can be sent as JSON. The caller receives it as an error.
  */
 export interface Refusal {
   /** The error code, like `RaftLiteError.code`. */
   readonly refused: ErrorCode;
   readonly message: string;
-  /** HTTP status to answer with. */
+  /** The HTTP status code to return. */
   readonly status: number;
-  /** The error's details, with its `outcome`. Default: the outcome follows from the status. */
+  /** The error's details, including its `outcome`. By default, the outcome is derived from the status. */
   readonly details?: Readonly<Record<string, unknown>>;
 }
 
@@ -26,8 +26,8 @@ export function refusal(error: RaftLiteError): Refusal {
 }
 
 /**
- * Whether a result is a refusal. The test is by fields, because a state machine class may build a refusal by hand or read
- * one from its tables. Results marked with `asResult` are excluded.
+ * Returns whether a result is a refusal. The check is structural, because a state machine class may build a refusal by hand
+ * or read one from its tables. Results marked with `asResult` are excluded.
  */
 export function isRefusal(result: unknown): result is Refusal {
   return hasRefusalFields(result) && !lookalikes.has(result);

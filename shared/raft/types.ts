@@ -3,9 +3,9 @@
  * for. Fields have the names of Figure 2 of the extended Raft paper (Ongaro and Ousterhout, 2014) where it has one.
  */
 
-/** A Raft term, from 1; 0 before the first election. `flavor` keeps a term from being passed as an index. */
+/** A Raft term, starting at 1. The term is 0 before the first election. `flavor` keeps a term from being passed as an index. */
 export type Term = number & { readonly flavor?: "term" };
-/** A position in the replicated log, from 1; 0 is the position before the first entry. */
+/** A position in the replicated log, starting at 1. Index 0 is the position before the first entry. */
 export type LogIndex = number & { readonly flavor?: "index" };
 /** A member's name: `[A-Za-z0-9_-]{1,32}`. */
 export type NodeId = string;
@@ -14,13 +14,13 @@ export type NodeId = string;
 export interface Member {
   readonly id: NodeId;
   readonly storeId: string;
-  /** Base URL at which the leader that wrote this entry reaches the member. */
+  /** The base URL at which the leader that wrote this entry reaches the member. */
   readonly address: string;
   /** The id of the voter that this node replaces. Removing that voter is the next membership change. */
   readonly replaces?: NodeId;
 }
 
-/** A node that is given the log and has no vote yet (member-changes.ts). */
+/** A node that receives the log but cannot vote yet (member-changes.ts). */
 export interface Learner extends Member {
   /** Set if the learner is never to be promoted. */
   readonly stays?: true;
@@ -28,7 +28,7 @@ export interface Learner extends Member {
 
 /**
  * An unclaimed voter slot: an address in the peer list whose node has not been identified yet. It never votes, but counts
- * towards the quorum size until the first entry is committed.
+ * toward the quorum size until the first entry is committed.
  */
 export interface OpenSlot {
   readonly id: null;
@@ -37,16 +37,19 @@ export interface OpenSlot {
 
 export type Slot = Member | OpenSlot;
 
-/** The voters. In force from the moment its entry is in the log (thesis 4.1) until a truncation removes that entry. */
+/**
+ * The set of voters. It takes effect as soon as its entry is appended (thesis 4.1), and is reverted if that entry is
+ * truncated.
+ */
 export interface Configuration {
   readonly clusterId: string;
   readonly slots: readonly Slot[];
-  /** The cluster's feature level, which all members support (level.ts). Default: 1. */
+  /** The cluster version, which all members support (level.ts). Default: 1. */
   readonly level?: number;
-  /** The version of the state machine that all members run. Absent: 1. */
+  /** The version of the state machine that all members run. Default: 1. */
   readonly stateMachineVersion?: number;
   readonly learners?: readonly Learner[];
-  /** Removed nodes. Their data directories must never rejoin. From feature level 5 on, their ids may be reused. */
+  /** Removed nodes. Their data directories must never rejoin. From cluster version 5 on, their ids may be reused. */
   readonly removed?: readonly Pick<Member, "id" | "storeId">[];
 }
 
@@ -70,7 +73,7 @@ export interface TermRun {
   readonly first: LogIndex;
 }
 
-/** A range of the log, both ends included; empty when `last < first`. */
+/** An inclusive range of log entries. It is empty if `last < first`. */
 export interface EntryRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
@@ -82,7 +85,10 @@ interface Envelope {
   readonly term: Term;
 }
 
-/** Paper 5.2. A pre-vote (thesis 9.6) carries the term that an election would have, and changes nothing at the voter. */
+/**
+ * A vote request (paper 5.2). A pre-vote (thesis 9.6) carries the term that an election would have, and does not change the
+ * voter's state.
+ */
 export interface RequestVote extends Envelope {
   readonly type: "RequestVote";
   readonly candidateId: NodeId;
@@ -114,7 +120,10 @@ interface AppendEntriesHeader extends Envelope {
   readonly leaderId: NodeId;
   readonly prevLogIndex: LogIndex;
   readonly prevLogTerm: Term;
-  /** The leader's commit index, capped at the last index that the follower certainly holds once it accepts this message. */
+  /**
+   * The leader's commit index, capped at the last index that the follower is guaranteed to have once it accepts this
+   * message.
+   */
   readonly leaderCommit: LogIndex;
   /** The leader's heartbeat interval. Followers derive their election timeout from it. */
   readonly heartbeatMs: number;
@@ -130,7 +139,10 @@ interface AppendEntriesHeader extends Envelope {
   readonly round: number;
   /** The leader asks the follower to quiesce (quiescence.ts). Set only in messages without entries. */
   readonly quiesce?: true;
-  /** The leader no longer has the entries that the follower needs next, and offers a snapshot. Only without entries. */
+  /**
+   * The leader no longer has the entries that the follower needs next, and offers a snapshot. Set only in messages without
+   * entries.
+   */
   readonly snapshot?: true;
 }
 
@@ -168,12 +180,12 @@ export interface AppendEntriesRange extends AppendEntriesHeader {
 export interface AppendEntriesResponse extends Envelope {
   readonly type: "AppendEntriesResponse";
   readonly success: boolean;
-  /** On success: every entry up to here is durable at the follower and equal to the leader's. */
+  /** On success, the index up to which the follower's log is durable and matches the leader's. */
   readonly matchIndex: LogIndex;
-  /** On refusal: the last index where the logs may agree, and the follower's term there (0 before its first entry). */
+  /** On rejection, the last index where the logs may agree, and the follower's term at that index (0 before its first entry). */
   readonly conflictIndex: LogIndex;
   readonly conflictTerm: Term;
-  /** `prevLogIndex` of the request. The leader recognises an outdated refusal by it. */
+  /** The request's `prevLogIndex`, which lets the leader detect stale rejections. */
   readonly prevLogIndex: LogIndex;
   readonly round: number;
   /** The follower has quiesced at the leader's request. */
@@ -182,12 +194,12 @@ export interface AppendEntriesResponse extends Envelope {
   readonly lowPriority?: true;
 }
 
-/** Thesis 3.10: start an election now. */
+/** Tells the receiver to start an election immediately (thesis 3.10). */
 export interface TimeoutNow extends Envelope {
   readonly type: "TimeoutNow";
 }
 
-/** A follower asks for a read index (thesis 6.4). A sender uses each `readId` once between two restarts. */
+/** A follower's request for a read index (thesis 6.4). The sender does not reuse a `readId` until it restarts. */
 export interface ReadIndexRequest extends Envelope {
   readonly type: "ReadIndex";
   readonly readId: number;
@@ -226,13 +238,13 @@ export type RaftEvent =
   | { readonly type: "propose"; readonly proposals: readonly Proposal[]; readonly awaitedBy?: NodeId }
   /** Appends an empty entry. It can be rejected for the same reasons as a proposal. */
   | { readonly type: "noop" }
-  /** Asks for a read index. The answer is in `Work.reads` under the same id, which must not be 0. */
+  /** Requests a read index. The result appears in `Work.reads` under the same id, which must not be 0. */
   | { readonly type: "read"; readonly readId: number }
   /** Wakes a quiesced node, because a client needs the cluster. Proposals and reads wake the node without this event. */
   | { readonly type: "wake" }
   /** The `Work.persist` with this number, and all before it, are durable. */
   | { readonly type: "persisted"; readonly number: number }
-  /** Hands leadership to `to`, or to the voter with the longest log. */
+  /** Transfers leadership to `to`, or to the voter with the longest log. */
   | {
       readonly type: "transfer";
       readonly to?: NodeId;
@@ -251,14 +263,14 @@ export type RaftEvent =
   | { readonly type: "join"; readonly learner: Learner }
   /** Removes a voter or a learner. Leader only. */
   | { readonly type: "remove"; readonly id: NodeId }
-  /** Stores the address at which a voter or a learner has answered. Leader only. */
+  /** Stores the address at which a voter or a learner has responded. Leader only. */
   | { readonly type: "address"; readonly id: NodeId; readonly address: string }
   /**
-   * Raises the cluster's feature level if enough members support it. `knownBy` lists those members, including this node.
-   * Leader only.
+   * Raises the cluster version if enough members support it. `knownBy` lists those members, including this node. Leader
+   * only.
    */
   | { readonly type: "level"; readonly level: number; readonly knownBy: readonly NodeId[] }
-  /** A client needs the next feature level, so the leader raises it without waiting for unclaimed voter slots. Leader only. */
+  /** A client needs the next cluster version, so the leader raises it without waiting for unclaimed voter slots. Leader only. */
   | { readonly type: "level-needed" }
   /** Postpones quiescing: of the whole cluster on a leader, or of this node if it has no leader. */
   | { readonly type: "stay-awake" }
@@ -266,15 +278,15 @@ export type RaftEvent =
   | { readonly type: "state-machine-version"; readonly version: number; readonly knownBy: readonly NodeId[] }
   /** The storage is about to remove entries up to `index`, all of them applied. */
   | { readonly type: "shortened"; readonly index: LogIndex }
-  /** The voters that this node has found while its log has no configuration. null: do not stand for election. */
+  /** The voters that this node has found while its log has no configuration. If null, the node does not campaign. */
   | { readonly type: "discovered"; readonly configuration: Configuration | null }
-  /** This node may no longer found a cluster. It gives up its campaign, and the votes that it has received. */
+  /** This node may no longer bootstrap a cluster. It abandons its campaign and discards the votes it has received. */
   | { readonly type: "withdraw" }
   /** The connection with the current leader closed, and a new one was refused. */
   | { readonly type: "peer-lost"; readonly peer: NodeId }
   /** An RPC to this peer failed, so its messages may not have arrived. */
   | { readonly type: "unreachable"; readonly peer: NodeId }
-  /** An RPC with entries to this peer is in flight, so the entries do not count as lost yet. */
+  /** An RPC with entries to this peer is in flight, so the entries are not considered lost yet. */
   | { readonly type: "sending"; readonly peer: NodeId }
   /** A write has been pending for longer than the minimum election timeout. */
   | { readonly type: "storage-stalled" };
@@ -283,8 +295,8 @@ export type RaftEvent =
 export type ProposeRefusal = "not-leader" | "founding" | "transferring" | "overloaded" | "stalled";
 
 /**
- * Why a node is not added or removed. `busy`: another change or a leadership transfer is in progress; the request may
- * be retried. `older-members`: a member runs a release that does not know membership changes.
+ * Why a node is not added or removed. `busy`: another change or a leadership transfer is in progress; the request may be
+ * retried. `older-members`: a member runs a release that does not support membership changes.
  */
 export type ChangeRefusal = "not-leader" | "busy" | "older-members" | "last-voter" | "no-majority";
 
@@ -298,10 +310,10 @@ export interface HardState {
   readonly votedFor: NodeId | null;
 }
 
-/** What the host must write to the disk, in the order of `number`. */
+/** Data that the host must write to disk, in `number` order. */
 export interface Persist {
   readonly number: number;
-  /** Present when term or vote changed. */
+  /** Present if the term or vote has changed. */
   readonly hardState?: HardState;
   /**
    * The term's leader. Set once per term, and only if all members are Durable Objects (hibernation.ts). It must be written
@@ -319,7 +331,7 @@ export interface Persist {
 export type CampaignCause = "timeout" | "peer-lost" | "wake" | "founding" | "transfer";
 export type StepDownCause = "higher-term" | "no-quorum" | "storage-stalled" | "removed";
 
-/** An event that a Raft instance reports. Log lines, metrics and recordings are made from these events. */
+/** An event that a Raft instance reports. Log lines, metrics and recordings are derived from these events. */
 export type RaftTrace =
   | { readonly type: "pre-candidate"; readonly term: Term; readonly cause: CampaignCause }
   | { readonly type: "candidate"; readonly term: Term; readonly cause: CampaignCause }
@@ -354,7 +366,7 @@ export type RaftTrace =
   | { readonly type: "committed"; readonly index: LogIndex; readonly previous: LogIndex }
   | { readonly type: "configuration"; readonly index: LogIndex; readonly configuration: Configuration }
   /**
-   * A follower rejected the entry at `index`, which it had acknowledged before. The follower does not count towards a quorum
+   * A follower rejected the entry at `index`, which it had acknowledged before. The follower does not count toward a quorum
    * until it has the entry again.
    */
   | { readonly type: "follower-lost-entries"; readonly peer: NodeId; readonly index: LogIndex }
@@ -377,24 +389,24 @@ export interface ReadOutcome {
 
 /** Everything that the host must do as a result of the events since the last call of `takeWork`. */
 export interface Work {
-  /** Messages that may be sent at once, in parallel with the write. */
+  /** Messages that may be sent immediately, in parallel with the write. */
   readonly send: readonly OutgoingMessage[];
   readonly persist: Persist | null;
   /** Messages that may be sent only when every `persist` so far, this one included, is durable. */
   readonly sendAfter: readonly OutgoingMessage[];
-  /** The entries that are newly committed, to apply in order. null: there are none. */
+  /** The newly committed entries, to be applied in order, or null if there are none. */
   readonly commit: EntryRange | null;
-  /** Reads that may be answered once the state machine has applied their index. */
+  /** Reads that may be served once the state machine has applied their index. */
   readonly reads: readonly ReadOutcome[];
   readonly trace: readonly RaftTrace[];
   /** When the host must pass a `deadline` event to `Raft.step`, on the same clock as that method's `now`. */
   readonly deadline: number;
 }
 
-/** A node's role, in the words of the paper. A pre-candidate is still a follower. */
+/** A node's role, as named in the Raft paper. A pre-candidate is still a follower. */
 export type RoleName = "Follower" | "Candidate" | "Leader";
 
-/** The state of a Raft instance at one moment, for /status and metrics. */
+/** The state of a Raft instance at one point in time, for /status and metrics. */
 export interface RaftView {
   readonly role: RoleName;
   readonly term: Term;
@@ -409,17 +421,17 @@ export interface RaftView {
   readonly commitIndex: LogIndex;
   readonly configuration: Configuration | null;
   readonly configurationIndex: LogIndex;
-  /** A leader whose log differs from this node's committed entries. null: there is none. */
+  /** A leader whose log differs from this node's committed entries, or null if there is none. */
   readonly contradictedBy: NodeId | null;
-  /** At a leader: what it knows of each other member. Empty elsewhere. */
+  /** The leader's view of each other member. Empty on other nodes. */
   readonly peers: readonly {
     readonly id: NodeId;
     readonly matchIndex: LogIndex;
     readonly nextIndex: LogIndex;
     readonly state: "probe" | "replicate";
-    /** Milliseconds since the last answer. null: none in this term. */
+    /** Milliseconds since the last response, or null if there has been none in this term. */
     readonly contactMs: number | null;
-    /** The follower has rejected entries that it had acknowledged. It does not count towards a quorum until it has them again. */
+    /** The follower has rejected entries that it had acknowledged. It does not count toward a quorum until it has them again. */
     readonly lostEntries: boolean;
   }[];
 }

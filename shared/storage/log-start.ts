@@ -2,7 +2,7 @@ import type { LogIndex } from "../raft/types.ts";
 import { damaged } from "./entry-row.ts";
 
 /**
- * The log's compaction point. Up to `index` the log is compacted (log-sweep.ts): the table `entries` holds only the entries
+ * The log's compaction point. Up to `index` the log is compacted (log-sweep.ts): the `entries` table holds only the entries
  * that are still needed. All later entries are present.
  */
 export interface LogStart {
@@ -16,7 +16,7 @@ export interface LogStart {
    * unchanged.
    */
   readonly last?: { readonly index: LogIndex; readonly checksum: number } | undefined;
-  /** The number of commands up to `index`, removed ones included. */
+  /** The number of commands up to `index`, including removed ones. */
   readonly commands: number;
   /** The number of entries that are left up to `index`, the bytes of their bodies, and their checksums combined by XOR. */
   readonly rows: number;

@@ -3,14 +3,14 @@ import type { DurableStorage, SqlBinding, SqlCursor, SqlStorage, SqlValue } from
 
 /**
  * A synchronous SQLite library, such as `DatabaseSync` of node:sqlite. This file does not import one, so the Node host and
- * the simulator run the same code, and shared/ depends on no host.
+ * the simulator run the same code, and shared/ does not depend on any host.
  */
 export interface SqliteDatabase {
   prepare(query: string): SqliteStatement;
   exec(query: string): void;
 }
 
-/** The values that SQLite itself takes: every blob is a view of its bytes. */
+/** The values that SQLite accepts directly. Blobs are passed as byte views. */
 export type SqliteBinding = null | number | string | Uint8Array;
 
 export interface SqliteStatement {
@@ -48,8 +48,8 @@ const ALARM_TABLE =
   "CREATE TABLE host_alarm (id INTEGER PRIMARY KEY CHECK (id = 1), at INTEGER NOT NULL, checksum INTEGER)";
 
 /**
- * The storage port over SQLite: values, cursors, transactions and the alarm. Each adapter adds what happens around writes
- * and how they become durable.
+ * Implements the storage port on SQLite, including values, cursors, transactions and the alarm. Each adapter supplies the
+ * write hooks and makes writes durable.
  *
  * `exec` reads the whole result before it returns, because an open statement would keep SQLite from checkpointing its
  * write-ahead log. Read large tables in parts.
@@ -86,7 +86,7 @@ export abstract class SqliteStorage implements DurableStorage {
   protected abstract afterCommit(): void;
   /** Called after everything since the last commit was undone. */
   protected abstract afterRollback(): void;
-  /** Converts an error of the SQLite library to the error to throw. Remembers the error if it leaves the storage unusable. */
+  /** Converts an error from the SQLite library to the error to throw. Remembers the error if it leaves the storage unusable. */
   protected abstract explain(error: unknown): unknown;
 
   transactionSync<Result>(work: () => Result): Result {

@@ -1,6 +1,6 @@
 import { sizeText } from "./size-text.ts";
 
-/** `raft.disk` of /status, in bytes. Older releases report only `used` and `quota`. */
+/** The `raft.disk` field of /status, in bytes. Older releases report only `used` and `quota`. */
 export interface DiskStatus {
   /** The size of the node's data. */
   readonly used: number;
@@ -8,11 +8,11 @@ export interface DiskStatus {
   readonly quota: number;
   /** How much the data may grow until the quota or the file system leaves no space for new values. */
   readonly left?: number;
-  /** This node has no disk space for new values. */
+  /** True if this node has no disk space for new values. */
   readonly full?: boolean;
   /**
    * Whether the cluster rejects new values, because the leader or a majority has no disk space. Only the leader reports this
-   * field, and not while it is quiet.
+   * field, and not while it is quiesced.
    */
   readonly writesRefused?: boolean;
 }

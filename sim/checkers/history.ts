@@ -5,7 +5,7 @@ import type { CommittedLog } from "../invariants/committed-log.ts";
 import type { Report } from "../invariants/violation.ts";
 import type { Random } from "../random.ts";
 
-/** A client's command or read. `name` identifies the operation in messages. */
+/** A client command or read. `name` identifies the operation in messages. */
 export type Operation<Machine extends StateMachine> =
   | {
       readonly type: "command";
@@ -47,7 +47,7 @@ export interface HistoryRecord<Op> {
   /** The position in the history at which the response arrived or the client gave up. Infinity while pending. */
   endedAt: number;
   outcome: Outcome;
-  /** The incarnation of the node that accepted the operation, counted from 1. 0 if no node accepted it. */
+  /** The incarnation of the node that accepted the operation, counting from 1. 0 if no node accepted it. */
   run: number;
   /**
    * For a successful read, the interval of virtual time from when the node knew that its state was current until it
@@ -91,7 +91,7 @@ export class History<Op> {
   }
 }
 
-/** What clients need to check timing guarantees while a simulation runs. */
+/** The interface that clients use to check timing guarantees while a simulation runs. */
 export interface Stage {
   readonly log: CommittedLog;
   readonly counts: Counts;
@@ -117,9 +117,9 @@ export interface Clients<Machine extends StateMachine, Op extends Operation<Mach
    * tell them apart.
    */
   next(client: number, random: Random): Op;
-  /** Called with each operation when it ends, so that later operations can depend on its outcome. */
+  /** Called with each operation when it completes, so that later operations can depend on its outcome. */
   answered?(record: HistoryRecord<Op>): void;
-  /** An extra pause of `client` before its next operation, in virtual milliseconds. */
+  /** An extra delay before `client` starts its next operation, in virtual milliseconds. */
   pauseMs?(client: number, random: Random): number;
   /**
    * Lists the sessions and timers that have yet to expire. The list must become empty once fault injection and client

@@ -12,7 +12,7 @@
 export interface Model<Input, Output> {
   readonly initial: string;
   /**
-   * Returns the possible states after `input` takes effect in `state`. The list is empty if `output` would be a wrong
+   * Returns the possible states after `input` takes effect in `state`. The list is empty if `output` would be an incorrect
    * response, or if the rest of the history would become impossible. It has several states if the effect is uncertain.
    * `output` is undefined if the call got no response. `now` is the current position in the history; later calls have not
    * taken effect.
@@ -56,7 +56,7 @@ interface SearchState {
 }
 
 export interface Refutation<Input, Output> {
-  /** The first call whose answer cannot be explained. */
+  /** The first call whose response cannot be explained. */
   readonly call: Call<Input, Output>;
   /** The states that the model may have been in when `call` got its response. */
   readonly states: readonly string[];

@@ -49,7 +49,7 @@ export class Recordings {
     return [...this.#disks.values()].flatMap((disk) => disk.files());
   }
 
-  /** Writes the files for `raft-lite verify`: a directory for each node below `directory`. */
+  /** Writes the files for `raft-lite verify`: a directory for each node under `directory`. */
   async write(directory: string): Promise<void> {
     for (const [id, disk] of this.#disks) {
       mkdirSync(join(directory, id), { recursive: true });

@@ -7,7 +7,7 @@ import { refute } from "./linearizability.ts";
 export interface SequentialModel<State, Op> {
   /** States must be JSON values. */
   readonly initial: State;
-  /** The state after `operation`, and its answer. Must not change `state`. */
+  /** Returns the state after `operation`, and its response. Must not change `state`. */
   step(state: State, operation: Op): { readonly state: State; readonly result: unknown };
 }
 

@@ -6,14 +6,14 @@ import { getOrAdd } from "../../shared/util/get-or-add.ts";
 /** A command that took effect. */
 export interface CommittedCommand {
   readonly index: LogIndex;
-  /** The cluster's feature level at this entry. */
+  /** The cluster version at this entry. */
   readonly level: number;
   readonly schema: number;
   readonly bytes: Uint8Array;
   readonly result: unknown;
   /** The entry's time, in milliseconds since the epoch. */
   readonly time: number;
-  /** The term of the leader that appended this command on its own, or null for a client's command. */
+  /** The term of the leader that appended this command on its own, or null for a client command. */
   readonly ownTerm: Term | null;
 }
 
@@ -45,7 +45,7 @@ export class CommittedLog {
     this.#runs.set(name, this.#runs.get(id)!.slice(-1));
   }
 
-  /** The number of a node's newest incarnation, from 1; 0 before the first. */
+  /** Returns a node's latest incarnation number, starting at 1, or 0 if the node has never started. */
   runOf(id: NodeId): number {
     return this.#runs.get(id)?.length ?? 0;
   }

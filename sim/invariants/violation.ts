@@ -3,9 +3,9 @@
  * (Figure 3). The rest are properties that this implementation guarantees or relies on.
  */
 export const invariantNames = [
-  /** At most one leader in a term. */
+  /** There is at most one leader per term. */
   "election-safety",
-  /** A leader never removes or replaces an entry of its log. */
+  /** A leader never removes or replaces an entry in its log. */
   "leader-append-only",
   /** If two logs have an entry with the same index and term, the logs are equal up to that entry. */
   "log-matching",
@@ -14,7 +14,7 @@ export const invariantNames = [
   /** All replicas apply the same commands at the same indexes, with the same results and the same state. */
   "state-machine-safety",
 
-  /** An entry is durable on a majority of the voters in force when the first node counts it as committed. */
+  /** An entry is durable on a majority of the current voters when the first node considers it committed. */
   "committed-on-quorum",
   /** A committed entry is never removed or replaced, on any node that has reached the term of its commit. */
   "committed-never-changes",
@@ -27,7 +27,7 @@ export const invariantNames = [
   "one-change-at-a-time",
   /** A member is removed only on request. A request to remove an earlier member with the same id does not count. */
   "removal-was-asked",
-  /** One data directory votes for one candidate in a term. */
+  /** A data directory votes for at most one candidate per term. */
   "one-vote-per-term",
   /** A vote is sent only when it is durable. */
   "vote-is-durable",
@@ -35,7 +35,7 @@ export const invariantNames = [
   "acknowledgement-is-durable",
   /** A running node's term never decreases, and a durable term does not decrease after a crash. */
   "monotonic-term",
-  /** The commit index of a running node never falls. */
+  /** The commit index of a running node never decreases. */
   "monotonic-commit",
   /** The applied index increases entry by entry, and the stored applied index never decreases. */
   "monotonic-applied",
@@ -50,7 +50,7 @@ export const invariantNames = [
   "values-are-kept",
   /** The timestamps of entries never decrease along the log. */
   "monotonic-time",
-  /** The nodes that started together stay one cluster. */
+  /** The nodes that started together remain a single cluster. */
   "one-cluster",
   /** A node never uses the same value of its restart counter twice. */
   "boot-is-fresh",
@@ -61,62 +61,71 @@ export const invariantNames = [
    * would be dropped as already applied.
    */
   "floor-is-kept",
-  /** A node enters the quiet state only under the leader of its term, and only if all its entries are committed. */
+  /** A node enters the quiesced state only under the leader of its term, and only if all its entries are committed. */
   "silence",
   /**
    * A leader on a Durable Object sends or refers to an entry only once the entry is durable. Such a leader resumes its term
    * after a restart, and could otherwise write a different entry with the same index and term.
    */
   "sent-is-durable",
-  /**
-   * The commit index that a Durable Object stores is really committed. In a quiet cluster it is the newest commit
-   * index.
-   */
+  /** The commit index that a Durable Object stores is really committed. In a quiesced cluster it is the newest commit index. */
   "stored-commit-is-true",
-  /** A Durable Object keeps its incarnation id across restarts, so the table `raft_runs` does not grow. */
+  /** A Durable Object keeps its incarnation id across restarts, so the `raft_runs` table does not grow. */
   "object-keeps-its-run",
   /** Without injected faults and client requests, all Durable Objects quiesce, even while some or most members are down. */
   "objects-come-to-rest",
   /** What /status shows would still be true after a crash, and what it shows as committed is committed. */
   "status-is-true",
 
-  /** A client's command takes effect at most once. */
+  /** A client command takes effect at most once. */
   "at-most-once",
-  /** A command that was answered with outcome "none" never takes effect. */
+  /** A command that failed with outcome "none" never takes effect. */
   "none-means-none",
-  /** An acknowledged command has taken effect, with the result and the index that its response gave. */
+  /** An acknowledged command has taken effect, with the result and the index reported in its response. */
   "acknowledged-took-effect",
   /** The clients' operations could have happened one at a time. */
   "linearizability",
-  /** Answers fit the committed log, reads are not too old, and no watch misses a change. */
+  /** Responses are consistent with the committed log, reads are not too old, and no watch misses a change. */
   "answers-follow-log",
 
   /** A key is not given to a session while another one holds it. */
   "one-session-per-key",
   /** Each new holder of a lock gets a higher fencing token. A holder that acquires the lock again keeps its token. */
   "tokens-rise",
-  /** A resource that checks fencing tokens rejects a holder exactly if it has already accepted a later holder. */
+  /** A resource that checks fencing tokens rejects a holder if and only if it has already accepted a later holder. */
   "tokens-fence",
   /** A session lives for at least its TTL, counted from its creation or from the sending of an acknowledged renewal. */
   "ttl-is-kept",
-  /** The keys of an ended session are not acquired until its lock-delay has passed, by the fastest clock. */
+  /** The keys of an ended session are not acquired until its lock-delay has passed, according to the fastest clock. */
   "lock-delay-is-kept",
   /** Abandoned sessions and their lock-delays end, without any request. */
   "timers-end",
 
-  /** The `alarm` handler of a `defineObject` program runs only when the state says that an alarm is due, by the leader's clock. */
+  /**
+   * The `alarm` handler of a `defineObject` program runs only when the state indicates that an alarm is due, according to
+   * the leader's clock.
+   */
   "no-early-alarm",
-  /** After the faults every due alarm fires without any request, even while the last leader is down. */
+  /** After the faults end, every due alarm fires without any request, even while the last leader is down. */
   "alarms-ring",
 
-  /** An expiry deletes only a key whose own moment has come, by the clock of the leader that appended it. */
+  /** An expiry command deletes only keys whose expiry time has been reached, according to the leader that appended it. */
   "only-due-keys-expire",
-  /** A key's TTL counts from the wall clock of the leader that appended its put, within a second, whatever the log's time. */
+  /**
+   * A key's TTL starts at the wall-clock time of the leader that appended the put, to within one second, regardless of the
+   * log's time.
+   */
   "ttl-follows-clock",
-  /** Every replica is ready to expire each of its keys in time. After the faults all do expire, without any request. */
+  /**
+   * Every replica is ready to expire each of its keys on time. After the faults end, all expiring keys are deleted without
+   * any request.
+   */
   "keys-expire",
 
-  /** A mirror by `client.changes` equals the store's list at the index of each answer, and that index never goes back. */
+  /**
+   * A mirror built from `client.changes` matches the store's list at the index of each response, and that index never
+   * decreases.
+   */
   "mirror-equals-list",
 
   /** A node fails only when its storage has failed. */
@@ -124,17 +133,17 @@ export const invariantNames = [
   /** A node stops when its storage fails. */
   "failed-storage-stops-node",
   /**
-   * A node whose data directory was wiped, restored or copied learns that its peers refuse it, and does not participate in
+   * A node whose data directory was wiped, restored or copied learns that its peers reject it, and does not participate in
    * Raft.
    */
   "refused-directory-stays-out",
-  /** No node is wrongly refused as a member of another cluster, as a copy or as removed. */
+  /** No node is wrongly rejected as a member of another cluster, as a copy or as removed. */
   "nobody-is-refused",
-  /** After the faults have ended, the nodes agree, and all of them serve. */
+  /** After the faults have ended, the nodes agree, and all of them serve requests. */
   "liveness",
-  /** While one node has a gray failure, the others commit within a bound. */
+  /** While one node has a gray failure, the others commit within a bounded time. */
   "healthy-majority-commits",
-  /** Slow links alone depose no leader, and leadership does not return to a node that could not replicate. */
+  /** Slow links alone do not depose a leader, and leadership does not return to a node that could not replicate. */
   "no-needless-election",
   /**
    * Writes are rejected for lack of space only when live data fills the quota. The space of deleted data is freed without
@@ -148,13 +157,13 @@ export const invariantNames = [
   "deleted-data-is-gone",
   /** At the end all replicas have stored the same data. */
   "replicas-agree",
-  /** A node that waits does not keep its processor busy. */
+  /** A waiting node does not keep its CPU busy. */
   "no-busy-loop",
 ] as const;
 
 export type InvariantName = (typeof invariantNames)[number];
 
-/** An invariant that does not hold. Thrown by the simulator only; assertions of the nodes have another type. */
+/** An invariant violation. Only the simulator throws this error; assertions inside nodes use a different type. */
 export class Violation extends Error {
   override readonly name = "Violation";
   readonly invariant: InvariantName;

@@ -1,4 +1,4 @@
-/** The Worker's variables and secrets as text, which config.ts checks. wrangler.toml explains each. */
+/** The Worker's variables and secrets, as strings. They are validated in config.ts and documented in wrangler.toml. */
 export interface Settings {
   readonly RAFT_NODES?: string;
   readonly RAFT_LOCATIONS?: string;

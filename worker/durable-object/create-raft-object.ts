@@ -12,7 +12,7 @@ import { EdgeNode } from "./node.ts";
 import type { ProgramRoutes } from "./running-node.ts";
 
 export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore> {
-  /** Name of the binding of this class in wrangler.toml. Default: `RAFT`. */
+  /** The binding name for this class in wrangler.toml. Default: `RAFT`. */
   readonly binding?: string | undefined;
   /**
    * Creates the state machine that the log is applied to. Called once for each Durable Object, because several share an
@@ -20,15 +20,15 @@ export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore>
    */
   readonly stateMachine?: (() => Machine) | undefined;
   /**
-   * Custom HTTP routes at every node. Called for requests that match no built-in route, with the node's name and the
+   * Custom HTTP routes on every node. Called for requests that match no built-in route, with the node's name and the
    * Worker's path prefix removed from the URL. Return undefined to respond with 404. The token, if set, is required here
    * too. RaftLiteErrors are sent as problem details. Request bodies have no size limit.
    */
   readonly fetch?: ProgramRoutes<Machine> | undefined;
   /**
-   * Runs on the leader, at least once, when the `alarmAt` of an object (`defineObject`) is due. The callback may do I/O, and
-   * must send a command that changes `alarmAt`. If it does not, or if it throws, it runs again with a backoff from 1 s to an
-   * hour.
+   * Runs on the leader, at least once, when the `alarmAt` of an object (`defineObject`) is due. The callback may perform I/O
+   * and must send a command that changes `alarmAt`. If it does not, or if it throws, it runs again after a backoff that
+   * grows from 1 s to one hour.
    */
   readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
 }
@@ -57,18 +57,18 @@ export interface LeaderSource {
   raftLeader(): Promise<string | null>;
 }
 
-/** A class of Durable Objects, to be exported, or extended and exported. */
+/** A Durable Object class that you can export directly or extend first. */
 export type RaftObjectClass<Base extends DurableObjectBase, Machine extends StateMachine> = new (
   ...args: ConstructorParameters<Base>
 ) => RaftObject<Machine> & InstanceType<Base>;
 
 /**
- * Makes a class of Durable Objects, each of which is one node of a cluster. A Durable Object's name is the node's id, and
- * `env` (`Settings`) names the other nodes. `base` is `DurableObject` of "cloudflare:workers", which only the platform has,
- * or your own class that extends it. With `DurableObject<Env>` the Durable Object's `env` has your type.
+ * Creates a Durable Object class in which each instance is one node of a cluster. The Durable Object's name is the node id,
+ * and `env` (`Settings`) lists the other nodes. For `base`, pass `DurableObject` from "cloudflare:workers" (available only
+ * on the platform) or your own subclass. Pass `DurableObject<Env>` to give `env` your own type.
  *
- * Throws `wrong-usage` for wrong options. For a mistake in `env` or wrangler.toml every route of the Durable Object answers
- * 500 `bad-configuration`, and the log says what is wrong.
+ * Throws `wrong-usage` for invalid options. If `env` or wrangler.toml is misconfigured, every route of the Durable Object
+ * returns 500 `bad-configuration`, and the cause is logged.
  *
  * @example
  * export class Tally extends createRaftObject(DurableObject, { binding: "TALLY", stateMachine: () => tally.create() }) {}

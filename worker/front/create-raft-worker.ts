@@ -17,15 +17,15 @@ import type { PlatformStub, StubOptions } from "../platform/platform-types.ts";
 import { Front } from "./front.ts";
 
 export interface RaftWorkerOptions<Binding extends string = string> {
-  /** Name of the binding of the cluster's Durable Objects in wrangler.toml. Default: `RAFT`. */
+  /** The binding name for the cluster's Durable Objects in wrangler.toml. Default: `RAFT`. */
   readonly binding?: Binding | undefined;
   /**
-   * The path prefix under which your Worker serves the cluster. With `/raft`, `/raft/A/status` is `/status` of node A. The
-   * prefix must begin with a slash and must not end with one. By default, the cluster is served at the root.
+   * The path prefix under which your Worker serves the cluster. With `/raft`, `/raft/A/status` maps to `/status` on node A.
+   * The prefix must begin with a slash and must not end with one. By default, the cluster is served at the root.
    */
   readonly path?: string | undefined;
   /**
-   * The first path segments of your custom routes (the option `fetch` of `createRaftObject`). With `["tally"]`, the Worker
+   * The first path segments of your custom routes (the `fetch` option of `createRaftObject`). With `["tally"]`, the Worker
    * picks a node for `/tally`, as it does for `/status`. Other custom routes need a node's name in the path: `/A/tally`.
    */
   readonly routes?: readonly string[] | undefined;
@@ -34,7 +34,7 @@ export interface RaftWorkerOptions<Binding extends string = string> {
 export interface MethodOptions {
   /**
    * Retries on another node even if the first node may have executed the method. Use it only for methods that are safe to
-   * run twice, for example because the state machine deduplicates requests by their numbers.
+   * run twice, for example because the state machine deduplicates requests by sequence number.
    */
   readonly retryUnknown?: boolean | undefined;
 }
@@ -42,14 +42,14 @@ export interface MethodOptions {
 /** The Worker in front of a cluster's Durable Objects. `Binding` is the name of their binding. */
 export interface RaftWorker<Binding extends string = typeof DEFAULT_BINDING> {
   /**
-   * Answers a client. Never rejects: every error is answered with problem details, a mistake in `env` with 500
-   * `bad-configuration`. `env` must be the object that the platform passes to the Worker.
+   * Handles a client request. Never rejects: errors are returned as problem details, and a misconfigured `env` results in
+   * 500 `bad-configuration`. `env` must be the object that the platform passes to the Worker.
    */
   fetch(request: Request, env: object): Promise<Response>;
   /**
    * Calls a method of your own class: `cluster.call(env, (node) => node.add(5))`. The node is chosen as in `fetch`: the
-   * leader first if it is known, and failed nodes last. If that node does not respond or finds no leader, and the call has
-   * certainly changed nothing, the next node is tried. So a method should execute only one command. Rejects with the
+   * leader first if it is known, and failed nodes last. If that node does not respond or finds no leader, and the call
+   * definitely changed nothing, the next node is tried. A method should therefore execute only one command. Rejects with the
    * method's error; a RaftLiteError keeps its `code`, `status` and `details`.
    */
   call<Stub, Result>(
@@ -63,10 +63,10 @@ export interface RaftWorker<Binding extends string = typeof DEFAULT_BINDING> {
 const retry = { maxRetries: 1, timeoutMs: 2000 };
 
 /**
- * Makes the default export of a Worker, or a part that your own handler calls. `/A/status` is `/status` of node A.
- * Without a node's name the Worker picks a node: the leader, where it knows the leader.
+ * Creates a handler that you can use as a Worker's default export or call from your own handler. `/A/status` maps to
+ * `/status` on node A. If the path does not specify a node, the Worker picks one, preferring the leader if it is known.
  *
- * Throws `wrong-usage` for wrong options.
+ * Throws `wrong-usage` for invalid options.
  *
  * @example
  * export default createRaftWorker({ binding: "TALLY" });

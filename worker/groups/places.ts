@@ -32,16 +32,19 @@ interface NamedRpcs {
   raftIsBlank(depth: number, name: string): Promise<boolean | null>;
 }
 
-/** Where the members of a group live. */
+/** The placement of a group's members. */
 export interface GroupPlace {
-  /** The location hints of A, B and C. A leads whenever it can. The platform follows hints as a best effort. */
+  /**
+   * The location hints for members A, B and C. A is the leader whenever possible. The platform honors hints on a best-effort
+   * basis.
+   */
   readonly locations: readonly [Location, Location, Location];
   /** Keeps all three members within a jurisdiction, such as `eu`. The same name in another jurisdiction is a different group. */
   readonly jurisdiction?: string | undefined;
 }
 
 /**
- * Chooses a group's location. The result must depend only on the name, because the platform uses a hint only at a Durable
+ * Chooses a group's location. The result must depend only on the name, because the platform uses a hint only on a Durable
  * Object's first request.
  */
 export type PlaceGroup = (name: string) => GroupPlace;

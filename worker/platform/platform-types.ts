@@ -27,7 +27,7 @@ export interface PlatformState {
   abort(reason?: string): void;
 }
 
-/** `DurableObject` of "cloudflare:workers", or a class that extends it. */
+/** `DurableObject` from "cloudflare:workers", or a class that extends it. */
 export type DurableObjectBase = abstract new (state: never, env: never) => object;
 
 /** The RPC method that a node's Durable Object offers to its peers. */

@@ -5,11 +5,11 @@ import { isFromBrowser } from "./browser-request.ts";
 
 /** Which web pages may send requests to a node, and under which names browsers may reach it. */
 export interface PageOptions {
-  /** Origins of other sites whose pages may send requests, as browsers write them: `https://tools.example:8443`. */
+  /** Origins of other sites whose pages may send requests, in the format that browsers send: `https://tools.example:8443`. */
   readonly allowOrigins?: readonly string[] | undefined;
-  /** Names under which browsers may reach the node, beside IP addresses, localhost and the members' own names. */
+  /** Host names under which browsers may reach the node, in addition to IP addresses, localhost and the members' own names. */
   readonly hostNames?: readonly string[] | undefined;
-  /** Called for every refusal. */
+  /** Called for every rejected request. */
   readonly onRefused?: ((refusal: PageRefusal) => void) | undefined;
 }
 
@@ -30,7 +30,7 @@ export type SettingText = (setting: "allow-origin" | "host-name", value: string)
 export interface PageRefusal {
   /** The origin of the rejected page; null if the browser did not send it. */
   readonly site: string | null;
-  /** One line that says what was refused and how to allow it. */
+  /** A one-line message that explains what was rejected and how to allow it. */
   readonly message: string;
 }
 

@@ -4,13 +4,13 @@ import type { ChaosAction } from "../../protocol/chaos.ts";
 
 /** The responses of the routes that feed the page (observe-route.ts, seen-locks.ts, key-search-route.ts). */
 
-/** Information for the web page that only the node's host (a Node process or a Durable Object) can supply. */
+/** Information for the web UI that only the node's host (a Node process or a Durable Object) can supply. */
 export interface HostFacts {
   /** The faults that users may inject on this node. */
   readonly chaos?: readonly ChaosAction[];
   /** The path under which the routing Cloudflare Worker serves all nodes, each under its id. */
   readonly workerPath?: string;
-  /** The release, for web pages older than 0.4. Newer pages read `raft.version`. */
+  /** The release, for versions of the web UI older than 0.4. Newer versions read `raft.version`. */
   readonly release?: string;
 }
 

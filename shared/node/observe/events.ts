@@ -2,18 +2,18 @@ import type { ErrorCode } from "../../error-codes.ts";
 import type { CampaignCause, LogIndex, NodeId, RaftTrace, Term } from "../../raft/types.ts";
 
 /**
- * The typed events of one node. Log lines are made from these, and so can be traces, metrics and diagrams. The core
- * reports indexes and ranges. The events here add what only the node knows: commands and peers.
+ * The typed events that a node emits. They are the source of log lines, and can also be used for traces, metrics and
+ * diagrams. The core reports indexes and ranges. The events here add what only the node knows: commands and peers.
  */
 export type NodeTrace =
   /**
-   * The node accepts requests. `port` is null if the node has no port of its own. `clientPort` is set if clients use a
+   * The node accepts requests. `port` is null if the node does not listen on a port. `clientPort` is set if clients use a
    * separate port.
    */
   | { readonly type: "started"; readonly port: number | null; readonly clientPort?: number }
   /**
-   * Comes after `started` if the data directory has an earlier state. `entries` counts clients' commands, as /status does.
-   * A Durable Object does not report it, because it starts again after every eviction.
+   * Follows `started` if the data directory contains existing state. `entries` counts client commands, as /status does. A
+   * Durable Object does not report it, because it restarts after every eviction.
    */
   | {
       readonly type: "resumed";
@@ -25,10 +25,7 @@ export type NodeTrace =
     }
   | { readonly type: "stopping" }
   | { readonly type: "stopped" }
-  /**
-   * A client's command entered this node's log. `cmd` may be a getter that makes the text when it is read: most
-   * commands are never shown.
-   */
+  /** A client command entered this node's log. `cmd` may be a lazy getter, because most commands are never shown. */
   | {
       readonly type: "entry-appended";
       readonly leader: boolean;
@@ -36,21 +33,21 @@ export type NodeTrace =
       readonly ordinal: number;
       readonly cmd: string;
     }
-  /** A client's command is known to be committed. `ordinal` is what users see as its index. */
+  /** A client command is known to be committed. `ordinal` is what users see as its index. */
   | {
       readonly type: "entry-committed";
       readonly leader: boolean;
       readonly ordinal: number;
       readonly index: LogIndex;
     }
-  /** A client's command was applied. `cmd` may be a lazy getter, as in `entry-appended`. */
+  /** A client command was applied. `cmd` may be a lazy getter, as in `entry-appended`. */
   | { readonly type: "entry-applied"; readonly ordinal: number; readonly cmd: string }
   /** A user has cut the links between this node and the others, or has restored them. */
   | { readonly type: "links"; readonly isCutOff: boolean }
-  /** The node is joining a cluster, and lacks `lag` entries; null: the number is unknown. */
+  /** The node is joining a cluster and is `lag` entries behind. `lag` is null if unknown. */
   | { readonly type: "joining"; readonly lag: number | null }
   | { readonly type: "joined"; readonly role: "voter" | "learner" }
-  /** The leader no longer has the entries after `after` that this node needs, and gives it a snapshot. */
+  /** The leader no longer has the entries after `after` that this node needs, and is sending it a snapshot. */
   | { readonly type: "snapshot-begun"; readonly from: NodeId; readonly after: LogIndex }
   /** This node aborted a snapshot that a follower was reading, or could not start it. */
   | { readonly type: "snapshot-not-sent"; readonly to: NodeId; readonly problem: string }
@@ -59,13 +56,16 @@ export type NodeTrace =
    * used:".
    */
   | { readonly type: "snapshot-failed"; readonly problem: string }
-  /** The node has replaced its data by the snapshot, which ends with the entry `index`. */
+  /** The node has replaced its data with the snapshot, which ends with entry `index`. */
   | { readonly type: "snapshot-taken"; readonly index: LogIndex }
   /** A human-readable message about the flight recorder: the recording has stopped or resumed. */
   | { readonly type: "recording"; readonly message: string }
   /** A human-readable message about the host, for example that a token file or a certificate was reloaded. */
   | { readonly type: "notice"; readonly message: string; readonly isAboutProgram?: true }
-  /** A user function of a `defineObject` object has thrown. `what` names the function, and `error` has the stack trace. */
+  /**
+   * A user function of a `defineObject` object has thrown. `what` identifies the function, and `error` contains the stack
+   * trace.
+   */
   | { readonly type: "program-failed"; readonly what: string; readonly error: string }
   /** The state machine's state cannot be stored, so every start applies the log from an earlier entry on. Reported once. */
   | { readonly type: "state-not-stored"; readonly reason: string }
@@ -80,11 +80,11 @@ export type NodeTrace =
       readonly free: number;
     }
   /**
-   * This node's program is older than the other members' and cannot apply the committed entries, so the node serves no
+   * This node's program is older than the other members' and cannot apply the committed entries, so the node does not serve
    * clients.
    */
   | { readonly type: "program-too-old"; readonly problem: string }
-  /** Every RPC to a peer has failed for some seconds. `peer` is null if its id is unknown. */
+  /** Every RPC to a peer has failed for several seconds. `peer` is null if its id is unknown. */
   | {
       readonly type: "peer-unreached";
       readonly peer: NodeId | null;
@@ -101,12 +101,12 @@ export type NodeTrace =
       /** The previous leader; null if unknown. */
       readonly leader: NodeId | null;
     }
-  /** This node has found no leader for some seconds. `peers`: the nodes that it waits for. */
+  /** This node has been without a leader for several seconds. `peers` lists the nodes it is waiting for. */
   | { readonly type: "no-majority"; readonly peers: readonly AwaitedPeer[] }
   /**
-   * This node refuses a peer, or is refused by it, because of a different cluster, a peer list of a different length or a
-   * wiped data directory. With code `cross-site` it refuses a web page, whose origin is `address`. `peer` and `address` are
-   * null if unknown. Every refusal is reported; the logger omits repetitions.
+   * This node rejected a peer, or was rejected by it, because of a different cluster, a peer list of a different length or a
+   * wiped data directory. With code `cross-site` it rejected a web page, whose origin is `address`. `peer` and `address` are
+   * null if unknown. Every rejection is reported; the logger suppresses duplicates.
    */
   | {
       readonly type: "refused";
@@ -126,18 +126,18 @@ export interface AwaitedPeer {
 }
 
 export type NodeEvent = {
-  /** The time of the event, by the host's monotonic clock (`Clock.now`). */
+  /** The time of the event, according to the host's monotonic clock (`Clock.now`). */
   readonly now: number;
   readonly trace: RaftTrace | NodeTrace;
 };
 
-/** What happens to a client's command at one node. */
+/** A stage in a node's processing of a client command. */
 export type EntryStep = "appended" | "committed" | "applied";
 
 /**
  * Lets a logger count commands in bulk. It is called first with the size of a batch (`count`) and the position of the
- * batch's last command (`ordinal`). If it returns true, the node creates no event for each command. That saving matters at a
- * hundred thousand commands a second.
+ * batch's last command (`ordinal`). If it returns true, the node does not create an event for each command. That saving
+ * matters at a hundred thousand commands per second.
  */
 export type EntryCounter = (
   step: EntryStep,

@@ -8,11 +8,11 @@ import { RefusalFilter } from "./refusal-filter.ts";
 
 export interface LogLinesOptions {
   readonly id: string;
-  /** `json`: one object a line, with the same events, their causes and their time. */
+  /** `json` writes the same events as one object per line, with their causes and timestamps. */
   readonly format: "text" | "json";
   /** Logs every event and every entry, without a rate limit. */
   readonly verbose: boolean;
-  /** Milliseconds since the epoch, for the time that a JSON line carries. */
+  /** Returns the timestamp for JSON lines, in milliseconds since the epoch. */
   readonly wallTime: () => number;
   /** Writes one line, which has no trailing newline. Must not throw. */
   readonly write: (line: string) => void;
@@ -24,7 +24,7 @@ const STEPS = {
   "entry-applied": "applied",
 } as const;
 
-/** Turns a node's events into log lines: decides which are shown, and how. */
+/** Filters a node's events and formats them as log lines. */
 export class LogLines {
   readonly #options: LogLinesOptions;
   readonly #rate = new EntryRate();
@@ -38,7 +38,7 @@ export class LogLines {
     this.#options = options;
   }
 
-  /** Handles one event. Events arrive in the order of their `now`. */
+  /** Handles one event. Events arrive in `now` order. */
   report(event: NodeEvent): void {
     const { now, trace } = event;
     this.poll(now);
@@ -62,7 +62,7 @@ export class LogLines {
     return true;
   }
 
-  /** Writes the summaries of entries and of late wake-ups, when they are due or with `force`. To be called now and then. */
+  /** Writes the summaries of entries and late wake-ups if they are due or `force` is set. Call it periodically. */
   poll(now: number, force = false): void {
     this.#sumUpEntries(now, force);
     const late = this.#lateWakes.summary(now, force);

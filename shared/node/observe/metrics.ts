@@ -1,4 +1,4 @@
-/** A gauge, or a counter since the node's start. `name` is the name in /metrics without the `raft_lite_` prefix. */
+/** A gauge, or a counter since the node started. `name` is the name in /metrics without the `raft_lite_` prefix. */
 export interface Metric {
   readonly name: string;
   readonly help: string;

@@ -11,7 +11,7 @@ export interface SeenEvents {
 export interface Observation {
   /** The id of this incarnation. */
   readonly run: string;
-  /** Milliseconds since the epoch, by the node's clock. */
+  /** Milliseconds since the epoch, according to the node's clock. */
   readonly time: number;
   /** The time since a follower last heard from its leader, or a leader from a majority; null if there is no leader. */
   readonly heardMs: number | null;
@@ -26,7 +26,7 @@ export interface Observation {
   readonly syncMs: { readonly median: number; readonly longest: number } | null;
   readonly elections: number;
   readonly starts: number;
-  /** The number of client commands and reads that are pending at this node. */
+  /** The number of client commands and reads that are pending on this node. */
   readonly waiting: number;
   readonly events: readonly NumberedEvent[];
 }

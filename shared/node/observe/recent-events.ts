@@ -7,9 +7,9 @@ type RecentTrace = NodeEvent["trace"];
 
 /** An event as GET /v1/observe returns it. */
 export type NumberedEvent = RecentTrace & {
-  /** Counted from 1 in each incarnation. */
+  /** Counting from 1 in each incarnation. */
   readonly number: number;
-  /** Milliseconds since the epoch, by the node's clock. */
+  /** Milliseconds since the epoch, according to the node's clock. */
   readonly time: number;
   /** The event's log line. */
   readonly text: string;

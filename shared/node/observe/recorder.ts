@@ -2,7 +2,7 @@ import type { LogIndex, Work } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
 
-/** The stored state with which a node starts. Valid only during the call of `NodeRecorder.opened`. */
+/** The stored state with which a node starts. Valid only during the call to `NodeRecorder.opened`. */
 export type Opening = Pick<
   LogStore,
   | "id"
@@ -30,7 +30,7 @@ export interface NodeRecorder {
    */
   opened(opening: Opening): void;
   /**
-   * Reports the core's work of one turn, before it is carried out. `entries` are the entries of `work.persist` in their
+   * Reports the core's work for one turn, before it is carried out. `entries` are the entries of `work.persist` in their
    * stored form.
    */
   worked(work: Work, entries: readonly LogEntry[]): void;

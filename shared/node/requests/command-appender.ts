@@ -141,7 +141,7 @@ export class CommandAppender {
   }
 
   /**
-   * Replaces the command's TTLs by moments. Replicas count a TTL from the entry's time, but keys are deleted by the wall
+   * Replaces the command's TTLs with expiry times. Replicas count a TTL from the entry's time, but keys are deleted by the wall
    * clock, so they would outlive their TTL by the log's lead. Only the leader can correct that: replicas of all releases
    * must apply an entry alike. Duplicates are recognised by their origin, so the changed bytes do not affect retries.
    */

@@ -1,13 +1,13 @@
-/** What a state machine is asked to do, as the log carries it. */
+/** A state machine command, as stored in the log. */
 export interface Command<Result = unknown> {
-  /** How the state machine reads `bytes`. 1 is a text in UTF-8; further numbers are the state machine's own. */
+  /** The encoding of `bytes`. Schema 1 is UTF-8 text, and the state machine defines all other numbers. */
   readonly schema: number;
   readonly bytes: Uint8Array;
-  /** Never set: it tells the compiler what the state machine returns for this command. */
+  /** Never set at runtime. It tells the compiler what the state machine returns for this command. */
   readonly result?: Result;
 }
 
-/** A command that a person can read. */
+/** A human-readable command. */
 export interface TextCommand<Result = unknown> extends Command<Result> {
   readonly name: string;
 }

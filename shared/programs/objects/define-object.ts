@@ -20,10 +20,10 @@ import type { ArgumentSchema, TakingInputs, TakingOutputs } from "./schemas.ts";
 import { withSchemas } from "./schemas.ts";
 
 /**
- * Executes one command: changes `state` and returns the result. The leader runs it, and the log carries what it changed. So
- * it may use the clock, random numbers and settings, and a deployment may change it. It may run again after a failover,
- * so it must do no I/O. If it throws, nothing changes: a RaftLiteError reaches the caller, and any other error is
- * logged and becomes `command-failed` 500.
+ * Executes one command by mutating `state` and returning a result. The leader runs the handler and replicates the resulting
+ * changes, so the handler may use the clock, random numbers and settings, and you can change it between deployments. It must
+ * not perform I/O, because it may run again after a failover. If it throws, the state is unchanged. A RaftLiteError is
+ * passed to the caller, and any other error is logged and reported as `command-failed` 500.
  */
 export type ObjectHandler<State> = (state: State, argument: never, at: CommandMoment) => unknown;
 
@@ -33,15 +33,15 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
    * values, undefined, bigint, Map, Set, Date and Uint8Array.
    */
   readonly initial: () => State;
-  /** The command handlers by name. A name must not contain spaces. */
+  /** The command handlers, keyed by name. A name must not contain spaces. */
   readonly commands: Handlers;
   // `& Record<…>` lets the compiler infer the type of `state` in a user's read function. Without it, the compiler would look
   // for that type in the default for `Reads`, which is `NoReads` and has no functions.
-  /** The reads by name: functions that compute a result from the state. Any changes that they make are discarded. */
+  /** The read handlers, keyed by name. Each computes a result from the state, and any changes it makes are discarded. */
   readonly reads?: Reads & Record<string, ReadHandler<State>>;
   /** Returns when the host's `alarm` callback should run, in milliseconds since the epoch, or null for no alarm. */
   readonly alarmAt?: (state: State) => number | Date | null | undefined;
-  /** Migrations that upgrade existing states to the shape of `initial`, in this order. Only ever append to the list. */
+  /** Migrations that upgrade existing states to the shape of `initial`, applied in order. Only ever append to the list. */
   readonly migrations?: readonly Migration[];
   /**
    * The unchanged `defineStateMachine` program (its definition or its result) that wrote the existing data. An object's next
@@ -49,13 +49,14 @@ export interface ObjectDefinition<State, Handlers, Reads = NoReads, Schemas = No
    */
   // biome-ignore lint/suspicious/noExplicitAny: the state of that program has a type of its own.
   readonly legacy?: LegacyProgram | StateMachineDefinition<any, any, any>;
-  /** A command that takes the state beyond this size fails with `state-too-large`. Default: 8,000,000. */
+  /** A command that grows the state beyond this size fails with `state-too-large`. Default: 8,000,000. */
   readonly maxStateBytes?: number;
-  /** Serves the commands and reads at /v1/object/METHOD, for `connect` and `watch` of raft-lite/client. Default: false. */
+  /** Serves the commands and reads at /v1/object/METHOD, for `connect` and `watch` from raft-lite/client. Default: false. */
   readonly remote?: boolean;
   /**
-   * By the name of a command or read, a synchronous Standard Schema (zod, valibot, arktype) for its argument. It runs directly
-   * before the handler, which gets its output. A failure is `bad-argument` 400 with `details.issues`.
+   * Argument schemas, keyed by command or read name. Each is a synchronous Standard Schema (zod, valibot, arktype) that runs
+   * immediately before the handler, and the handler receives its output. Invalid arguments are rejected with `bad-argument`
+   * 400 and `details.issues`.
    */
   readonly schemas?: Schemas;
 }
@@ -75,10 +76,10 @@ type SchemasOfMethods<Handlers, Reads, Schemas> =
 const DEFAULT_MAX_STATE_BYTES = 8_000_000;
 
 /**
- * A replicated object from plain functions. The leader runs each handler once, and the log carries what it changed. So no
- * deployment changes a state that was written.
+ * Defines a replicated object from plain functions. The leader runs each handler once and replicates the resulting changes,
+ * so deploying new code never alters state that has already been written.
  *
- * Throws `bad-command-name` for a name that holds a space or nothing, and `bad-definition`.
+ * Throws `bad-command-name` if a name is empty or contains a space, and `bad-definition` if the definition is invalid.
  *
  * @example
  * const counter = defineObject({

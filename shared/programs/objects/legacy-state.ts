@@ -6,7 +6,7 @@ import { refusal } from "../../protocol/refusal.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { MemoryStateMachine } from "../define-state-machine.ts";
 
-/** The part of a `defineStateMachine` result that the option `legacy` needs. */
+/** The part of a `defineStateMachine` result that the `legacy` option needs. */
 export interface LegacyProgram {
   create(): MemoryStateMachine<unknown>;
 }

@@ -25,13 +25,13 @@ export type OperationKind = typeof PUT | typeof DELETE | typeof DELETE_PREFIX;
 /** The bit in an operation's kind byte that says that the operation has a `cas`. */
 export const HAS_CAS = 0x10;
 
-/** The bits in a put's kind byte that say that a duration or a moment follows. Valid only in a batch `WITH_EXPIRY`. */
+/** The bits in a put's kind byte that say that a duration or an expiry time follows. Valid only in a batch `WITH_EXPIRY`. */
 export const HAS_DURATION = 0x40;
 export const HAS_MOMENT = 0x80;
 
 /**
  * When a key expires: `inMs` milliseconds (1 s to 10 years) after the time of the put's log entry, or at `atMs` milliseconds
- * since the epoch. That moment may be past, but not before 2020.
+ * since the epoch. The expiry time may be in the past, but not before 2020.
  */
 export type Expiry = { readonly inMs: number } | { readonly atMs: number };
 

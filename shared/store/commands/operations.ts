@@ -18,26 +18,26 @@ import {
   withPosition,
 } from "./operation-rules.ts";
 
-/** Schema number of a binary list of key-value operations. `encodeOperations` describes the layout. */
+/** The schema number for a binary list of key-value operations. `encodeOperations` describes the layout. */
 export const OPERATIONS_SCHEMA = 2;
 
 export interface PutOperation {
   readonly type: "put";
   readonly key: string;
   readonly value: Uint8Array;
-  /** A number of the client's choice that is stored with the value: 0 to 2^53-1. */
+  /** An application-defined number stored with the value: 0 to 2^53-1. */
   readonly flags: number;
   /** Replaces `flags`: the decimal digits of a number up to 2^64-1. */
   readonly exactFlags?: string | undefined;
   /** The ModifyIndex that the key must have; 0 if the key must be absent; null for an unconditional put. */
   readonly cas: number | null;
-  /** When the key is deleted, unless it is written again before. Needs level 8, and a value of at most 750,000 bytes. */
+  /** When the key expires, unless it is written again first. Requires cluster version 8 and a value of at most 750,000 bytes. */
   readonly expiry?: Expiry | undefined;
 }
 
 export interface DeleteOperation {
   readonly type: "delete";
-  /** With `recurse`: a prefix, which may be empty. */
+  /** The key, or a prefix (which may be empty) if `recurse` is set. */
   readonly key: string;
   readonly recurse: boolean;
   /**
@@ -49,9 +49,9 @@ export interface DeleteOperation {
 
 export type Operation = PutOperation | DeleteOperation;
 
-/** The operations of one entry, in their order. Each sees the changes of those before it. */
+/** The operations in one log entry, in order. Each sees the changes made by earlier ones. */
 export interface Batch<Item = Operation> {
-  /** If one operation is refused, none takes effect. */
+  /** If true, either all operations take effect or none does. */
   readonly atomic: boolean;
   readonly operations: readonly Item[];
 }
@@ -63,16 +63,16 @@ export type TextPut = Omit<PutOperation, "value"> & { readonly value: string };
 const writer = new ByteWriter();
 
 /**
- * The bytes of a batch: flags and kinds are single bytes, other numbers LEB128 varints in their shortest form.
+ * Encodes a batch. Flags and kinds are single bytes, and other numbers are LEB128 varints in their shortest form.
  *
  *     batch     = flags, count, operation …
  *     flags     = bit 0: atomic, bit 5: some put expires, bit 6: the flags of all puts are decimal digits after their length
  *     operation = kind, key, [cas if kind has bit 4], put: flags, value, [milliseconds if kind has bit 6 or 7]
- *     kind      = 1 put | 2 delete, bit 4: has cas, bit 5: recurse (delete only), bit 6: duration or bit 7: moment (put only)
+ *     kind      = 1 put | 2 delete, bit 4: has cas, bit 5: recurse (delete only), bit 6: duration or bit 7: expiry time (put only)
  *     key, value = length in bytes, bytes
  *
  * Throws RaftLiteError `bad-operation` 400, `bad-key` 400, `bad-expiry` 400, `key-too-large` 413 or `value-too-large` 413.
- * `details.operation` is the position of the bad operation.
+ * `details.operation` is the position of the invalid operation.
  */
 export function encodeOperations(batch: Batch<Operation | TextPut>): Uint8Array {
   const { atomic, operations } = batch;

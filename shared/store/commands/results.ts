@@ -11,17 +11,20 @@ export interface OperationResult {
    * the key is absent.
    */
   readonly ModifyIndex: number;
-  /** Why the operation was not done: its `cas` did not match, or that of another operation in an atomic batch. */
+  /**
+   * Why the operation was not applied: either its own `cas` did not match, or another `cas` in the same atomic batch did
+   * not.
+   */
   readonly code?: "cas-failed" | "rolled-back";
 }
 
-/** The result of a batch. `ok` is false if the batch was atomic and one operation was refused. */
+/** The result of a batch. `ok` is false if the batch was atomic and one operation was rejected. */
 export interface BatchResult {
   readonly ok: boolean;
   readonly results: readonly OperationResult[];
 }
 
-/** A value as /command shows it: text, or base64 if it is not UTF-8. */
+/** A value as returned by /command: text, or base64 if the value is not valid UTF-8. */
 export type ShownValue = string | { readonly base64: string };
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });

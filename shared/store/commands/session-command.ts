@@ -3,11 +3,11 @@ import { badOperation } from "./operation-rules.ts";
 
 /** The settings with which a session is created. */
 export interface SessionTerms {
-  /** A UUID in lower case. */
+  /** A lowercase UUID. */
   readonly id: string;
   readonly name: string;
   readonly node: string;
-  /** The name of the token that created the session; empty if that token has all rights. */
+  /** The name of the token that created the session; empty if that token has full permissions. */
   readonly owner: string;
   /** The TTL as the client wrote it, e.g. `15s`. */
   readonly ttl: string;

@@ -8,7 +8,7 @@ export interface ByteRange {
   readonly length: number;
 }
 
-/** The parts of a text command. Ranges count bytes of `text`, which is the command without the space around it. */
+/** A parsed text command. Ranges are byte offsets into `text`, which is the command without surrounding whitespace. */
 export type Command = { readonly text: string; readonly key: string } & (
   | { readonly verb: "SET"; readonly value: ByteRange }
   | { readonly verb: "GET" | "DEL" }
@@ -19,19 +19,20 @@ const VERBS = "the verbs are SET k=v, GET k, DEL k and CAS k old new";
 const encoder = new TextEncoder();
 
 /**
- * Reads a text command of the log (schema TEXT_SCHEMA):
+ * Parses a text command from the log (schema TEXT_SCHEMA):
  *
- *     SET k=v         splits at the first `=`, and drops the space around it and around the value. `SET k=` sets an empty value
+ *     SET k=v         splits at the first `=` and trims whitespace around it and around the value. `SET k=` sets an empty value
  *     GET k
  *     DEL k
  *     CAS k old new   exactly three words
  *
- * Verbs may have any letter case. A value may contain any text, also control characters and line breaks. A key contains neither
- * space nor control characters. "Space" is what JavaScript's `trim` removes. It is defined here, because all nodes must read a
- * text alike, and their engines may know different versions of Unicode.
+ * Verbs are case-insensitive. A value may contain any text, including control characters and line breaks. A key must not
+ * contain whitespace or control characters. Whitespace means the characters that JavaScript's `trim` removes. The set is
+ * defined here because all nodes must parse commands identically, even if their engines support different Unicode versions.
  *
- * Throws RaftLiteError `bad-command` 400, `unknown-verb` 400 or `key-too-large` 413. The same function refuses a command when
- * it comes in and when the log is applied, with the same result on all nodes. So its rules can change only with a new schema.
+ * Throws RaftLiteError `bad-command` 400, `unknown-verb` 400 or `key-too-large` 413. The same function validates a command
+ * both when it arrives and when the log is applied, with the same result on all nodes. Its rules can therefore change only
+ * with a new schema.
  */
 export function parseCommand(input: string): Command {
   const text = trim(input);
@@ -59,9 +60,9 @@ export function parseCommand(input: string): Command {
 }
 
 /**
- * Parses a client's command, and returns it with the bytes for the log. Unlike `parseCommand`, it requires a single line, so
+ * Parses a client command and returns it with the bytes for the log. Unlike `parseCommand`, it requires a single line, so
  * that two commands pasted into one body do not become one value. Values with line breaks can be set through /v1/kv. Throws
- * like `parseCommand`.
+ * the same errors as `parseCommand`.
  */
 export function acceptCommand(input: string): { readonly command: Command; readonly bytes: Uint8Array } {
   const command = parseCommand(input);

@@ -11,13 +11,13 @@ import type { Scan } from "./scan.ts";
  */
 export interface KeyList {
   /**
-   * Yields the keys with their values. With `asViews`, neighbouring values share one buffer. That is faster, but a value
-   * that is kept then holds the others in memory too.
+   * Yields the keys with their values. With `asViews`, adjacent values share one buffer. That is faster, but retaining one
+   * value keeps the others in memory too.
    */
   rows(after: string | null, asViews?: boolean): Generator<StoredKey | null, void>;
   /**
-   * Yields the distinct names, as in a directory listing: each key is cut after the first separator that follows the prefix
-   * (`nameOf`).
+   * Yields the distinct names, as in a directory listing: each key is truncated after the first separator that follows the
+   * prefix (`nameOf`).
    */
   names(separator: string, after: string | null): Generator<string | null, void>;
   /** Declares that keys and names up to `key` will not be read again. */

@@ -32,13 +32,13 @@ export interface StoredExpiry extends ExpiringKey {
   readonly checksum: number;
 }
 
-/** A position in the table just before all rows of this moment. */
+/** A position in the table just before all rows with this expiry time. */
 export function before(expiresAt: number): ExpiringKey {
   return { expiresAt, revision: 0, key: "" };
 }
 
 /**
- * The expiring keys in the order of their moments. The table only repeats what the keys' states say, so snapshots and backups
+ * The expiring keys, sorted by expiry time. The table only repeats what the keys' states say, so snapshots and backups
  * leave it out. It is created with its first row, so a store without expiries keeps the tables of older releases.
  */
 export class ExpiryTable {

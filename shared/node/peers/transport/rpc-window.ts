@@ -3,7 +3,7 @@ import { MAX_PIPELINED_RPCS } from "../../ports.ts";
 
 /**
  * RPCs are pipelined only to peers with at least this round-trip time. A nearer peer gets one RPC at a time: the wait is
- * short, and the larger batches save processor time.
+ * short, and the larger batches save CPU time.
  */
 const FAR_ROUND_TRIP_MS = 4;
 /** Pipelined RPCs are spaced evenly, this many per round trip. So a message waits at most an eighth of a round trip. */
@@ -15,7 +15,7 @@ const RPCS_PER_ROUND_TRIP = 8;
 export const MAX_BYTES_AHEAD = 256 << 10;
 /**
  * The round-trip time is estimated from the fastest RPC in the current and the previous period of this length. The fastest
- * RPC measures the network best, because slower ones include waits for a disk or a processor.
+ * RPC measures the network best, because slower ones include waits for a disk or a CPU.
  */
 const ROUND_TRIP_PERIOD_MS = 1000;
 
