@@ -6,8 +6,7 @@ import { allQuiet } from "../../support/process/quiet.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 /**
- * Tests that idle nodes go quiet if configured to, without losing anything (docs/internals/consensus.md, "Quiet
- * clusters").
+ * Tests that idle nodes go quiet if configured to, without losing anything (docs/internals/consensus.md#quiescence).
  */
 
 const QUIET = ["--quiesce-after", "300"];
