@@ -12,9 +12,9 @@ import { MEMBERS, RaftLiteCluster } from "../systems/clusters.ts";
 
 const USAGE = `npm run bench -- batches [--against DIRECTORY] [--keys sorted,random] [--batches 50] [--puts 4000] [--rounds 3]
 
-Sends all batches at once to three new nodes, and measures the CPU time of the longest turn of any node's event loop. --against
-also measures another installed checkout. The run exits with 1 if this checkout has an election or a turn of over 150 ms.
-On a loaded machine, set RAFT_ELECTION_TIMEOUT=5000-10000 and compare CPU times.`;
+Sends all batches concurrently to a new three-node cluster and measures the CPU time of the longest event loop turn on any node.
+--against also measures another installed checkout. Exits with code 1 if, in this checkout, an election occurs or a turn exceeds
+150 ms. On a loaded machine, set RAFT_ELECTION_TIMEOUT=5000-10000 and compare CPU times.`;
 
 const flags = readFlags(USAGE, { against: "", keys: "sorted,random", batches: 50, puts: 4000, rounds: 3 });
 
@@ -88,7 +88,7 @@ const orders = flags.keys.split(",");
 if (!orders.every((order) => KEYS.has(order)))
   refuse(`--keys takes sorted and random, not ${flags.keys}`, USAGE);
 console.log(
-  markdownHead(["keys", "checkout", "longest turn, ms", "puts a second", "CPU time, ms", "elections"]),
+  markdownHead(["Keys", "Checkout", "Longest turn (ms)", "Puts per second", "CPU time (ms)", "Elections"]),
 );
 for (const order of orders) {
   const results = await inTurn(checkouts, flags.rounds, (checkout) => measure(checkout, KEYS.get(order)!));
@@ -102,4 +102,4 @@ for (const order of orders) {
     process.exitCode = 1;
 }
 console.log(`\nLoad average: ${loadavg()[0]!.toFixed(1)}.`);
-if (process.exitCode === 1) console.log(`FAILED: there was an election, or a turn of over ${MAX_TURN_MS} ms`);
+if (process.exitCode === 1) console.log(`FAILED: an election occurred, or a turn exceeded ${MAX_TURN_MS} ms`);

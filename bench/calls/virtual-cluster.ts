@@ -52,7 +52,7 @@ export class VirtualCluster {
       isOver = true;
     });
     while (!isOver) {
-      if (this.#scheduler.now > MAX_VIRTUAL_MS) throw new Error("the cluster does not answer");
+      if (this.#scheduler.now > MAX_VIRTUAL_MS) throw new Error("the cluster is not responding");
       if (!(await this.#scheduler.step())) this.#scheduler.after(TURN_MS, () => undefined);
     }
     await ended;

@@ -1,6 +1,6 @@
 /**
  * Computes what a cluster of Durable Objects costs a month. Not included: the plan itself, stored data (the first 5 GB are
- * free), and the Worker's processor time (the first 30 million ms).
+ * free), and the Worker's CPU time (the first 30 million ms).
  */
 
 interface Price {
@@ -64,11 +64,11 @@ export function billOf(month: Usage): Bill {
 }
 
 export const ITEM_NAMES: Readonly<Record<Item, string>> = {
-  workerRequests: "requests to the Worker",
-  objectRequests: "calls to objects",
+  workerRequests: "Worker requests",
+  objectRequests: "Durable Object calls",
   gbSeconds: "GB-s",
-  rowsRead: "rows read",
-  rowsWritten: "rows written",
+  rowsRead: "Rows read",
+  rowsWritten: "Rows written",
 };
 
 /** Returns how many times a day `usage` fits into the free plan, and which billed item reaches its limit first. */
@@ -93,6 +93,6 @@ export function monthOf(usage: Usage, seconds: number): Usage {
 export function monthOfCycles(cycle: Usage, cycleSeconds: number, everySeconds: number): Usage {
   if (cycleSeconds <= everySeconds) return monthOf(cycle, everySeconds);
   throw new RangeError(
-    `a cluster that needs ${cycleSeconds} s to fall silent again is not asleep ${everySeconds} s later`,
+    `a cluster that needs ${cycleSeconds} s to quiesce is still awake ${everySeconds} s later`,
   );
 }

@@ -43,7 +43,7 @@ export async function checkRound(
   };
   const [fault] = await Promise.all([strikeMidway(), ...clients.map((client) => client.run())]);
   const ended = cluster.nodes.find((node) => !node.running);
-  if (ended !== undefined) throw new Error(`node ${ended.id} ended by itself: ${ended.lines.at(-1)}`);
+  if (ended !== undefined) throw new Error(`node ${ended.id} exited unexpectedly: ${ended.lines.at(-1)}`);
   await readAllAtEveryNode(new HttpClient(CLIENTS, ground, random.fork("reader")), cluster.nodes, shape);
 
   const refutation = checkStore(recorder.calls);

@@ -40,5 +40,5 @@ function numberOf(name: string, text: string): number {
   const number = Number(text);
   const mayHaveFraction = FRACTIONS.includes(name);
   if (number > 0 && (mayHaveFraction || Number.isSafeInteger(number))) return number;
-  throw new Error(`--${name} takes a ${mayHaveFraction ? "" : "whole "}number above 0, not ${text}`);
+  throw new Error(`--${name} must be a positive ${mayHaveFraction ? "number" : "integer"}, not ${text}`);
 }

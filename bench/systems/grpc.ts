@@ -208,7 +208,7 @@ export class GrpcConnection {
       case FRAME.goAway:
         // After GOAWAY, fail only new requests. Pending requests may still get responses before the server closes the
         // connection.
-        this.#failure ??= new Error("the server takes no more calls");
+        this.#failure ??= new Error("the server is no longer accepting calls");
         break;
     }
   }

@@ -29,7 +29,7 @@ function varint(value: number | bigint): number[] {
 export function fieldsOf(message: Buffer): Map<number, bigint | Buffer> {
   let at = 0;
   const take = (length: number): Buffer => {
-    if (at + length > message.length) throw new Error("a protobuf message is cut short");
+    if (at + length > message.length) throw new Error("a protobuf message is truncated");
     at += length;
     return message.subarray(at - length, at);
   };

@@ -24,7 +24,7 @@ export class ZooKeeperError extends Error {
   readonly code: number;
 
   constructor(code: number) {
-    super(`ZooKeeper answered with error ${code}`);
+    super(`ZooKeeper returned error ${code}`);
     this.code = code;
   }
 }
