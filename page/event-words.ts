@@ -4,44 +4,44 @@ import { majorityOf, nodesNamed } from "./words.ts";
 
 export const NO_LEADER = {
   title: "No leader.",
-  text: "The followers hear no heartbeat. The first whose election timeout runs out asks for votes.",
+  text: "The followers are not receiving heartbeats. The first one to time out will start an election.",
 } as const;
 
 export function candidateText(term: number, voters: number): string {
-  return `The leader of term ${term} needs ${majorityOf(voters)} of ${voters} votes. A candidate votes for itself.`;
+  return `To win term ${term}, a candidate needs ${majorityOf(voters)} of ${voters} votes, including its own.`;
 }
 
 /** `voters` are the winner and the nodes that voted for it. The winner alone means that the others are not known. */
 export function votesText(voters: readonly string[]): string {
-  return `the votes of ${voters.length > 1 ? nodesNamed(voters.toSorted()) : "a majority"}`;
+  return `votes from ${voters.length > 1 ? nodesNamed(voters.toSorted()) : "a majority"}`;
 }
 
 export function leaderText(term: number, voters: readonly string[]): string {
-  return `The leader won term ${term} with ${votesText(voters)}. It puts all writes in order.`;
+  return `The leader won term ${term} with ${votesText(voters)}. It decides the order of all writes.`;
 }
 
 /** Why a node became a candidate. */
 export const CANDIDACIES = {
-  timeout: "its election timeout ran out without a heartbeat.",
-  "peer-lost": "the leader's port refuses connections, so there is no need to wait for a timeout.",
-  transfer: "the leader transfers its leadership.",
-  wake: "it found no leader after the quiet time.",
-  founding: "all nodes of the new cluster have answered, so there is no need to wait for a timeout.",
+  timeout: "its election timeout expired without a heartbeat.",
+  "peer-lost": "the leader's port is refusing connections, so there is no need to wait for a timeout.",
+  transfer: "the leader is transferring leadership to it.",
+  wake: "the quiesced cluster woke up without a leader.",
+  founding: "all nodes in the new cluster have responded, so there is no need to wait for a timeout.",
 } as const;
 
 export const STEPS_DOWN = {
-  "higher-term": "It has heard of a newer term.",
-  "no-quorum": "No majority has answered its heartbeats for an election timeout.",
-  "storage-stalled": "Its disk does not answer.",
+  "higher-term": "It has seen a higher term.",
+  "no-quorum": "It has not heard from a majority within an election timeout.",
+  "storage-stalled": "Its disk is not responding.",
   removed: "It was removed from the cluster.",
 } as const;
 
 export const REFUSALS = {
-  voted: "its one vote of this term went to another node.",
-  "log-behind": "the candidate lacks entries that may be committed.",
-  "leader-alive": "it still hears a leader.",
+  voted: "it has already voted for another node in this term.",
+  "log-behind": "the candidate is missing entries that may be committed.",
+  "leader-alive": "it still has an active leader.",
   "old-term": "that term is over.",
-  "unknown-candidate": "it does not know that node.",
-  rival: "it asks for votes itself.",
-  stalled: "its disk does not answer.",
+  "unknown-candidate": "it does not recognize that node.",
+  rival: "it is also requesting votes.",
+  stalled: "its disk is not responding.",
 } as const;

@@ -28,8 +28,7 @@ function* request(simulation: Simulation, node: string, command: string): Script
 export const election: SimScenario = {
   name: "election",
   title: "An election",
-  lookFor:
-    "Three nodes start without a leader. Watch a timeout run out, and a majority of the votes elect a leader.",
+  lookFor: "Three nodes start without a leader. Watch one of them time out and win a majority of the votes.",
   section: "Raft paper, section 5.2",
   nodes: 3,
   seed: 20,
@@ -39,7 +38,7 @@ export const election: SimScenario = {
     simulation.startAll();
     yield simulation.scene(
       "Three nodes choose a leader.",
-      "With Raft, several computers keep the same data although some of them fail. Each is called a node. They need one leader, who puts all writes in order.",
+      "With Raft, several computers, called nodes, keep the same data even if some of them fail. They elect a leader, which decides the order of all writes.",
       "A B C",
       { playsOn: true, pace: 3 },
     );
@@ -54,7 +53,7 @@ export const election: SimScenario = {
     const waits = simulation.nodes.map(({ deadline }) => `${deadline - simulation.now} ms`);
     yield simulation.scene(
       "Every node starts as a follower.",
-      `A follower waits to hear from a leader. The ring shows how long: this is the election timeout. Each node has drawn a random one: ${listed(waits)}.`,
+      `A follower waits to hear from a leader. The ring shows its election timeout, which each node picks at random: ${listed(waits)}.`,
       "timers",
       { pace: 2 },
     );
@@ -63,22 +62,22 @@ export const election: SimScenario = {
     const others = simulation.nodes.filter((node) => node.id !== id);
     yield HALF_WAY_MS / 2;
     yield simulation.scene(
-      `Node ${id} times out first, and asks for votes.`,
-      `Node ${id} is now a candidate for term ${hardState.term}, and has voted for itself. A term is a numbered period with at most one leader.`,
+      `Node ${id} times out first and requests votes.`,
+      `Node ${id} is now a candidate for term ${hardState.term} and has voted for itself. A term is a numbered period with at most one leader.`,
       `${id} messages`,
     );
     yield () => others.every(({ hardState }) => hardState.votedFor === id);
     yield HALF_WAY_MS / 2;
     yield simulation.scene(
       `Nodes ${listed(idsOf(others))} vote for node ${id}.`,
-      "Each node has one vote in a term. The first candidate that asks gets the vote, unless that candidate lacks data. All later candidates are refused.",
+      "Each node has one vote per term. It votes for the first candidate that asks, unless that candidate is missing data, and rejects any later ones.",
       `${idsOf(others).join(" ")} votes`,
       { lastsMs: 1 },
     );
     yield () => simulation.leader !== undefined;
     yield simulation.scene(
-      `Node ${id} has a majority, and leads.`,
-      `A candidate needs only ${majorityOf(3)} of the 3 votes. Two majorities always share a node, and that node votes only once. So a term cannot have two leaders.`,
+      `Node ${id} wins with a majority.`,
+      `A candidate needs only ${majorityOf(3)} of the 3 votes. Two majorities always share a node, and that node votes only once, so a term cannot have two leaders.`,
       `${id} votes`,
     );
     yield* settle(simulation);
@@ -90,7 +89,7 @@ export const election: SimScenario = {
     yield HALF_WAY_MS;
     yield simulation.scene(
       "Heartbeats prevent the next election.",
-      `The leader sends each follower a heartbeat every ${TIMINGS.heartbeatMs} ms. That refills the follower's ring, so no timeout runs out while the leader is alive.`,
+      `The leader sends each follower a heartbeat every ${TIMINGS.heartbeatMs} ms. Each one resets the election timer, so no follower times out while the leader is up.`,
       "messages timers",
     );
   },
@@ -100,7 +99,7 @@ export const oneWrite: SimScenario = {
   name: "write",
   title: "A write",
   lookFor:
-    "A client sends a write to the leader. Watch the OK come only when a majority has stored the write.",
+    "A client sends a write to the leader. Notice that it gets an OK only after a majority has stored the write.",
   section: "Raft paper, section 5.3",
   nodes: 3,
   hidesPreVotes: true,
@@ -119,7 +118,7 @@ export const oneWrite: SimScenario = {
     const index = leader.entries.length;
     yield HALF_WAY_MS;
     yield simulation.scene(
-      "Node A appends x=5, and sends copies.",
+      "Node A appends x=5 and replicates it.",
       "A dashed entry is not committed yet. Only node A has a copy, so the client has to wait.",
       `A#${index} messages`,
       { lastsMs: 1 },
@@ -128,7 +127,7 @@ export const oneWrite: SimScenario = {
     yield HALF_WAY_MS / 2;
     yield simulation.scene(
       "Nodes B and C store x=5.",
-      "Each follower writes the entry to disk, and then responds. The leader does not know that yet.",
+      "Each follower writes the entry to disk and then responds. The responses are still in flight.",
       `B#${index} C#${index} messages`,
       { lastsMs: 1 },
     );
@@ -136,23 +135,23 @@ export const oneWrite: SimScenario = {
     const confirmed = leader.raft!.view().peers.filter(({ matchIndex }) => matchIndex === index);
     yield simulation.scene(
       "Node A commits x=5.",
-      `${capitalized(nodesNamed(confirmed.map(({ id }) => id)))} ${confirmed.length === 1 ? "has" : "have"} responded. With the leader, that is ${confirmed.length + 1} of 3 nodes: a majority. A committed entry is drawn solid, and will never be replaced.`,
+      `${capitalized(nodesNamed(confirmed.map(({ id }) => id)))} ${confirmed.length === 1 ? "has" : "have"} responded. Counting the leader, that is ${confirmed.length + 1} of 3 nodes: a majority. A committed entry is drawn solid and will never be replaced.`,
       `A#${index} ${confirmed.map(({ id }) => id).join(" ")}`,
     );
     yield simulation.scene(
-      "Only now does the client get OK.",
-      "OK is a promise that the write stays. Whichever node fails now, another one has x=5.",
+      "Only now does the client get an OK.",
+      "The OK promises that the write is durable. If any node fails now, another still has x=5.",
       "client",
     );
     yield* settle(simulation);
     yield simulation.scene(
       "The followers learn of the commit.",
-      `The leader's next message carried the commit index, ${index}: the log is committed up to there. Now every node applies the entry, and sets x to 5.`,
+      `The leader's next message carried the commit index, ${index}: the log is committed up to that entry. Now every node applies it and sets x to 5.`,
       `#${index}`,
     );
     yield simulation.scene(
       "The leader tracks each follower.",
-      `matchIndex is the last entry that the follower is known to have: here ${index}. nextIndex is the next entry to send: here ${index + 1}. Click a node to see all of its state.`,
+      `matchIndex is the last entry that the follower is known to have (here ${index}). nextIndex is the next entry to send (here ${index + 1}). Click a node to see its full state.`,
       "indexes",
     );
   },
@@ -161,7 +160,8 @@ export const oneWrite: SimScenario = {
 export const leaderCrash: SimScenario = {
   name: "leader-crash",
   title: "The leader crashes",
-  lookFor: "The leader crashes after a write. Watch the other two elect a new one, and keep that write.",
+  lookFor:
+    "The leader crashes after a write. Watch the other two nodes elect a new leader without losing that write.",
   section: "Raft paper, sections 5.2 and 5.4.1",
   nodes: 3,
   hidesPreVotes: true,
@@ -173,7 +173,7 @@ export const leaderCrash: SimScenario = {
     yield CLIENT_LATENCY_MS;
     yield simulation.scene(
       "Node A leads, and x=5 is committed.",
-      "The client has its OK. Next, node A crashes.",
+      "The client got an OK. Next, node A crashes.",
       "A #2 client",
       { pace: 2 },
     );
@@ -183,7 +183,7 @@ export const leaderCrash: SimScenario = {
     yield 2 * TIMINGS.heartbeatMs;
     yield simulation.scene(
       "The heartbeats stop.",
-      "No message tells nodes B and C of the crash. They hear nothing, and their rings run down.",
+      "Nodes B and C are not notified of the crash. Without heartbeats, their election timers run down.",
       "timers",
       { pace: 2 },
     );
@@ -192,20 +192,20 @@ export const leaderCrash: SimScenario = {
     const voter = id === "B" ? "C" : "B";
     yield HALF_WAY_MS;
     yield simulation.scene(
-      `Node ${id} asks for votes in term ${hardState.term}.`,
-      `The timeout of node ${id} ran out first. The votes of ${nodesNamed([id, voter].sort())} are 2 of 3, so node A is not needed.`,
+      `Node ${id} requests votes in term ${hardState.term}.`,
+      `Node ${id} timed out first. Together, ${nodesNamed([id, voter].sort())} have 2 of the 3 votes, so node A is not needed.`,
       `${id} messages`,
     );
     yield () => simulation.leader !== undefined;
     yield simulation.scene(
-      `Node ${id} leads, and has x=5.`,
-      "That is not luck. A node votes only for a log that is at least as up to date as its own. So a node that lacks a committed entry cannot win.",
+      `Node ${id} wins and still has x=5.`,
+      "This is by design. A node votes only for a candidate whose log is at least as up to date as its own, so a node missing a committed entry cannot win.",
       `${id}#2 ${voter}#2 votes`,
     );
     yield* request(simulation, id, "SET y=10");
     yield* settle(simulation);
     yield simulation.scene(
-      "Two of three are enough to go on.",
+      "Two of three nodes are enough.",
       `Node ${id} has committed y=10 with node ${voter}. The no-op is an entry without a command: every new leader begins its term with one.`,
       `${id}#4 ${voter}#4 client`,
     );
@@ -213,7 +213,7 @@ export const leaderCrash: SimScenario = {
     yield* settle(simulation);
     yield simulation.scene(
       "Node A returns as a follower.",
-      `Node A learned that term ${hardState.term} has begun, and got the two entries that it had missed from node ${id}.`,
+      `Node A learned that term ${hardState.term} had begun, and node ${id} sent it the two entries that it had missed.`,
       "A A#3 A#4",
     );
   },
@@ -223,7 +223,7 @@ export const twoAgainstThree: SimScenario = {
   name: "two-against-three",
   title: "Two against three",
   lookFor:
-    "The network splits five nodes, and a client writes on each side. Watch only the side with a majority commit.",
+    "Five nodes are split by a partition, and a client writes to each side. Notice that only the majority side can commit.",
   section: "Raft paper, sections 5.2 and 5.3",
   nodes: 5,
   hidesPreVotes: true,
@@ -234,14 +234,14 @@ export const twoAgainstThree: SimScenario = {
     simulation.act({ type: "partition", groups: ["AE", "BCD"] });
     yield simulation.scene(
       "The network splits.",
-      "No message passes the wall. Nodes A and E are on one side, and nodes B, C and D on the other. No node can tell this from a crash of the other side.",
+      "Messages cannot cross the partition. Nodes A and E are on one side, and nodes B, C and D on the other. To each side, the other appears to have crashed.",
       "A E",
     );
     yield* request(simulation, "A", "SET x=1");
     yield ROUND_TRIP_MS;
     yield simulation.scene(
       "The old leader cannot commit x=1.",
-      `Only ${nodesNamed(holdersOf(simulation, "SET x=1"))} have x=1. A majority of 5 nodes is ${majorityOf(5)}. So the entry stays dashed, and its client gets no OK.`,
+      `Only ${nodesNamed(holdersOf(simulation, "SET x=1"))} have x=1. A majority of 5 nodes is ${majorityOf(5)}, so the entry stays uncommitted and the client keeps waiting.`,
       "A#2 E#2 client",
       { pace: 2 },
     );
@@ -249,20 +249,20 @@ export const twoAgainstThree: SimScenario = {
     yield* elect(simulation, "B");
     const { term } = simulation.node("B").hardState;
     yield simulation.scene(
-      `The three elect node B for term ${term}.`,
-      "They heard no heartbeat, and they are a majority. Node A has stepped down, because no majority answered its heartbeats.",
+      `Node B is elected for term ${term}.`,
+      "Its side stopped receiving heartbeats and had enough votes. Node A has stepped down because it could not reach a majority.",
       "B C D votes",
     );
     yield* request(simulation, "B", "SET x=2");
     yield () => ["B", "C", "D"].every((id) => simulation.node(id).commitIndex === 3);
     yield simulation.scene(
       "Node B commits x=2.",
-      `Nodes ${listed(holdersOf(simulation, "SET x=2"))} have x=2, so the second client gets OK.`,
+      `Nodes ${listed(holdersOf(simulation, "SET x=2"))} have x=2, so the second client gets an OK.`,
       "B#3 C#3 D#3 client",
     );
     yield simulation.scene(
       "This is why a write needs a majority.",
-      "If two nodes were enough, both sides would have said OK, and the logs would differ at index 2 forever. But only one side can hold a majority.",
+      "If two nodes were enough, both sides would have returned OK, and the logs would differ at index 2 forever. But only one side can have a majority.",
       "#2",
     );
     simulation.act({ type: "partition", groups: [] });
@@ -274,7 +274,7 @@ export const twoAgainstThree: SimScenario = {
     );
     yield simulation.scene(
       "No promise was broken.",
-      "The client of x=1 never got OK. Without a response, the outcome of the write is unknown. The client has to read the key, or retry.",
+      "The client that wrote x=1 never got an OK. Without a response, the outcome of the write is unknown. The client has to read the key or retry.",
       "client",
     );
   },

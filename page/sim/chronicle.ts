@@ -11,10 +11,10 @@ const MAX_TIMELINE_EVENTS = 300;
 const MAX_NAMED = 3;
 
 const FAULTS: Record<FaultName, Sentence> = {
-  stop: ["crashes.", "Its log, its term and its vote stay on its disk."],
-  start: ["starts", "as a follower, with what is on its disk."],
-  cut: ["is cut off.", "The node runs, but no message passes to or from the others."],
-  reconnect: ["is connected again.", ""],
+  stop: ["crashes.", "Its log, term and vote remain on disk."],
+  start: ["starts", "as a follower and loads its state from disk."],
+  cut: ["is cut off.", "The node is running but cannot communicate with the others."],
+  reconnect: ["is reconnected.", ""],
 };
 
 const TAMPERINGS = {
@@ -55,7 +55,7 @@ export class Chronicle {
   }
 
   partitioned(groups: readonly (readonly string[])[]): void {
-    const sides = `The groups are ${listed(groups.map((ids) => ids.join("")))}. No message passes between them.`;
+    const sides = `The groups are ${listed(groups.map((ids) => ids.join("")))}. They cannot reach each other.`;
     this.#add(0, groups.length > 1 ? ["The network splits.", sides] : ["The network heals.", ""]);
   }
 
@@ -89,15 +89,15 @@ export class Chronicle {
     const why = commands.every(({ term }) => term === hardState.term)
       ? "A majority has a copy."
       : isOwnTerm
-        ? `A majority has a later entry of term ${hardState.term}, which commits all earlier entries too.`
-        : `A majority has a copy. But the entry is not of term ${hardState.term}, so this breaks Raft's rule.`;
+        ? `A majority has a later entry from term ${hardState.term}, which commits all earlier entries too.`
+        : `A majority has a copy, but the entry is not from term ${hardState.term}, so this breaks Raft's rule.`;
     this.#add(hardState.term, [`commits ${named(added.length > MAX_NAMED ? added : commands)}.`, why], id);
   }
 
   #dropped(entries: readonly Entry[]): Sentence {
     const lost = entries.find(({ index, term }) => this.#committed[index - 1]?.term === term);
     if (lost === undefined)
-      return [`drops ${named(entries)}`, "and takes the leader's log instead. Nothing committed is lost."];
+      return [`drops ${named(entries)}`, "to match the leader's log. No committed write is lost."];
     this.lostWrite ??= entryName(lost);
     return [`drops ${named(entries)}`, "despite the commit. An acknowledged write is lost."];
   }
@@ -107,12 +107,12 @@ export class Chronicle {
       case "pre-candidate":
         return [
           "times out",
-          `and asks whether it could win term ${trace.term}. This pre-vote changes no term.`,
+          `and asks whether it could win term ${trace.term}. This pre-vote does not change the term.`,
         ];
       case "candidate":
         return [
-          "asks for votes",
-          `for term ${trace.term}: ${trace.cause === "timeout" && !this.hidesPreVotes ? "a majority has said yes to its pre-vote." : CANDIDACIES[trace.cause]}`,
+          "requests votes",
+          `for term ${trace.term}: ${trace.cause === "timeout" && !this.hidesPreVotes ? "a majority has granted its pre-vote." : CANDIDACIES[trace.cause]}`,
         ];
       case "vote-granted":
         return trace.preVote
@@ -120,22 +120,22 @@ export class Chronicle {
           : [`votes for node ${trace.to}`, `in term ${trace.term}: ${this.#compared(trace.to, node)}`];
       case "vote-refused":
         return [
-          `says no to node ${trace.to}`,
-          `for term ${trace.term}: ${trace.reason === "log-behind" ? this.#compared(trace.to, node) : trace.reason === "old-term" ? "that term has begun already." : REFUSALS[trace.reason]}`,
+          `rejects node ${trace.to}`,
+          `for term ${trace.term}: ${trace.reason === "log-behind" ? this.#compared(trace.to, node) : trace.reason === "old-term" ? "that term has already begun." : REFUSALS[trace.reason]}`,
         ];
       case "leader":
-        return [`leads term ${trace.term},`, `with ${votesText([node.id, ...this.votersOf(node.id)])}.`];
+        return [`wins term ${trace.term}`, `with ${votesText([node.id, ...this.votersOf(node.id)])}.`];
       case "stepped-down":
         return ["steps down.", STEPS_DOWN[trace.cause]];
       case "committed-contradicted":
         return [`ignores node ${trace.leader},`, "whose log lacks a committed entry."];
       case "configuration": {
         const { slots, learners = [] } = trace.configuration;
-        const learning = learners.map(({ id }) => ` Node ${id} is a learner, without a vote.`).join("");
+        const learning = learners.map(({ id }) => ` Node ${id} is a non-voting learner.`).join("");
         const isChange = node.raft?.role === "Leader" && trace.index > 1;
         return isChange
           ? [
-              "changes the members.",
+              "changes the membership.",
               `The voters are ${nodesNamed(slots.map(({ id }) => id ?? ""))}.${learning}`,
             ]
           : null;
@@ -147,9 +147,9 @@ export class Chronicle {
         // timeline.
         if (!trace.leader)
           return entry.term < trace.term
-            ? [`stores ${entryName(entry)},`, `an entry of the earlier term ${entry.term}.`]
+            ? [`stores ${entryName(entry)},`, `an older entry from term ${entry.term}.`]
             : null;
-        return [`takes ${entryName(entry)}`, "and sends it to the others."];
+        return [`appends ${entryName(entry)}`, "and sends it to the others."];
       }
       default:
         return null;
@@ -159,14 +159,14 @@ export class Chronicle {
   #compared(candidate: string, voter: SimNode): string {
     const [theirs, own] = [this.#node(candidate), voter].map(({ entries }) => entries.at(-1));
     if (theirs?.term === own?.term && theirs?.index === own?.index)
-      return "that candidate asked first, and both logs end alike.";
+      return "that candidate asked first, and its log is up to date.";
     const end = (entry?: Entry) =>
       theirs?.term === own?.term
-        ? `at index ${entry?.index}`
+        ? `ends at index ${entry?.index}`
         : entry
-          ? `in term ${entry.term}`
-          : "nowhere yet";
-    return `the candidate's log ends ${end(theirs)}, and the voter's ${end(own)}.`;
+          ? `ends in term ${entry.term}`
+          : "is empty";
+    return `the candidate's log ${end(theirs)}, and the voter's ${end(own)}.`;
   }
 
   #add(term: number, sentence: Sentence, node?: string): void {

@@ -34,19 +34,19 @@ export class SimClients {
 
   taken({ id, entries }: SimNode, command: string, now: number): void {
     this.#put({ node: id, command, state: "waiting", sinceMs: now, entry: entries.at(-1)! });
-    this.reply = `Node ${id} took ${printable(command)}. The client has no OK yet.`;
+    this.reply = `Node ${id} accepted ${printable(command)}. The client is waiting for an OK.`;
   }
 
   /** Records a command that was not accepted. `node` is undefined if the command was meant for the current leader. */
   refused(node: SimNode | undefined, command: string, now: number): void {
     if (node === undefined) {
-      this.reply = `${printable(command)} waits for a leader.`;
+      this.reply = `${printable(command)} is waiting for a leader.`;
       return;
     }
     const why =
       node.raft === null ? "is down" : node.raft.role === "Leader" ? "is not ready" : "is not the leader";
     this.#put({ node: node.id, command, state: node.raft === null ? "waiting" : "refused", sinceMs: now });
-    this.reply = `Node ${node.id} ${why}, and did not take ${printable(command)}.`;
+    this.reply = `Node ${node.id} ${why}, so it did not accept ${printable(command)}.`;
   }
 
   /** Gives OK to each waiting client, if the client's node has committed the client's entry. */

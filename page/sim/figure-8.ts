@@ -28,7 +28,7 @@ function* toMajority(simulation: Simulation): Script {
   yield* found(simulation);
   yield simulation.scene(
     "Is a majority enough?",
-    "These are steps (a) to (e) of Figure 8 in the Raft paper. Node A is about to get x=1. Once a majority stores x=1, may the leader say OK? Not always.",
+    "These are steps (a) to (e) of Figure 8 in the Raft paper. Node A is about to receive x=1. Once a majority stores x=1, can the leader return OK? Not always.",
     "A",
   );
   simulation.loses = (message) => carries(message, 2) && message.to !== "B";
@@ -36,7 +36,7 @@ function* toMajority(simulation: Simulation): Script {
   yield ROUND_TRIP_MS;
   yield simulation.scene(
     "(a) x=1 reaches only node B.",
-    "The network has lost the other copies. Two nodes of five are no majority, so x=1 is not committed. Next, node A crashes.",
+    "The network dropped the other messages. Two of five nodes are not a majority, so x=1 is not committed. Next, node A crashes.",
     "A#2 B#2",
     { pace: 2 },
   );
@@ -46,8 +46,8 @@ function* toMajority(simulation: Simulation): Script {
   yield* elect(simulation, "E");
   crash(simulation, "E");
   yield simulation.scene(
-    "(b) Node E leaves a rival entry.",
-    "Nodes C and D elected node E for term 3. Like every new leader, node E appended a no-op, at index 2. It crashed before another node got a copy.",
+    "(b) Node E adds a conflicting entry.",
+    "Nodes C and D elected node E for term 3. Like every new leader, node E appended a no-op, at index 2. It crashed before replicating that entry.",
     "E#2 votes",
   );
   simulation.loses = (message) => carries(message, 3) || (carries(message, 2) && message.to === "D");
@@ -55,8 +55,8 @@ function* toMajority(simulation: Simulation): Script {
   yield ROUND_TRIP_MS;
   yield* elect(simulation, "A");
   yield simulation.scene(
-    "(c) Node A is back, and leads term 4.",
-    "The network loses the new no-op at index 3. Next, node A sends the old x=1 to node C. A copy keeps its term: x=1 stays an entry of term 2.",
+    "(c) Node A returns and wins term 4.",
+    "The network drops the new no-op at index 3. Next, node A sends the old x=1 to node C. Entries keep their original term, so x=1 is still from term 2.",
     "A#2 A#3 messages",
   );
   yield () => countedIndex(simulation.node("A")) === 2;
@@ -78,7 +78,7 @@ function* overwrite(simulation: Simulation): Script {
   );
   yield simulation.scene(
     "(d) The winner's log looked newer.",
-    "Voters compare last entries, and the later term wins. The log of node E ended in term 3, and those of nodes B and C in term 2. Length counts only within one term.",
+    "Voters compare last entries, and the later term wins. Node E's log ended in term 3, while those of nodes B and C ended in term 2. Log length only breaks ties.",
     "E#2 B#2 C#2",
     { lastsMs: 10 },
   );
@@ -89,7 +89,7 @@ export const withoutRule: SimScenario = {
   name: "figure-8-without-rule",
   title: "Figure 8 without the rule",
   lookFor:
-    "Raft lets a leader count copies only for entries of its own term, and here that rule is broken. Watch x=1 become committed, and then vanish.",
+    "Raft lets a leader count replicas only for entries from its own term, but this lesson breaks that rule. Watch x=1 get committed and then vanish.",
   section: SECTION,
   nodes: 5,
   hidesIndexes: true,
@@ -98,14 +98,14 @@ export const withoutRule: SimScenario = {
     yield* toMajority(simulation);
     yield simulation.scene(
       "(c) Node A commits by counting.",
-      "A majority stores x=1, an entry of an earlier term. Raft's rule forbids a commit now, but the rule is switched off here. The client, which has asked again, gets OK.",
+      "A majority stores x=1, an entry from an earlier term. Raft forbids committing it now, but that rule is disabled here. The client, which has retried, gets an OK.",
       "A#2 B#2 C#2 client",
       { pace: 2 },
     );
     yield* overwrite(simulation);
     yield simulation.scene(
       "(d) A committed write is gone.",
-      "Node E replaced x=1 at nodes B and C. The last copy is on node A, which is down. The client had its OK, but a majority did not protect an entry of an old term.",
+      "Node E replaced x=1 on nodes B and C. The last copy is on node A, which is down. The client got an OK, but a majority did not protect an entry from an old term.",
       "B#2 C#2 client",
     );
   },
@@ -115,22 +115,22 @@ export const withRule: SimScenario = {
   name: "figure-8",
   title: "Figure 8 with the rule",
   lookFor:
-    "A leader commits by counting copies only if the entry is of its own term. Watch x=1 reach a majority, stay uncommitted, and be replaced without harm.",
+    "A leader commits by counting replicas only if the entry is from its own term. Watch x=1 reach a majority, stay uncommitted, and be safely replaced.",
   section: SECTION,
   nodes: 5,
   hidesIndexes: true,
   *script(simulation) {
     yield* toMajority(simulation);
     yield simulation.scene(
-      "(c) Node A sees three copies, and waits.",
-      "The rule: a leader counts copies only for entries of its own term. x=1 is of term 2, and node A leads term 4. So x=1 stays dashed, and the client gets no OK.",
+      "(c) Node A sees three copies but waits.",
+      "The rule: a leader counts replicas only for entries from its own term. This is term 4 and x=1 is from term 2, so it stays uncommitted and the client waits.",
       "A#2 B#2 C#2 client",
       { pace: 2 },
     );
     yield* overwrite(simulation);
     yield simulation.scene(
       "(d) x=1 is gone, and no promise is broken.",
-      "Node E replaced x=1 at nodes B and C. But the client never got OK. The outcome of the write is unknown, so the client has to read the key, or retry.",
+      "Node E replaced x=1 on nodes B and C, but the client never got an OK. The outcome of the write is unknown, so the client has to read the key or retry.",
       "B#2 C#2 client",
     );
   },
@@ -140,7 +140,7 @@ export const committedWithOwn: SimScenario = {
   name: "figure-8-commit",
   title: "Figure 8: a safe commit",
   lookFor:
-    "The same start, but in the end the leader's entry of term 4 reaches a majority too. Watch that entry commit x=1, and keep node E from being elected.",
+    "This time, the leader's entry from term 4 also reaches a majority. Watch that entry commit x=1 and keep node E from being elected.",
   section: `${SECTION} (e)`,
   nodes: 5,
   hidesIndexes: true,
@@ -148,7 +148,7 @@ export const committedWithOwn: SimScenario = {
     yield* toMajority(simulation);
     yield simulation.scene(
       "(c) This time node A stays up.",
-      "As before, x=1 has three copies, but is of term 2 and not committed. Next, the network lets the no-op of term 4 through to nodes B and C.",
+      "As before, x=1 has three copies, but it is from term 2 and uncommitted. Next, the network delivers the no-op from term 4 to nodes B and C.",
       "A#2 B#2 C#2",
     );
     simulation.loses = (message) =>
@@ -156,7 +156,7 @@ export const committedWithOwn: SimScenario = {
     yield () => ["A", "B", "C"].every((id) => simulation.node(id).commitIndex === 3);
     yield simulation.scene(
       "(e) The no-op commits both.",
-      "A majority stores an entry of the leader's own term 4. That commits all earlier entries too, and the client gets OK. Next, node A crashes and node E tries again.",
+      "A majority stores an entry from the leader's own term, 4. That commits all earlier entries too, and the client gets an OK. Next, node A crashes and node E tries again.",
       "A#3 B#3 C#3 client",
       { pace: 2 },
     );
@@ -169,14 +169,14 @@ export const committedWithOwn: SimScenario = {
       yield ROUND_TRIP_MS;
     }
     yield simulation.scene(
-      "(e) Node E cannot win any more.",
-      "Node E has asked for votes, but its log ends in term 3. The logs of nodes B and C end in term 4, so both said no. Every majority includes node A, B or C.",
+      "(e) Node E can no longer win.",
+      "Node E requested votes, but its log ends in term 3. The logs of nodes B and C end in term 4, so both refused. Every majority includes node A, B or C.",
       "E#2 B#3 C#3",
       { lastsMs: 10 },
     );
     yield simulation.scene(
-      "(e) That is the reason for the rule.",
-      "Rival entries are all from earlier terms. An entry of the leader's own term on a majority beats each of them in every later election.",
+      "(e) This is why the rule exists.",
+      "Conflicting entries are all from earlier terms. Once a majority stores an entry from the leader's term, it outranks them in every later election.",
       "A#3 B#3 C#3",
       { lastsMs: 10 },
     );
@@ -184,7 +184,7 @@ export const committedWithOwn: SimScenario = {
     yield* settle(simulation);
     yield simulation.scene(
       "(e) x=1 is safe.",
-      "Only a node with x=1 could be elected. Node B won, and replaced the rival entry of node E.",
+      "Only a node with x=1 could be elected. Node B won and replaced the conflicting entry on node E.",
       "#2",
     );
   },

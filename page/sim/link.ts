@@ -30,7 +30,7 @@ export const MAX_LINK = 6000;
 export const MAX_COMMAND = 40;
 
 const DAMAGED =
-  "This link is damaged or cut short, so it cannot be opened. Ask for it again, and copy all of it.";
+  "This link is damaged or incomplete, so it cannot be opened. Make sure that you copied the entire link.";
 
 export function beginning(scenario: SimScenario | null, seed: number, nodes = 3): SimMoment {
   const start = { choices: [], atMs: null, state: null };
@@ -75,7 +75,7 @@ function sumOf(text: string): string {
 /** Parses a link. Returns the moment, or an error message. `seed` is the default for a link without a seed. */
 export function readLink(link: string, seed: number): SimMoment | string {
   if (link.length > MAX_LINK)
-    return `This link is too long: it has ${link.length} characters, and the simulator writes ${MAX_LINK} at most.`;
+    return `This link is too long: it has ${link.length} characters, and the limit is ${MAX_LINK}.`;
   const pairs = link.split("&").filter((pair) => pair !== "");
   const fields = new Map(pairs.map((pair) => pair.split("=", 2) as [string, string | undefined]));
   if (fields.size === 0) return beginning(SCENARIOS[0]!, seed);
@@ -88,7 +88,7 @@ export function readLink(link: string, seed: number): SimMoment | string {
   const name = fields.get("scenario");
   const scenario = SCENARIOS.find((one) => one.name === name) ?? null;
   if (name !== undefined && scenario === null)
-    return `This link names a scenario that this simulator does not have: ${name.slice(0, 40)}.`;
+    return `This link refers to an unknown scenario: ${name.slice(0, 40)}.`;
   const [ownSeed, nodes, atMs] = [
     wholeIn(fields.get("seed") ?? `${seed}`, 2 ** 32),
     fields.get("nodes") ?? "3",

@@ -40,20 +40,20 @@ export function packetName(packet: Packet): string {
 
 const MEANINGS: Readonly<Record<string, string>> = {
   term: "",
-  candidateId: "who wants the vote",
+  candidateId: "the node requesting the vote",
   lastLogIndex: "where its log ends",
   lastLogTerm: "the term of that entry",
-  preVote: "asks about the next term, and changes nothing",
+  preVote: "a trial vote that does not change any state",
   voteGranted: "",
   leaderId: "",
   prevLogIndex: "the entry before the new ones",
-  prevLogTerm: "the term that it must have",
+  prevLogTerm: "the expected term of that entry",
   entries: "",
-  leaderCommit: "committed up to here",
-  success: "the logs agree at prevLogIndex",
-  matchIndex: "they agree up to here",
-  conflictIndex: "where they may agree",
-  conflictTerm: "the follower's term there",
+  leaderCommit: "the leader's commit index",
+  success: "the logs match at prevLogIndex",
+  matchIndex: "the last matching entry",
+  conflictIndex: "where the logs might match",
+  conflictTerm: "the follower's term at the conflict",
 };
 
 /** Returns the fields to show for a message: those of the Raft paper, and the conflict hints that speed up catching up. */

@@ -41,10 +41,10 @@ export class Player {
   open(link: string, seed: number): void {
     const moment = readLink(link, seed);
     this.load(typeof moment === "string" ? beginning(SCENARIOS[0]!, seed) : moment);
-    if (typeof moment === "string") this.notice = `${moment} This is the first lesson instead.`;
+    if (typeof moment === "string") this.notice = `${moment} Showing the first lesson instead.`;
     else if (moment.state !== null && moment.state !== this.simulation.digest) {
       this.notice =
-        "This link was made with another release of Raft Lite. What you see may differ from what its author saw.";
+        "This link was created with another release of Raft Lite. What you see may differ from what its author saw.";
     }
   }
 
@@ -163,7 +163,7 @@ export class Player {
     if (simulation.scenes.length > scenes && this.scene) this.pause();
     if (simulation.now < MAX_RUN_MS) return;
     this.pause();
-    this.notice = "A simulation ends after ten minutes of its own time. Go back, or press Reset.";
+    this.notice = "A simulation ends after ten minutes of simulated time. Go back or press Reset.";
   }
 
   /** Advances to the next message arrival or timer. */
@@ -207,7 +207,7 @@ export class Player {
     // Reject the action if the shareable URL would become too long. Keep 10 characters spare, because the URL also holds the
     // time and a state digest, which may get longer as the simulation plays on.
     if (writeLink({ ...this.moment, choices }).length > MAX_LINK - 10) {
-      this.notice = "The link cannot hold more choices. Go back, or press Reset.";
+      this.notice = "The link cannot store any more actions. Go back or press Reset.";
       return;
     }
     const { isPlaying } = this;

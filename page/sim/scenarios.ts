@@ -10,7 +10,7 @@ const splitVote: SimScenario = {
   name: "split-vote",
   title: "A split vote",
   lookFor:
-    "Two nodes stand for election at the same moment, and each gets half of the votes. Watch the term end without a leader, and random timeouts settle the next.",
+    "Two nodes become candidates at the same time, and each gets half of the votes. Watch the term end without a leader, and random timeouts break the tie.",
   section: "Raft paper, section 5.2",
   nodes: 5,
   hidesIndexes: true,
@@ -19,7 +19,7 @@ const splitVote: SimScenario = {
     yield* found(simulation);
     yield simulation.scene(
       "The leader is about to crash.",
-      "Four nodes will be left, and a leader needs three votes. The timeouts of nodes B and E will run out at the same moment.",
+      "Four nodes will be left, and a leader needs three votes. Nodes B and E will time out simultaneously.",
       "A",
       { pace: 2 },
     );
@@ -39,16 +39,16 @@ const splitVote: SimScenario = {
     yield 1.5 * ROUND_TRIP_MS;
     yield simulation.scene(
       "Two votes each, and no leader.",
-      "Node C voted for node B, and node D for node E. Three votes are needed, so term 2 stays without a leader. The nodes wait for their next timeouts.",
+      "Node C voted for node B, and node D for node E. Three votes are needed, so term 2 will not have a leader. The nodes wait for their next timeouts.",
       "B E votes",
       { pace: 2 },
     );
     simulation.holdsTimeouts = false;
     const [first, second] = simulation.nodes.toSorted((a, b) => a.deadline - b.deadline);
-    const lead = `The timeout of node ${first!.id} ran out first, ${second!.deadline - first!.deadline} ms before that of node ${second!.id}.`;
+    const lead = `Node ${first!.id} timed out first, ${second!.deadline - first!.deadline} ms before node ${second!.id}.`;
     yield () => simulation.leader !== undefined;
     yield simulation.scene(
-      `Node ${simulation.leader!.id} leads term ${simulation.leader!.hardState.term}.`,
+      `Node ${simulation.leader!.id} wins term ${simulation.leader!.hardState.term}.`,
       `${lead} Timeouts are random, so one node is usually ahead, and a second split is unlikely.`,
       `${simulation.leader!.id} votes`,
     );
@@ -62,7 +62,7 @@ const figure7: SimScenario = {
   name: "figure-7",
   title: "Figure 7: logs that differ",
   lookFor:
-    "A new leader finds followers with missing entries, extra entries, or both. Watch the leader search backwards for the last entry that they share, and overwrite the rest.",
+    "A new leader finds followers with missing entries, extra entries, or both. Watch the leader search backward for the last matching entry and overwrite the rest.",
   section: "Raft paper, section 5.3 and Figure 7",
   nodes: 7,
   *script(simulation) {
@@ -81,34 +81,34 @@ const figure7: SimScenario = {
     simulation.startAll();
     yield simulation.scene(
       "Seven logs after many crashes.",
-      "These are the logs of the paper's Figure 7, in the same order. Compared with node A, nodes B and C lack entries, and nodes D and E have extra ones.",
+      "These are the logs from the paper's Figure 7, in the same order. Compared with node A, nodes B and C lack entries, and nodes D and E have extra ones.",
       "B C D#11 E#11 E#12",
       { lastsMs: 10 },
     );
     yield simulation.scene(
-      "Two logs conflict with that of node A.",
-      "Nodes F and G have entries of leaders that were deposed before they could commit them. Next, the timeout of node A runs out.",
+      "Two logs conflict with node A's log.",
+      "Nodes F and G have entries from leaders that were deposed before they could commit them. Next, node A times out.",
       "F#6 F#7 G#4 G#5 G#6 G#7 G#8 G#9 G#10 G#11",
       { lastsMs: 10 },
     );
     yield* elect(simulation, "A");
     const voters = simulation.chronicle.votersOf("A");
     yield simulation.scene(
-      "Node A leads term 8.",
-      `Nodes D and E refused, because their logs are ahead. But the votes of ${nodesNamed(["A", ...voters].sort())} make ${voters.length + 1} of 7.`,
+      "Node A wins term 8.",
+      `Nodes D and E refused because their logs are ahead, but the votes from ${nodesNamed(["A", ...voters].sort())} make ${voters.length + 1} of 7.`,
       "A votes",
       { lastsMs: 10 },
     );
     yield simulation.scene(
       "The leader finds where the logs agree.",
-      "Each AppendEntries names the entry before the new ones. A follower without that entry refuses, and the leader lowers its nextIndex. Watch the triangles in the logs.",
+      "Each AppendEntries identifies the preceding entry. A follower without that entry rejects the request, and the leader lowers its nextIndex. Watch the triangles in the logs.",
       "indexes messages",
       { lastsMs: 10 },
     );
     yield* settle(simulation);
     yield simulation.scene(
-      "All logs are the leader's.",
-      "Each follower dropped what conflicted, and took the leader's entries. The leader only appended its no-op, and removed nothing.",
+      "All logs match the leader's.",
+      "Each follower dropped its conflicting entries and copied the leader's. The leader appended its no-op and removed nothing.",
       "#11",
     );
   },
@@ -118,7 +118,7 @@ const partitionedLeader: SimScenario = {
   name: "partitioned-leader",
   title: "A partitioned leader",
   lookFor:
-    "The leader is cut off and takes a write, while the others elect a new one. Watch which side can commit, and what becomes of that write.",
+    "The leader is cut off and accepts a write while the others elect a new one. Watch which side can commit and what happens to that write.",
   section: "Raft paper, sections 5.2 and 5.3",
   nodes: 3,
   *script(simulation) {
@@ -126,16 +126,16 @@ const partitionedLeader: SimScenario = {
     write(simulation, "A", "SET x=5");
     yield* settle(simulation);
     yield simulation.scene(
-      "All is well.",
-      "Node A leads, and x=5 is committed. Next, node A is cut off and gets another write.",
+      "The cluster is healthy.",
+      "Node A leads, and x=5 is committed. Next, node A is cut off and receives another write.",
       "A #2",
     );
     simulation.act({ type: "cut", node: "A" });
     write(simulation, "A", "SET lost=1");
     yield ROUND_TRIP_MS;
     yield simulation.scene(
-      "Node A takes a write alone.",
-      "The leader has not noticed the partition yet. One copy of three is no majority, so the client gets no OK.",
+      "Node A cannot replicate a write.",
+      "The leader has not noticed the partition yet. One copy out of three is not a majority, so the client keeps waiting.",
       "A#3 client",
       { pace: 2 },
     );
@@ -144,15 +144,15 @@ const partitionedLeader: SimScenario = {
     write(simulation, "B", "SET kept=2");
     yield* settle(simulation);
     yield simulation.scene(
-      "The majority goes on.",
-      "Nodes B and C elected node B, and committed kept=2. Node A has stepped down, because no majority answered. Next, the partition heals.",
+      "The majority keeps working.",
+      "Nodes B and C elected node B and committed kept=2. Node A has stepped down because it lost its majority. Next, the partition heals.",
       "B#4 C#4",
     );
     simulation.act({ type: "reconnect", node: "A" });
     yield* settle(simulation);
     yield simulation.scene(
       "Node A drops its write.",
-      "Node A saw the higher term, and replaced lost=1 with the entries of the new leader. No client had been told OK for that write.",
+      "Node A saw the higher term and replaced lost=1 with the new leader's entries. That write was never acknowledged.",
       "A#3 A#4",
     );
   },
@@ -162,7 +162,7 @@ const preVote: SimScenario = {
   name: "pre-vote",
   title: "Pre-vote",
   lookFor:
-    "A follower is cut off, and its election timeout runs out again and again. Watch its term stay the same, so that its return does not disturb the leader.",
+    "A follower is cut off and times out repeatedly. Notice that its term stays the same, so it does not disrupt the leader when it rejoins.",
   section: "Ongaro's thesis, section 9.6; it extends section 5.2 of the Raft paper",
   nodes: 3,
   hidesIndexes: true,
@@ -170,8 +170,8 @@ const preVote: SimScenario = {
     const follower = simulation.node("C");
     yield* found(simulation);
     yield simulation.scene(
-      "A timeout can disturb a healthy leader.",
-      "In the paper, a follower that is cut off raises its term at every timeout. After the partition, that term deposes the leader. Next, node C is cut off.",
+      "A timeout can disrupt a healthy leader.",
+      "In the paper, a follower that is cut off increments its term at every timeout. When it rejoins, that term deposes the leader. Next, node C is cut off.",
       "C",
       { pace: 3 },
     );
@@ -182,8 +182,8 @@ const preVote: SimScenario = {
     }
     yield ROUND_TRIP_MS / 4;
     yield simulation.scene(
-      "Node C asks first, and gets no answer.",
-      "Raft Lite, like etcd, holds a pre-vote before each election: could I win? Node C has timed out twice, got no majority of yeses, and so is still in term 1.",
+      "Node C gets no pre-vote responses.",
+      "Raft Lite, like etcd, holds a pre-vote to check that a node could win an election. Node C has timed out twice without winning one, so it is still in term 1.",
       "C messages",
     );
     yield ROUND_TRIP_MS;
@@ -191,8 +191,8 @@ const preVote: SimScenario = {
     follower.timeOut(simulation.now);
     yield 3 * ROUND_TRIP_MS;
     yield simulation.scene(
-      "Node A stays the leader.",
-      "Node C came back and asked once more. Nodes A and B said no, because the leader is alive. Then a heartbeat reached node C. There was no election.",
+      "Node A remains the leader.",
+      "Node C came back and tried again. Nodes A and B refused because the leader is still active. Then a heartbeat reached node C. There was no election.",
       "A",
     );
   },
@@ -202,7 +202,7 @@ const replacement: SimScenario = {
   name: "replace-member",
   title: "A member is replaced",
   lookFor:
-    "A node has lost its machine, and a new one takes its place. Watch the new node catch up without a vote, and the voters change one at a time.",
+    "A node fails permanently, and a new one replaces it. Watch the new node catch up as a learner before the voters change one at a time.",
   section: "Raft paper, section 6; one change at a time as in Ongaro's thesis, sections 4.1 and 4.2",
   nodes: 3,
   *script(simulation) {
@@ -216,7 +216,7 @@ const replacement: SimScenario = {
     simulation.addNode("D");
     yield simulation.scene(
       "Node C is permanently gone.",
-      "One more loss would stop the cluster. Node D is a new machine with an empty disk. The list of voters is itself an entry of the log.",
+      "One more failure would stop the cluster. Node D is a new machine with an empty disk. The list of voters is itself a log entry.",
       "C D",
     );
     simulation.act({ type: "start", node: "D" });
@@ -227,20 +227,20 @@ const replacement: SimScenario = {
     yield () => simulation.node("D").commitIndex >= 3;
     yield simulation.scene(
       "Node D joins as a learner.",
-      "A learner gets the log, but has no vote yet. A voter that is far behind would hold up commits.",
+      "A learner receives the log but cannot vote yet. A voter that is far behind would hold up commits.",
       "D D#3",
     );
     yield () => voters() === "AB";
     yield simulation.scene(
       "Node C is removed.",
-      "The dead node goes first: with four voters, one of them dead, a write would need all three others.",
+      "The dead node is removed first. With four voters, one of them dead, a write would need all three live nodes.",
       "C A#4",
     );
     yield () => voters() === "ABD";
     yield* settle(simulation);
     yield simulation.scene(
       "Node D becomes a voter.",
-      "Each entry changed one voter. So every old majority shared a node with every new one, and there could never be two leaders.",
+      "Each entry changed only one voter, so the old and new majorities always overlapped and there could never be two leaders.",
       "D A#5",
     );
   },

@@ -81,7 +81,7 @@ export function headlineOf(simulation: Simulation): {
   if (!working.some(reachesMajority)) {
     return {
       title: "No majority.",
-      text: `A leader and every write need ${majority} of ${slots.length} nodes that reach each other. Fewer must wait.`,
+      text: `Elections and writes need ${majority} of ${slots.length} nodes that can reach each other. A minority must wait.`,
     };
   }
   if (leader !== undefined) {
@@ -90,12 +90,12 @@ export function headlineOf(simulation: Simulation): {
       return {
         id,
         title: isCutOff ? "is cut off." : "is in a minority.",
-        text: "This node still acts as the leader, but commits nothing without a majority.",
+        text: "This node still acts as the leader, but cannot commit without a majority.",
       };
     return { id, title: "leads.", text: leaderText(hardState.term, [id, ...chronicle.votersOf(id)]) };
   }
   const candidate = newest.find((node) => node.raft?.role === "Candidate" && !node.isCutOff);
   if (candidate === undefined) return NO_LEADER;
   const text = candidateText(candidate.hardState.term, slots.length);
-  return { id: candidate.id, title: "asks for votes.", text };
+  return { id: candidate.id, title: "is requesting votes.", text };
 }

@@ -92,7 +92,7 @@ export function Logs({
           {[1, 2, 3].map((term) => (
             <i key={term} class={`swatch ${termClass(term)}`} />
           ))}{" "}
-          a colour is a term
+          one color per term
         </span>
         {children}
       </div>
@@ -203,7 +203,7 @@ function Log({
   const from = Math.max(logStart, end > first ? first : end - (isBehind ? ENTRIES_FAR_BEHIND : COLUMNS));
   if (log.length === 0)
     return (
-      <p class="note">{from === firstIndex ? "The log is empty." : "The older entries were compacted."}</p>
+      <p class="note">{from === firstIndex ? "The log is empty." : "Older entries have been compacted."}</p>
     );
   return (
     <ol

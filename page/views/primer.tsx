@@ -5,19 +5,19 @@ export function Primer(): VNode {
     <details class="primer">
       <summary>New to Raft?</summary>
       <p>
-        <b>The goal.</b> Every node keeps the same list of writes, its log, although nodes crash and networks
-        break. One node, the leader, decides the order. A term is the time of one leader; each election begins
-        a new one.
+        <b>The goal.</b> Every node keeps the same list of writes, called the log, even when nodes crash or
+        the network fails. One node, the leader, decides the order. Each election starts a new term, a period
+        with at most one leader.
       </p>
       <p>
-        <b>Why a majority?</b> Two majorities always have a node in common. That node votes once in a term, so
-        a term cannot have two leaders. That node also votes only for a log that is not behind its own, so a
-        new leader has every committed write.
+        <b>Why a majority?</b> Two majorities always have a node in common. That node votes only once per
+        term, so a term cannot have two leaders. It also votes only for a candidate whose log is at least as
+        up to date as its own, so a new leader has every committed write.
       </p>
       <p>
-        <b>A partition</b> splits the nodes into groups that do not hear each other. At most one group is a
-        majority, and goes on. The other nodes commit nothing, and copy the majority's log when they are
-        connected again.
+        <b>A partition</b> splits the nodes into groups that cannot reach each other. At most one group has a
+        majority and keeps working. The other nodes cannot commit anything, and they catch up with the
+        majority when the partition heals.
       </p>
     </details>
   );

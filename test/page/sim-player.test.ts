@@ -53,7 +53,7 @@ test("the simulator goes through the same states whether it is played, single-st
 test("the simulator's messages escape control characters in a command", () => {
   const player = new Player("seed=1", 0);
   player.choose({ type: "send", node: "", command: "SET x=\u202e1" });
-  expect(player.simulation.clients.reply).toBe("SET x=\\u202e1 waits for a leader.");
+  expect(player.simulation.clients.reply).toBe("SET x=\\u202e1 is waiting for a leader.");
   player.goTo(5000);
   const [{ reply }, { timeline }] = [player.simulation.clients, player.simulation.chronicle];
   expect(reply).toContain("committed SET x=\\u202e1.");
@@ -96,12 +96,12 @@ test.each([
 test("in the simulator, a command waits for a leader, and a follower rejects commands", () => {
   const player = new Player("seed=1", 0);
   player.choose({ type: "send", node: "", command: "SET x=5" });
-  expect(player.simulation.clients.reply).toBe("SET x=5 waits for a leader.");
+  expect(player.simulation.clients.reply).toBe("SET x=5 is waiting for a leader.");
   player.goTo(3000);
   expect(player.simulation.clients.reply).toMatch(/^OK: node \w committed SET x=5/);
   const { id } = player.simulation.nodes.find(({ raft }) => raft?.role === "Follower")!;
   player.choose({ type: "send", node: id, command: "SET y=1" });
-  expect(player.simulation.clients.reply).toBe(`Node ${id} is not the leader, and did not take SET y=1.`);
+  expect(player.simulation.clients.reply).toBe(`Node ${id} is not the leader, so it did not accept SET y=1.`);
 });
 
 test("a truncated or altered shareable URL of the simulator is reported as damaged", () => {
@@ -118,7 +118,7 @@ test.each([
   ["nodes=99", /damaged/],
   ["seed=-1", /damaged/],
   ["do=1:stop:A", /damaged/],
-  ["scenario=figure-9", /does not have: figure-9/],
+  ["scenario=figure-9", /unknown scenario: figure-9/],
   ["x".repeat(MAX_LINK + 1), /too long/],
 ])("the invalid simulator URL %.20s shows a notice and opens the first lesson", (link, message) => {
   expect(new Player(link, 1)).toMatchObject({ notice: expect.stringMatching(message), isPlaying: true });
@@ -135,7 +135,7 @@ test("the simulator refuses a user action that would make its shareable link too
   for (let count = 0; count < 100 && player.notice === null; count++) {
     player.choose({ type: "send", node: "", command: "é".repeat(40) });
   }
-  expect(player.notice).toContain("cannot hold more choices");
+  expect(player.notice).toContain("cannot store any more actions");
   expect(new Player(player.link, 0).notice).toBeNull();
 });
 
@@ -228,5 +228,5 @@ test("a client whose node has crashed gets no OK, although another node commits 
   player.choose({ type: "stop", node: id });
   player.goTo(6000);
   expect(player.simulation.leader).toMatchObject({ commitIndex: 3 });
-  expect(player.simulation.clients.reply).toContain("no OK yet");
+  expect(player.simulation.clients.reply).toContain("waiting for an OK");
 });

@@ -88,7 +88,7 @@ test("the election lesson's text matches the simulated states", () => {
     [/starts as a follower/, "F0:/0 F0:/0 F0:/0 ---"],
     [/^Node A times out first.*term 1.*voted for itself/, "C1:/0 F0:/0 F0:/0 A--"],
     [/^Nodes B and C vote for node A/, "C1:/0 F1:/0 F1:/0 AAA"],
-    [/^Node A has a majority.*2 of the 3/, "L1:1/0 F1:/0 F1:/0 AAA"],
+    [/^Node A wins with a majority.*2 of the 3/, "L1:1/0 F1:/0 F1:/0 AAA"],
     [/^Heartbeats/, "L1:1/1 F1:1/1 F1:1/1 AAA"],
   ]);
   expect(quick!.said).toContain(`took ${quick!.now} ms`);
@@ -107,7 +107,7 @@ test("the write lesson's text matches the simulated states", () => {
     [/Only node A has a copy/, "L1:11/1 F1:1/1 F1:1/1 AAA A waiting"],
     [/^Nodes B and C store x=5/, "L1:11/1 F1:11/1 F1:11/1 AAA A waiting"],
     [/A commits x=5\. Node B has responded.*2 of 3/, "L1:11/2 F1:11/1 F1:11/1 AAA A ok"],
-    [/client get OK/, "L1:11/2 F1:11/1 F1:11/1 AAA A ok"],
+    [/client get an OK/, "L1:11/2 F1:11/1 F1:11/1 AAA A ok"],
     [/commit index, 2/, "L1:11/2 F1:11/2 F1:11/2 AAA A ok"],
     [/matchIndex.*here 2.*nextIndex.*here 3/, "L1:11/2 F1:11/2 F1:11/2 AAA A ok"],
   ]);
@@ -122,8 +122,8 @@ test("the leader crash lesson's text matches the simulated states", () => {
   const [, silence] = expectScenes("leader-crash", [
     [/x=5 is committed/, "L1:11/2 F1:11/2 F1:11/2 AAA A ok"],
     [/heartbeats stop/, "-1:11/2 F1:11/2 F1:11/2 AAA"],
-    [/^Node B asks for votes in term 2.*nodes B and C/, "-1:11/2 C2:11/2 F1:11/2 ABA"],
-    [/^Node B leads, and has x=5/, "-1:11/2 L2:112/2 F2:11/2 ABB"],
+    [/^Node B requests votes in term 2.*nodes B and C/, "-1:11/2 C2:11/2 F1:11/2 ABA"],
+    [/^Node B wins and still has x=5/, "-1:11/2 L2:112/2 F2:11/2 ABB"],
     [/B has committed y=10 with node C/, "-1:11/2 L2:1122/4 F2:1122/4 ABB B ok"],
     [/^Node A returns.*term 2.*two entries/, "F2:1122/4 L2:1122/4 F2:1122/4 -BB B ok"],
   ]);
@@ -136,13 +136,16 @@ test("the text of the lesson on a two-against-three partition matches the simula
   const scenes = expectScenes("two-against-three", [
     [/network splits/, "L1:1/1 F1:1/1 F1:1/1 F1:1/1 F1:1/1 AAAAA"],
     [/Only nodes A and E have x=1/, "L1:11/1 F1:1/1 F1:1/1 F1:1/1 F1:11/1 AAAAA A waiting"],
-    [/elect node B for term 2.*A has stepped down/, "F1:11/1 L2:12/1 F2:1/1 F2:12/1 F1:11/1 ABBBA A waiting"],
+    [
+      /Node B is elected for term 2.*A has stepped down/,
+      "F1:11/1 L2:12/1 F2:1/1 F2:12/1 F1:11/1 ABBBA A waiting",
+    ],
     [/^Node B commits x=2\. Nodes B, C and D have x=2/, split],
     [/differ at index 2/, split],
     [/x=1 is dropped/, healed],
-    [/never got OK/, healed],
+    [/never got an OK/, healed],
   ]);
-  expect(scenes[2]!.told).toContain("A steps down. No majority has answered");
+  expect(scenes[2]!.told).toContain("A steps down. It has not heard from a majority");
   expect(scenes.at(-1)!.lostWrite).toBeNull();
 });
 
@@ -158,14 +161,12 @@ test("a split vote ends a term without a leader", () => {
   const [, split, end] = scenesOf("split-vote");
   const [, b, c, d, e] = split!.waits as [number, number, number, number, number];
   expect(b < e && e <= Math.min(c, d)).toBe(true);
-  expect(end!.said).toContain(
-    `B leads term 3. The timeout of node B ran out first, ${e - b} ms before that of node E.`,
-  );
+  expect(end!.said).toContain(`B wins term 3. Node B timed out first, ${e - b} ms before node E.`);
   expect(split!.states).toBe("-1:1/1 C2:1/1 F2:1/1 F2:1/1 C2:1/1");
   for (const vote of ["C votes for node B", "D votes for node E"])
     expect(split!.told).toContain(`${vote} in term 2`);
-  expect(end!.told).toMatch(/^\w leads term 3/);
-  expect(end!.told).not.toContain("leads term 2");
+  expect(end!.told).toMatch(/^\w wins term 3/);
+  expect(end!.told).not.toContain("wins term 2");
 });
 
 test("the Figure 7 lesson starts with the logs from the Raft paper, and ends with the leader's log on every node", () => {
@@ -181,7 +182,7 @@ test("the Figure 7 lesson starts with the logs from the Raft paper, and ends wit
   ]);
   expect(
     elected!.told
-      .match(/^\w(?= says no to node A for term 8)/gm)
+      .match(/^\w(?= rejects node A for term 8)/gm)
       ?.sort()
       .join(""),
   ).toBe("DDEE");
@@ -189,7 +190,7 @@ test("the Figure 7 lesson starts with the logs from the Raft paper, and ends wit
   expect(end!.lostWrite).toBeNull();
   expect([elected!.votes, elected!.said]).toEqual([
     "AAA--AA",
-    expect.stringMatching(/of nodes A, [BCFG], [BCFG] and [BCFG] make 4 of 7/),
+    expect.stringMatching(/from nodes A, [BCFG], [BCFG] and [BCFG] make 4 of 7/),
   ]);
   expect(searching!.progress).toEqual(Array(6).fill("0 11"));
   // The commit index moves from 3 to 11.
@@ -206,7 +207,7 @@ const FIGURE_8 = [
 
 test.each([
   ["figure-8-without-rule", 2, /^OK/, "SET x=1"],
-  ["figure-8", 1, /no OK/, null],
+  ["figure-8", 1, /waiting for an OK/, null],
 ])(
   "in the lesson %s, the leader's commit index is %i once an old-term entry (x=1) is on three of five nodes",
   (name, commit, reply, lostWrite) => {
@@ -231,7 +232,7 @@ test("in the Figure 8 lesson, committing a current-term entry also commits the o
   });
   for (const id of "BC")
     expect(refused!.told).toContain(
-      `${id} says no to node E for term 5: the candidate's log ends in term 3, and the voter's in term 4`,
+      `${id} rejects node E for term 5: the candidate's log ends in term 3, and the voter's ends in term 4`,
     );
   expect(end!.states).toBe("-4:224/3 L5:2245/4 F5:2245/4 F5:2245/4 F5:2245/4");
 });
@@ -249,19 +250,19 @@ test("with pre-vote a node that was cut off causes no election", () => {
   expect(cut!.told.match(/C times out/g)).toHaveLength(2);
   expect(end!.states).toBe("L1:1/1 F1:1/1 F1:1/1");
   for (const id of "AB")
-    expect(end!.told).toContain(`${id} says no to node C for term 2: it still hears a leader`);
+    expect(end!.told).toContain(`${id} rejects node C for term 2: it still has an active leader`);
 });
 
 test("the member replacement lesson changes the membership one node at a time", () => {
   const { told } = expectScenes("replace-member", [
     [/D is a new machine with an empty disk/, "L1:11/2 F1:11/2 -1:11/2 -0:/0 AAA- A ok"],
-    [/learner gets the log/, "L1:111/3 F1:111/3 -1:11/2 F1:111/3 AAA- A ok"],
+    [/learner receives the log/, "L1:111/3 F1:111/3 -1:11/2 F1:111/3 AAA- A ok"],
     [/^Node C is removed/, "L1:1111/4 F1:1111/3 -1:11/2 F1:111/3 AAA- A ok"],
     [/^Node D becomes a voter/, "L1:11111/5 F1:11111/5 -1:11/2 F1:11111/5 AAA- A ok"],
   ]).at(-1)!;
   expect(told.match(/The voters are .*/g)?.reverse()).toEqual([
-    "The voters are nodes A, B and C. Node D is a learner, without a vote.",
-    "The voters are nodes A and B. Node D is a learner, without a vote.",
+    "The voters are nodes A, B and C. Node D is a non-voting learner.",
+    "The voters are nodes A and B. Node D is a non-voting learner.",
     "The voters are nodes A, B and D.",
   ]);
 });

@@ -30,7 +30,7 @@ function stateFields({ raft, hardState, entries, commitIndex }: SimNode): Explai
     .map((entry) => `#${entry.index} ${entryName(entry)} (term ${entry.term})`);
   const log = [...(entries.length > MAX_ENTRIES ? ["…"] : []), ...newest].join(", ") || "empty";
   const onDisk: ExplainedField[] = [
-    ["currentTerm", hardState.term, "the newest term that it has seen; on disk"],
+    ["currentTerm", hardState.term, "the latest term seen; on disk"],
     ["votedFor", hardState.votedFor ?? "null", "its vote in that term; on disk"],
     ["log[]", log, "on disk"],
   ];
@@ -39,13 +39,13 @@ function stateFields({ raft, hardState, entries, commitIndex }: SimNode): Explai
   const ofPeers = (name: "nextIndex" | "matchIndex") =>
     peers.map((peer) => `${peer.id}: ${peer[name]}`).join(", ");
   const ofLeader: ExplainedField[] = [
-    ["nextIndex[]", ofPeers("nextIndex"), "the next entry to send to each"],
-    ["matchIndex[]", ofPeers("matchIndex"), "the last entry that each is known to have"],
+    ["nextIndex[]", ofPeers("nextIndex"), "the next entry to send to each follower"],
+    ["matchIndex[]", ofPeers("matchIndex"), "the last entry that each follower is known to have"],
   ];
   return [
     ...onDisk,
-    ["commitIndex", commitIndex, "the last entry that it knows to be committed"],
-    ["lastApplied", commitIndex, "here a committed entry is applied at once"],
+    ["commitIndex", commitIndex, "the last entry known to be committed"],
+    ["lastApplied", commitIndex, "the simulator applies entries on commit"],
     ...(raft.role === "Leader" ? ofLeader : []),
   ];
 }

@@ -18,7 +18,7 @@ interface OverlayProps {
 const CLIENT = { width: 104, height: 36 };
 const CLIENT_STATES = {
   sending: "sends",
-  waiting: "has no OK",
+  waiting: "is waiting",
   ok: "got OK",
   refused: "is refused",
 } as const;
@@ -61,7 +61,7 @@ function ballotsOf({ player, geometry }: OverlayProps): { id: string; word: stri
     const side = x < geometry.middle.x - 1 ? 1 : -1;
     const count = `${simulation.chronicle.votersOf(id).length + 1} of ${nodes.length}`;
     const word =
-      votedFor !== id ? `votes ${votedFor}` : id === leader?.id ? `won by ${count}` : `${count} votes`;
+      votedFor !== id ? `votes ${votedFor}` : id === leader?.id ? `won ${count}` : `${count} votes`;
     const width = 6.4 * word.length + 10;
     return { id, word, box: { x: x + side * (RADIUS + 7 + width / 2), y, width, height: 18 } };
   });

@@ -127,7 +127,7 @@ export function PacketInspector({ player, change }: Controls): VNode {
       {isPlaying || packets.length === 0 ? (
         <p class="note">
           {isPlaying
-            ? "Pause, or click a message in the picture, to read, delay or drop it."
+            ? "To inspect, delay or drop a message, pause or click it in the diagram."
             : "None. Press Step."}
         </p>
       ) : (

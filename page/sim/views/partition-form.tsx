@@ -17,7 +17,7 @@ export function PartitionForm({ player, change }: Controls): VNode {
     );
   return (
     <fieldset class="partition choices">
-      <legend>Partition: only nodes in the same group reach each other</legend>
+      <legend>Partition: only nodes in the same group can reach each other</legend>
       {nodes.map(({ id, group }) => (
         <label key={id}>
           {id}{" "}

@@ -46,14 +46,14 @@ export function ScenarioNotes({ player: { scenario, simulation, hasTakenOver } }
     <div class="scenario-notes">
       <p class="look-for">
         {scenario?.lookFor ??
-          "These nodes run the consensus core of Raft Lite, here in your browser. Send a command, crash a node, split the network, or click a node to see its state."}
+          "These nodes run Raft Lite's consensus core in your browser. Send a command, crash a node, split the network, or click a node to see its state."}
       </p>
       {scenario && <p class="note">{scenario.section}.</p>}
       {simulation.chronicle.hidesPreVotes && (
-        <p class="note">This lesson does not draw the step that the lesson "Pre-vote" adds to an election.</p>
+        <p class="note">This lesson omits one step of an election, which the "Pre-vote" lesson covers.</p>
       )}
       {(simulation.isScriptCut || hasTakenOver) && (
-        <p class="note">You have taken over. Reset begins the lesson again.</p>
+        <p class="note">You have taken over. Press Reset to restart the lesson.</p>
       )}
     </div>
   );

@@ -4,11 +4,11 @@ import type { Player } from "../player.ts";
 import type { Controls } from "./controls.ts";
 
 const KEYS = [
-  ["Space", "plays or pauses"],
-  ["→", "the next scene. In free play, one step"],
-  ["←", "the previous scene. In free play, one step back"],
-  ["?", "shows this list"],
-  ["Esc", "closes this list, or a node's state"],
+  ["Space", "Play or pause"],
+  ["→", "Next scene (next step in free play)"],
+  ["←", "Previous scene (previous step in free play)"],
+  ["?", "Show this list"],
+  ["Esc", "Close this list or a node's state"],
 ];
 
 const ACTIONS: Readonly<Record<string, (player: Player) => void>> = {

@@ -83,7 +83,7 @@ function Notices({ player: { notice, simulation } }: Controls): VNode {
       )}
       {lostWrite && (
         <p class="margin warning" role="alert">
-          <b>An acknowledged write is lost.</b> {lostWrite} was committed, and a later leader has replaced it.
+          <b>An acknowledged write is lost.</b> {lostWrite} was committed, but a later leader overwrote it.
         </p>
       )}
     </>

@@ -88,7 +88,7 @@ export function FreeStage(controls: Controls): VNode {
           <CommandForm
             anyone="to the leader"
             receivers={nodes}
-            reply={simulation.clients.reply ?? "Any text becomes an entry of the log."}
+            reply={simulation.clients.reply ?? "Enter any text to append it to the log."}
             maxLength={MAX_COMMAND}
             onSend={(text, node) => choose({ type: "send", node, command: text.trim() || text })}
           />

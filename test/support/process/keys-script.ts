@@ -25,9 +25,9 @@ export async function editsExpiringKeys(seen: ClusterPage, url: string): Promise
   await seen.shows(`expires ${expiresAt!.getDate()} `, KEYS);
 
   await seen.press("Edit code");
-  await seen.shows("Save keeps that time.", KEYS);
+  await seen.shows("Saving keeps this expiry time.", KEYS);
   await box("Value").fill('"'.repeat(750_001));
-  await save("the limit is 750,000 for a key that expires");
+  await save("the limit is 750,000 for an expiring key");
   await box("Value").fill('"'.repeat(750_000));
   await save("Saved code.");
   const saved = (await client.get("code"))!;
@@ -40,7 +40,7 @@ export async function editsExpiringKeys(seen: ClusterPage, url: string): Promise
   await client.delete("code");
   await seen.shows("The key was deleted after", KEYS);
   await seen.press("Read it again");
-  await seen.shows("The expiry is gone, so Save stores the key permanently.", KEYS);
+  await seen.shows("The key no longer has an expiry time, so saving stores it permanently.", KEYS);
   await seen.press("Cancel");
 
   await client.put("code", "4711");
@@ -88,7 +88,7 @@ export async function editsEveryKind(seen: ClusterPage, url: string): Promise<vo
   await seen.press("Edit large");
   await box.focus();
   await page.keyboard.insertText("more");
-  await save("Not saved: the value has 1,048,577 bytes");
+  await save("Not saved: the value is 1,048,577 bytes");
   await seen.press("Cancel");
 
   await client.put("picture", Uint8Array.of(0xff, 0xd8));
@@ -100,8 +100,8 @@ export async function editsEveryKind(seen: ClusterPage, url: string): Promise<vo
   expect(await client.get("picture")).toBeNull();
 
   for (const [key, outcome] of [
-    ["", "The key needs a name."],
-    ["windows", "Not saved: this key exists already."],
+    ["", "Enter a name for the key."],
+    ["windows", "Not saved: this key already exists."],
     ["..", "Created ..."],
   ] as const) {
     await seen.press("New key");
@@ -123,7 +123,7 @@ export async function editsEveryKind(seen: ClusterPage, url: string): Promise<vo
   await page.getByRole("link", { name: "All keys" }).click();
   await page.getByText("Created two").waitFor({ state: "detached" });
   await fetch(`${url}/v1/session/create`, { method: "PUT", body: "{}" });
-  await seen.shows("a client destroys it", "Sessions");
+  await seen.shows("destroyed by a client", "Sessions");
 
   await client.command("SET colour=\u001b[31m\u202e");
   await seen.shows("\\u001b[31m\\u202e", KEYS);

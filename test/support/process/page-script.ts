@@ -10,13 +10,15 @@ import type { Sandbox } from "./sandbox.ts";
 const KEYS = "Keys and values";
 
 export async function writesAndEdits(seen: ClusterPage, url: string): Promise<void> {
-  await seen.shows("Healthy: survives the loss of one node.");
-  await seen.shows(/won term \d+ with the votes of nodes [ABC]/);
+  await seen.shows("Healthy: can survive the loss of one node.");
+  // The hint must read as an instruction, because the cluster is healthy.
+  await seen.shows("Try a partition Click to cut off the leader and send it a write.");
+  await seen.shows(/won term \d+ with votes from nodes [ABC]/);
   await seen.send("SET x=5");
   for (const id of "ABC") await seen.shows(/Term \d.*Commit 0.*SET x=5/, `Node ${id}`);
   await seen.tells("SET x=5 is committed");
   await seen.send("FROB x");
-  await seen.shows(/gave no OK for FROB x.*was not carried out/);
+  await seen.shows(/did not acknowledge FROB x.*was not executed/);
 
   const markup = '<img src=x onerror="throw 1"></script>';
   await seen.send(`SET <hr>=${markup}`);
@@ -54,15 +56,15 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   expect([saved?.text(), saved?.exactFlags, saved?.session]).toEqual(["mine", flags, lock.session]);
   await seen.shows("mine", KEYS);
   await seen.press("Edit x");
-  expect(await seen.delete("dismiss")).toContain(`lock that is held by replica-2, session ${lock.session}`);
+  expect(await seen.delete("dismiss")).toContain(`lock held by replica-2, session ${lock.session}`);
   await seen.press("Cancel");
   expect((await client.get("x"))?.session).toBe(lock.session);
   await seen.press("Edit x");
   await seen.delete("accept");
   await until("the holder has lost its lock", () => lock.lost.aborted);
   await lock.release();
-  await seen.shows("No key is locked.", "Locks");
-  await seen.shows("No key matches", KEYS);
+  await seen.shows("No locks are held.", "Locks");
+  await seen.shows("No matching keys", KEYS);
   await seen.tab("Cluster");
   await seen.region("Locks").waitFor({ state: "detached" });
 
@@ -80,20 +82,20 @@ export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string
   // On a busy machine a leader may step down before the write comes. The answer says so, and the user tries again.
   const strand = (cut: () => Promise<string>) =>
     until("a leader that is cut off has taken a write", async () => {
-      await seen.shows("Healthy: survives the loss of one node.");
+      await seen.shows("Healthy: can survive the loss of one node.");
       const answer = await cut();
-      if (answer.includes("reaches no leader")) return null;
+      if (answer.includes("cannot reach a leader")) return null;
       const id = answer.replace(/^Node /, "")[0];
-      if (!answer.includes("not carried out")) return id;
+      if (!/not (executed|carried out)/.test(answer)) return id;
       await seen.press(`Reconnect ${id}`);
       return null;
     });
   const old = await strand(async () => {
     await seen.press("Try a partition");
-    return await seen.page.getByText(/gave no OK for SET lost=1|reaches no leader/).innerText();
+    return await seen.page.getByText(/did not acknowledge SET lost=1|cannot reach a leader/).innerText();
   });
   await seen.shows(/Follower, cut off.*SET lost=1.*not committed/, `Node ${old}`);
-  await seen.shows(`One more loss stops writes. Node ${old} is cut off.`);
+  await seen.shows(`One more failure will block writes. Node ${old} is cut off.`);
   await seen.leader(old);
   await seen.shows(`then reconnect node ${old}`);
   await seen.send("SET kept=2");
@@ -108,7 +110,7 @@ export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string
   await seen.shows(/cut off.*SET typed=3.*not committed/, `Node ${cut}`);
   await seen.leader(cut);
   expect(await chaos("reconnect", cut)).toBe(`${cut} is connected again\n`);
-  await seen.shows("Healthy: survives the loss of one node.");
+  await seen.shows("Healthy: can survive the loss of one node.");
 }
 
 export async function crashes(seen: ClusterPage): Promise<void> {
@@ -119,8 +121,8 @@ export async function crashes(seen: ClusterPage): Promise<void> {
   // The button has kept the focus.
   await seen.page.keyboard.press("Enter");
   await seen.tells(`${old} crashes.`);
-  await seen.tells(/leads term.*asks for votes/);
-  await seen.shows("Healthy: survives the loss of one node.");
+  await seen.tells(/wins term.*requests votes/);
+  await seen.shows("Healthy: can survive the loss of one node.");
 
   // Crash A, the node that served the page.
   await seen.press("Crash A");
@@ -131,14 +133,14 @@ export async function crashes(seen: ClusterPage): Promise<void> {
   const receiver = seen.page.getByLabel("Receiver");
   await receiver.selectOption("A");
   await seen.send("SET without=A");
-  await seen.shows("Node A does not answer, so nothing was sent.");
+  await seen.shows("Node A is not responding, so nothing was sent.");
   await receiver.selectOption("");
   await seen.press("Send");
   for (const id of "BC") await seen.shows("SET without=A", `Node ${id}`);
   await seen.press("Crash B");
   await seen.shows("No majority.");
   await seen.press("Crash C");
-  await seen.shows("No node answers.");
+  await seen.shows("No nodes are responding.");
 
   await until("the page is served without a node", () => fetch(seen.page.url()));
   await seen.page.reload();

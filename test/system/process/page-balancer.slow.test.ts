@@ -49,14 +49,14 @@ describe.skipIf(CHROMIUM === null)("the page behind a load balancer", () => {
     };
     await seen.page.getByLabel("Token").fill("sesame");
     await seen.press("Open");
-    await seen.shows("Healthy: survives the loss of one node");
+    await seen.shows("Healthy: can survive the loss of one node");
     backends.push(...urls.slice(1));
-    expect(await historyAfterPolls()).not.toContain("stops answering");
+    expect(await historyAfterPolls()).not.toContain("stops responding");
 
     await cluster.node("A").kill();
     await seen.shows("Down", "Node A");
     await seen.leader("A");
-    expect(await historyAfterPolls()).not.toMatch(/[BC] (stops answering|answers again)/);
+    expect(await historyAfterPolls()).not.toMatch(/[BC] (stops responding|responds again)/);
     backends.shift();
     await seen.send("SET colour=green");
     await seen.shows("committed SET colour=green");

@@ -31,7 +31,7 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     await seen.tab("Cluster");
     await client.put("motto", "theirs".repeat(2000));
     await seen.tab("Keys");
-    await seen.shows(/theirs.*only the beginning of 12,000 bytes/, "Stored now");
+    await seen.shows(/theirs.*The full value is 12,000 bytes/, "Stored now");
     for (const [value, shown] of [
       [`${"long ".repeat(4000)}end`, "long end"],
       [Uint8Array.of(0xff), "a binary value"],
@@ -41,7 +41,7 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
       await client.put("motto", value);
       await save("Not saved: the key has changed");
       await seen.press("Read it again");
-      await seen.shows("Save replaces this", "Stored now");
+      await seen.shows("Save to overwrite this", "Stored now");
       await seen.shows(shown, "Stored now");
     }
     await save("Saved motto.");
@@ -56,7 +56,7 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     await client.delete("motto");
     await save("Not saved");
     await seen.press("Read it again");
-    await seen.shows("Save creates it again");
+    await seen.shows("Saving recreates it");
     await save("Saved motto.");
     expect(await stored()).toBe("mine");
   });
@@ -67,9 +67,9 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     const { seen, box, save } = await openDraft(sandbox);
     await seen.page.route(/whole/, (route) => route.abort());
     await seen.page.route("**/v1/kv", (route) => route.abort());
-    await save("No answer came.");
+    await save("No response was received.");
     await seen.press("Edit motto");
-    await seen.shows("Reading failed");
+    await seen.shows("Failed to load");
     const asked = seen.page.waitForEvent("dialog").then((dialog) => dialog.dismiss());
     await Promise.all([asked, seen.page.evaluate("location.reload()")]);
     expect(await box.inputValue()).toBe("mine");
@@ -83,7 +83,7 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
   test("text typed while a save is in progress is kept as an unsaved edit", async ({ sandbox }) => {
     const { seen, box, save, stored } = await openDraft(sandbox);
     await seen.page.route("**/v1/kv", (route) => box.fill("mine, and more").then(() => route.continue()));
-    await save("Saved motto. The text that you typed after that is not saved.");
+    await save("Saved motto. Your later edits have not been saved.");
     expect([await stored(), await box.inputValue()]).toEqual(["mine", "mine, and more"]);
   });
 
@@ -112,12 +112,12 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     await seen.press("Change token");
     await seen.press("Cancel");
     await seen.press("Save");
-    await seen.shows("was not carried out");
+    await seen.shows("was not executed");
     expect(await seen.tooWide()).toEqual([]);
 
     await seen.press("Change token");
     await enter("wrong");
-    await seen.shows("That token was refused.");
+    await seen.shows("That token was rejected.");
     await enter(admin);
     await seen.press("Save");
     await seen.shows("Saved app/motto.");

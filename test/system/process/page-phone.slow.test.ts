@@ -59,7 +59,7 @@ describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
     for (const region of ["Locks", "Sessions", "Stored now"]) await fits(LONG, region);
     await seen.press("New key");
     await seen.page.getByRole("textbox", { name: "Key" }).fill(`${key}2`);
-    await fits("A slash in the key");
+    await fits("Use slashes to organize keys");
     await seen.press("Save");
     await fits("Created");
   });

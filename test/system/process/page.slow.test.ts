@@ -88,7 +88,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     });
     await seen.send("SET x=5");
     await seen.shows("committed SET x=5");
-    expect(await seen.region("What happened").innerText()).not.toMatch(/stops answering|answers again/);
+    expect(await seen.region("What happened").innerText()).not.toMatch(/stops responding|responds again/);
   });
 
   test("the page warns that a cluster is nearly full, and then that it rejects writes", async ({
@@ -125,7 +125,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     });
     await seen.page.route(`${cluster.node("B").url}/**`, (route) => route.abort());
     for (const [token, text] of [
-      ["wrong", "That token was refused."],
+      ["wrong", "That token was rejected."],
       ["sesame", " leads."],
     ] as const) {
       await seen.page.getByLabel("Token").fill(token);

@@ -303,7 +303,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     await press(new RegExp(`^Cut off ${leader}`));
     await seen.shows("Leader, cut off", `Node ${leader}`);
     await keyboard.press("Enter");
-    await seen.shows(`${leader} is connected again`, "What happened");
+    await seen.shows(`${leader} is reconnected`, "What happened");
     const state = await stateOf(seen);
     await press(/^Step/);
     expect(await stateOf(seen)).not.toBe(state);
