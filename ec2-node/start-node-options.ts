@@ -93,7 +93,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly token?: string | (() => string) | undefined;
   /**
    * Additional origins whose pages may send requests to this node, such as `["https://tools.example"]`. Pages served by the
-   * cluster's own nodes are always allowed. All others are rejected with 403 `cross-site`.
+   * cluster's own nodes are also allowed. All others are rejected with 403 `cross-site`.
    */
   readonly allowOrigins?: readonly string[] | undefined;
   /**

@@ -7,7 +7,7 @@ type RecentTrace = NodeEvent["trace"];
 
 /** An event as GET /v1/observe returns it. */
 export type NumberedEvent = RecentTrace & {
-  /** Counting from 1 in each incarnation. */
+  /** The event's sequence number, starting at 1 in each incarnation. */
   readonly number: number;
   /** Milliseconds since the epoch, according to the node's clock. */
   readonly time: number;
