@@ -25,6 +25,8 @@ export interface PeerContact {
   readonly from?: string | undefined;
   /** Whether the member has ever announced `address` itself. */
   readonly isDirect: boolean;
+  /** The incarnation that responded. Omitted if `isDirect`, because there is then no proxy to bypass. */
+  readonly run?: string | undefined;
   /** Set if an earlier contact had another announcement or source address. */
   readonly hasMoved?: true | undefined;
   /** A different announcement that has arrived since. The member does not repeat it when this node restarts. */

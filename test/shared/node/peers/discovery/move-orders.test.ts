@@ -84,6 +84,25 @@ describe.each([true, false])("with ids in the peer list: %s", (listsIds) => {
     },
   );
 
+  test("followers do not dial around their proxies after the leader's gateway is retired", async () => {
+    const retired = new Set<Machine>();
+    const cluster = await MovingCluster.start({
+      listsIds,
+      hasProxy: () => true,
+      hidesSourcesFrom: (to) => !retired.has(to),
+    });
+    const { world } = cluster;
+    const { leader, followers } = world;
+    retired.add(leader);
+    await cluster.restart(...followers);
+    await cluster.settle();
+    await world.run(300);
+    for (const proxy of cluster.proxies) proxy.isUp = proxy.from === leader || proxy.to === leader;
+    await cluster.restart(followers[0]!);
+    await world.run(4000);
+    expect([...cluster.bypasses]).toEqual([]);
+  });
+
   test("a node that restarts while its proxies are down does not dial around them", async () => {
     const cluster = await MovingCluster.start({ listsIds, hasProxy: () => true });
     const { world } = cluster;
@@ -94,42 +113,56 @@ describe.each([true, false])("with ids in the peer list: %s", (listsIds) => {
   });
 });
 
-describe("a node without contacts, as after an upgrade", () => {
-  /** Restarts a follower while the proxy in front of the leader is down. With `listed`, it has that address for the leader. */
-  async function upgrade(listed?: string) {
-    const cluster = await MovingCluster.start({ listsIds: true, hasProxy: () => true, sharesProxies: true });
-    const { leader, followers } = cluster.world;
-    const node = followers[0]!;
-    node.crash();
-    const records = PeerRecords.open(node.storage);
-    records.contacts.clear();
-    node.storage.transactionSync(() => records.save());
-    node.options = {
-      peers: node.options.peers!.map((peer) =>
-        listed && peer.id === leader.id ? { ...peer, address: listed } : peer,
-      ),
-    };
-    for (const proxy of cluster.proxies) proxy.isUp = proxy.to !== leader;
-    await node.start();
-    await cluster.world.run(3000);
-    return { cluster, leader, dialed: () => node.raft.peers.find(({ id }) => id === leader.id)?.address };
-  }
+test("an announcement replaces a listed address that works for a peer, but has never worked for this node", async () => {
+  const cluster = await MovingCluster.start({ listsIds: true, hasProxy: () => true });
+  const { world } = cluster;
+  const { leader } = world;
+  const [node, peer] = world.followers as [Machine, Machine];
+  const { address } = cluster.proxies.find(({ from, to }) => from === peer && to === leader)!;
+  world.fate = (rpc) => (rpc.from === node && rpc.address === address ? { failure: "refused" } : "arrives");
+  node.crash();
+  // Releases up to 0.7 store no contacts.
+  const records = PeerRecords.open(node.storage);
+  records.contacts.clear();
+  node.storage.transactionSync(() => records.save());
+  node.options = {
+    peers: node.options.peers!.map((one) => (one.id === leader.id ? { ...one, address } : one)),
+  };
+  await node.start();
+  await cluster.settle();
+  await world.answer(node.execute("SET x=1"));
+  expect(node.raft.peers.find(({ id }) => id === leader.id)?.address).toBe(leader.address);
+});
 
-  test("does not dial around a proxy through which a peer has reached the member, until the member moves", async () => {
-    const { cluster, leader } = await upgrade();
-    expect([...cluster.bypasses]).toEqual([]);
-    await cluster.move(leader);
-    await cluster.connect();
-  });
-
-  test("replaces a wrong address in its peer list with the announced one", async () => {
-    const { leader, dialed } = await upgrade("http://wrong.example");
-    expect(dialed()).toBe(leader.address);
-  });
+test("only a member's own data directory is told where other members have moved", async () => {
+  const cluster = await MovingCluster.start({ listsIds: true });
+  const { world } = cluster;
+  const { leader, followers } = world;
+  let request = {};
+  world.fate = ({ body }, to) => {
+    if (to === leader) request = JSON.parse(body);
+    return "arrives";
+  };
+  await cluster.move(...followers);
+  await cluster.settle();
+  const replyTo = async (differences: object) =>
+    (await leader.receive(JSON.stringify({ ...request, messages: [], ...differences })))?.body;
+  expect(await replyTo({})).toContain("sightings");
+  for (const stranger of [
+    { clusterId: "another" },
+    { clusterId: null, storeId: "another" },
+    { clusterId: null, storeId: "another", id: "X" },
+    ...followers.map(({ id }) => ({ clusterId: null, storeId: "another", id, joins: { replaces: id } })),
+  ])
+    expect(await replyTo(stranger)).not.toContain("sightings");
 });
 
 test("a source address that differs between links is not taken for a move", async () => {
-  const cluster = await MovingCluster.start({ listsIds: true, hasProxy: () => true, hidesSourcesFrom: "A" });
+  const cluster = await MovingCluster.start({
+    listsIds: true,
+    hasProxy: () => true,
+    hidesSourcesFrom: ({ id }) => id === "A",
+  });
   for (const proxy of cluster.proxies) proxy.isUp = proxy.from.id === "B" || proxy.to.id === "B";
   await cluster.move(cluster.world.machine("A"));
   await cluster.world.run(3000);

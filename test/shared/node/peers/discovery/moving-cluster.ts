@@ -9,10 +9,8 @@ export interface Layout {
   /** Whether the nodes announce a URL instead of a port. */
   readonly advertises?: boolean;
   readonly hasProxy?: (from: Machine, to: Machine) => boolean;
-  /** Whether all links to a node use the same proxy address. */
-  readonly sharesProxies?: boolean;
-  /** The id of a node that sees a gateway as the source of all RPCs. */
-  readonly hidesSourcesFrom?: string;
+  /** Whether a node sees a gateway as the source of all RPCs through its proxies. */
+  readonly hidesSourcesFrom?: (to: Machine) => boolean;
 }
 
 /** A proxy for one direction of a link. It runs on a machine of its own, and preserves the source address. */
@@ -33,28 +31,20 @@ export class MovingCluster {
   readonly #moved = new Set<Machine>();
   #hosts = 0;
 
-  private constructor({
-    seed = 1,
-    size = 3,
-    listsIds,
-    advertises,
-    hasProxy,
-    sharesProxies,
-    hidesSourcesFrom,
-  }: Layout) {
+  private constructor({ seed = 1, size = 3, listsIds, advertises, hasProxy, hidesSourcesFrom }: Layout) {
     const world = new World([..."ABCDE"].slice(0, size), { seed });
     this.world = world;
     for (const machine of world.machines) machine.address = this.#newAddress();
     for (const from of world.machines) {
       const peers = this.#othersOf(from).map((to) => ({
         id: listsIds ? to.id : null,
-        address: hasProxy?.(from, to) ? this.#addProxy(from, to, sharesProxies) : to.address,
+        address: hasProxy?.(from, to) ? this.#addProxy(from, to) : to.address,
       }));
       from.options = { peers };
       from.announced = advertises ? null : [":8000"];
     }
     world.sourceOf = ({ from, address }) =>
-      this.proxies.some((one) => one.address === address && one.to.id === hidesSourcesFrom)
+      this.proxies.some((one) => one.address === address && hidesSourcesFrom?.(one.to))
         ? "10.0.1.1"
         : from.address.slice("http://".length, -":8000".length);
     world.fate = ({ from, address }, to) => {
@@ -80,15 +70,8 @@ export class MovingCluster {
     return this.world.machines.filter((other) => other !== machine);
   }
 
-  #addProxy(from: Machine, to: Machine, isShared = false): string {
-    const shared = this.proxies.find((one) => isShared && one.to === to);
-    const proxy = {
-      from,
-      to,
-      address: shared?.address ?? this.#newAddress(),
-      target: to.address,
-      isUp: true,
-    };
+  #addProxy(from: Machine, to: Machine): string {
+    const proxy = { from, to, address: this.#newAddress(), target: to.address, isUp: true };
     this.proxies.push(proxy);
     this.world.balancers.set(proxy.address, () => (proxy.isUp ? proxy.target : "nowhere"));
     return proxy.address;
