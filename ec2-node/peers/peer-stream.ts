@@ -24,7 +24,7 @@ export interface StreamHooks {
   /** Called when the stream's last RPC in flight is answered. */
   readonly onIdle: (stream: PeerStream) => void;
   /** Called when the stream has ended, for any reason. */
-  readonly onEnd: (stream: PeerStream) => void;
+  readonly onEnd: (stream: PeerStream, failure: "timeout" | "broken") => void;
 }
 
 interface StreamRpc {
@@ -166,7 +166,7 @@ export class PeerStream {
     // its RPC.
     this.#socket.destroy();
     if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#hooks.onEnd(this);
+    this.#hooks.onEnd(this, failure);
     for (const rpc of this.#rpcs.splice(0)) rpc.reject(this.#failure);
   }
 }
@@ -178,6 +178,7 @@ export type NoStream = "plain" | "silent";
  * Asks a peer for a stream, and resolves with its socket. Resolves with `plain` if the peer, or a proxy in front of it,
  * speaks only plain HTTP. Resolves with `silent` if the peer was reached but does not answer. Rejects with the connection's
  * error, or with a TransportError if the TCP handshake takes over `connectMs`. `onAccepted` is called after that handshake.
+ * The wait for the answer is extended for as long as `keepsWaiting` returns true.
  */
 export function openStream(
   { address, tls, host, port, path }: PeerEndpoint,
@@ -185,7 +186,7 @@ export function openStream(
   connectMs: number,
   signal: AbortSignal,
   secureContext?: SecureContext,
-  onAccepted?: () => void,
+  { onAccepted, keepsWaiting }: { onAccepted?: () => void; keepsWaiting?: () => boolean } = {},
 ): Promise<UpgradedSocket | NoStream> {
   return new Promise((resolve, reject) => {
     const headers = {
@@ -199,6 +200,10 @@ export function openStream(
     const options = { agent: false, host, port, lookup, path, method: "GET", headers, signal };
     const upgrade = tls ? requestHttps({ ...options, ...verifiedBy(secureContext) }) : requestHttp(options);
     const giveUp = () => {
+      if (keepsWaiting?.()) {
+        timer = setTimeout(giveUp, FIRST_RESPONSE_WITHIN_MS);
+        return;
+      }
       resolve("silent");
       upgrade.destroy();
     };

@@ -1,7 +1,11 @@
-/** How long a connection that the peer's host has accepted may wait for its first response. */
+/** How long a connection that the peer's host has accepted may wait for its first response, unless it heads a queue. */
 export const FIRST_RESPONSE_WITHIN_MS = 10_000;
-/** The longest pause between new connections. It bounds the recovery from a proxy that accepts connections and loses them. */
+/** How many idle connections to a peer are worth having: one for each of its two send queues. */
+export const READY_CONNECTIONS = 2;
+/** The longest pause between new connections. */
 const MAX_PAUSE_MS = 3_000;
+/** How long a late response shows that a peer is slow. */
+const SLOW_FOR_MS = 60_000;
 
 export interface PendingConnection {
   /** By `performance.now()`. */
@@ -19,7 +23,16 @@ export interface PendingConnection {
  * even those that were closed meanwhile, so replacing a slow connection only lengthens its queue. Instead the connection
  * outlives its RPC as a *spare*, and later RPCs wait for it.
  *
- * - Each accepted spare doubles the pause before another connection is opened.
+ * A proxy that swallows connections looks the same at first, but there only a new connection finds the end of the fault. So a
+ * peer with accepted spares is in one of two states:
+ *
+ * - *silent*: an established connection has timed out, or new ones have had no response for `MAX_PAUSE_MS`, and the last
+ *   answered connection was not late. The pause between new connections is one RPC timeout, however many RPCs wait.
+ * - *slow*: otherwise, as when all nodes reconnect after a reset. Each spare doubles the pause.
+ *
+ * In both states:
+ *
+ * - The oldest connection stays open while newer ones are pending, so even a very long queue is recognized as slow.
  * - A spare that is not accepted causes no pause. It is probably lost in a partition, whose end must be noticed at once.
  * - Neither does a connection that a newer one has overtaken, because it was not waiting in a queue.
  */
@@ -27,6 +40,9 @@ export class PendingConnections {
   /** Oldest first. */
   readonly #pending: PendingConnection[] = [];
   readonly #waiters = new Set<() => void>();
+  /** The last answered connection, if it was a spare. */
+  #lastSpare: { readonly answeredAt: number; readonly waitedMs: number } | null = null;
+  #hasTimedOut = false;
 
   add(timeoutMs: number): PendingConnection {
     const connection = { startedAt: performance.now(), timeoutMs, isAccepted: false, isSpare: false };
@@ -36,9 +52,25 @@ export class PendingConnections {
 
   remove(connection: PendingConnection, outcome: "answered" | "failed"): void {
     const position = this.#pending.indexOf(connection);
-    if (outcome === "answered") this.#pending.splice(0, position + 1);
-    else if (position >= 0) this.#pending.splice(position, 1);
+    if (position >= 0 && outcome === "answered") {
+      this.#hasTimedOut = false;
+      const answeredAt = performance.now();
+      this.#lastSpare = connection.isSpare
+        ? { answeredAt, waitedMs: answeredAt - connection.startedAt }
+        : null;
+      this.#pending.splice(0, position + 1);
+    } else if (position >= 0) this.#pending.splice(position, 1);
     this.wake();
+  }
+
+  /** Notes that an established connection has stopped responding. This counts until a new one is answered. */
+  recordTimeout(): void {
+    this.#hasTimedOut = true;
+  }
+
+  /** Whether this is the oldest accepted connection, and others are pending too. */
+  headsQueue(connection: PendingConnection): boolean {
+    return this.#pending.length > 1 && this.#pending.find(({ isAccepted }) => isAccepted) === connection;
   }
 
   /** The age of the oldest accepted connection, or null if there is none. */
@@ -53,7 +85,16 @@ export class PendingConnections {
     const spares = queued.filter(({ isSpare }) => isSpare).length;
     if (spares === 0) return Number.NEGATIVE_INFINITY;
     const newest = queued.at(-1)!;
-    return newest.startedAt + Math.min(MAX_PAUSE_MS, Math.min(timeoutMs, newest.timeoutMs) * 2 ** spares);
+    const stepMs = Math.min(timeoutMs, newest.timeoutMs);
+    return newest.startedAt + Math.min(MAX_PAUSE_MS, this.isSilent(stepMs) ? stepMs : stepMs * 2 ** spares);
+  }
+
+  /** A response counts as late if it took at least `timeoutMs`. */
+  isSilent(timeoutMs: number): boolean {
+    const last = this.#lastSpare;
+    const wasLate =
+      last !== null && last.waitedMs >= timeoutMs && performance.now() - last.answeredAt < SLOW_FOR_MS;
+    return !wasLate && (this.#hasTimedOut || (this.silentMs ?? 0) >= MAX_PAUSE_MS);
   }
 
   /** Resolves at the next `wake`, or at the time `until`. */

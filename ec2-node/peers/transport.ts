@@ -13,7 +13,12 @@ import { USER_AGENT } from "../../shared/protocol/user-agent.ts";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
-import { FIRST_RESPONSE_WITHIN_MS, PendingConnections, replyMs } from "./pending-connections.ts";
+import {
+  FIRST_RESPONSE_WITHIN_MS,
+  PendingConnections,
+  READY_CONNECTIONS,
+  replyMs,
+} from "./pending-connections.ts";
 
 /** The size limit of a reply. It is a little above the limit of a request, because a reply carries its own batch of messages. */
 export const REPLY_LIMIT_BYTES = RAFT_BODY_LIMIT_BYTES + 1_048_576;
@@ -81,10 +86,14 @@ export class HttpTransport implements Transport {
     return this.#secret === undefined ? {} : { authorization: authorization(this.#secret()) };
   }
 
+  pendingTo(address: string): PendingConnections {
+    return getOrAdd(this.#pending, address, () => new PendingConnections());
+  }
+
   async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
     if (typeof body !== "string") throw new TransportError("broken", "only text travels by plain HTTP");
     const target = getOrAdd(this.#targets, address, () => parseTarget(address));
-    const pending = getOrAdd(this.#pending, address, () => new PendingConnections());
+    const pending = this.pendingTo(address);
     const startedAt = performance.now();
     const deadline = startedAt + timeoutMs;
     let leftMs = timeoutMs;
@@ -125,15 +134,22 @@ export class HttpTransport implements Transport {
       this.#open.add(request);
       const connection = request.reusedSocket ? null : pending.add(timeoutMs);
       const giveUp = () => request.destroy(noReply(address, target.host, performance.now() - startedAt));
+      const onSpareTimeout = () => {
+        if (pending.headsQueue(connection!)) timer = setTimeout(onSpareTimeout, FIRST_RESPONSE_WITHIN_MS);
+        else giveUp();
+      };
       const onTimeout = () => {
         const extraMs = this.answering.extraMs(address, body.length, startedAt);
         if (extraMs > 0) timer = setTimeout(onTimeout, Math.ceil(extraMs));
         else if (connection?.isAccepted && body.length <= MAX_SPARE_BYTES) {
           // The RPC fails, but its request goes on, so that the agent gets the connection after a late reply.
           connection.isSpare = true;
-          timer = setTimeout(giveUp, FIRST_RESPONSE_WITHIN_MS);
+          timer = setTimeout(onSpareTimeout, FIRST_RESPONSE_WITHIN_MS);
           reject(new TransportError("timeout", `no reply from ${address} within ${timeoutMs} ms`));
-        } else giveUp();
+        } else {
+          if (connection === null) pending.recordTimeout();
+          giveUp();
+        }
       };
       let timer = setTimeout(onTimeout, leftMs);
       request.on("socket", (socket) => {
@@ -165,6 +181,8 @@ export class HttpTransport implements Transport {
         this.#open.delete(request);
         if (connection === null) pending.wake();
         else pending.remove(connection, answered ? "answered" : "failed");
+        if (connection?.isSpare && this.#idleSockets(target).length >= READY_CONNECTIONS)
+          request.socket?.destroy();
         if (!answered)
           reject(classify(address, new Error("the connection closed before the whole reply came")));
       });
