@@ -205,6 +205,13 @@ export function decodeKey(bytes: Uint8Array, offset = 0, length = bytes.length -
   }
 }
 
+/** Throws like `decodeKey`, but builds no string for an ASCII key. */
+export function checkUtf8Key(bytes: Uint8Array, offset: number, length: number): void {
+  let all = 0;
+  for (let at = offset; at < offset + length; at++) all |= bytes[at]!;
+  if (all >= 0x80) decodeKey(bytes, offset, length);
+}
+
 /** Keys up to this length are encoded and decoded with a plain loop, which is twice as fast for the usual short ASCII keys. */
 const MAX_LENGTH_BY_HAND = 48;
 /** Reusable arrays of code units, one for each text length. */

@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { TEXT_SCHEMA } from "../../../../shared/storage/entry.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
@@ -18,6 +18,21 @@ test("`describe` summarises operations as PUT, DELETE or BATCH", () => {
   expect(described(del("dir/ö", { cas: 4 }))).toBe("DELETE dir/ö");
   expect(described(del("dir/", { recurse: true }))).toBe("DELETE dir/ (recurse)");
   expect(described(put("a", ""), del("b"), put("c", ""))).toBe("BATCH 3 operations");
+});
+
+test("`describe` decodes at most one key of a batch", () => {
+  const puts = Array.from({ length: 100 }, (_, at) => put(`key${at}`, ""));
+  using decodes = vi.spyOn(String, "fromCharCode");
+  const text = described(...puts);
+  expect(decodes.mock.calls.length).toBeLessThanOrEqual(1);
+  expect(text).toBe("BATCH 100 operations");
+});
+
+test("`describe` marks a batch whose last key is truncated or not UTF-8", () => {
+  const bytes = encodeOperations({ atomic: false, operations: [del("a"), del("bc")] });
+  expect(store.describe(OPERATIONS_SCHEMA, bytes.subarray(0, -1))).toBe("MALFORMED (8 bytes)");
+  for (const at of [-2, -1])
+    expect(store.describe(OPERATIONS_SCHEMA, bytes.with(at, 0x80))).toBe("MALFORMED (9 bytes)");
 });
 
 test("`describe` marks malformed bytes and unknown schemas", () => {
