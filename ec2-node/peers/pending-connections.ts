@@ -32,7 +32,8 @@ export interface PendingConnection {
  *
  * In both states:
  *
- * - The oldest connection stays open while newer ones are pending, so even a very long queue is recognized as slow.
+ * - The oldest connection stays open while newer ones are pending, so even a very long queue is recognized as slow. After
+ *   `FIRST_RESPONSE_WITHIN_MS` it causes no pause, because it may stay open throughout a partition.
  * - A spare that is not accepted causes no pause. It is probably lost in a partition, whose end must be noticed at once.
  * - Neither does a connection that a newer one has overtaken, because it was not waiting in a queue.
  */
@@ -82,7 +83,8 @@ export class PendingConnections {
   /** The earliest time at which an RPC with this timeout may open another connection. */
   opensAt(timeoutMs: number): number {
     const queued = this.#pending.filter(({ isAccepted, isSpare }) => isAccepted || !isSpare);
-    const spares = queued.filter(({ isSpare }) => isSpare).length;
+    const cutoff = performance.now() - FIRST_RESPONSE_WITHIN_MS;
+    const spares = queued.filter(({ isSpare, startedAt }) => isSpare && startedAt > cutoff).length;
     if (spares === 0) return Number.NEGATIVE_INFINITY;
     const newest = queued.at(-1)!;
     const stepMs = Math.min(timeoutMs, newest.timeoutMs);

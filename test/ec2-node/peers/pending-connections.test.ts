@@ -55,6 +55,14 @@ test("only the oldest connection is kept beyond its time, and only while newer o
   expect(pending.headsQueue(oldest)).toBe(false);
 });
 
+test("a connection that is kept through a long partition does not make RPCs wait for a TCP handshake", () => {
+  const pending = new PendingConnections();
+  addSpare(pending, true);
+  vi.advanceTimersByTime(FIRST_RESPONSE_WITHIN_MS);
+  pending.add(TIMEOUT_MS);
+  expect(pending.opensAt(TIMEOUT_MS)).toBeLessThanOrEqual(performance.now());
+});
+
 test("each slow connection doubles the pause before the next, until a newer one is answered", () => {
   const pending = new PendingConnections();
   expect([1, 2, 3, 4].map(() => addSpare(pending, true))).toEqual([1000, 2000, 3000, 3000]);
@@ -134,6 +142,16 @@ describe.each([
     using added = vi.spyOn(PendingConnections.prototype, "add");
     await timeOut();
     expect((added.mock.contexts.at(-1) as PendingConnections).isSilent(TIMEOUT_MS)).toBe(true);
+  });
+
+  test("a plain HTTP response ends the silence", async () => {
+    const { front, post } = await afterTimeout("silent");
+    const proxy = createServer((req, res) => req.resume().on("end", () => res.end("{}")));
+    front.on("connection", (socket) => proxy.emit("connection", socket));
+    using added = vi.spyOn(PendingConnections.prototype, "add");
+    expect(await post()).toMatchObject({ status: 200 });
+    await setImmediate();
+    expect((added.mock.contexts[0] as PendingConnections).isSilent(TIMEOUT_MS)).toBe(false);
   });
 
   test("the oldest connection keeps its place in a long queue", async () => {
