@@ -90,7 +90,7 @@ export function estimateCost({ nodes, instanceType, dataGb, isPrivate, subnetAdd
 /** Formats a cost estimate for the printed plan. `region` is the cluster's region. */
 export function costLines(estimate: ReturnType<typeof estimateCost>, region: string): string[] {
   const { items, unknown, usdPerMonth, usdPerHour } = estimate;
-  const rows = [...items, { what: unknown.length === 0 ? "in all" : "without it", usdPerMonth }].map(
+  const rows = [...items, { what: unknown.length === 0 ? "total" : "without it", usdPerMonth }].map(
     ({ what, usdPerMonth: usd }) => ({ what, amount: usd === null ? "no price known" : dollars(usd) }),
   );
   const widest = Math.max(...rows.map(({ what }) => what.length));

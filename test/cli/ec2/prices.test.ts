@@ -50,7 +50,7 @@ describe("what a cluster costs", () => {
       "3 × t3.small             $45.55",
       "54 GB of gp3 volumes      $4.32",
       "3 public IPv4 addresses  $10.95",
-      "in all                   $60.82 a month, $0.083 an hour",
+      "total                    $60.82 a month, $0.083 an hour",
       `An estimate: on-demand list of us-east-1, ${PRICES_OF}.`,
       "Traffic between zones and out of the region is extra.",
     ]);
