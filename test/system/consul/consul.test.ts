@@ -19,7 +19,8 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
   test("`consul lock` keeps its lock while there is no leader", async ({ sandbox }) => {
     const store = await openStore(sandbox, start, "ABC");
     const consul = new Program(sandbox, "consul", store);
-    const holder = consul.start("lock", "job", `${holdUntil("end")}; echo done`);
+    // By default, it gives up after three retries, or 20 s. On a busy machine, the outage below can last longer.
+    const holder = consul.start("lock", "-monitor-retry=20", "job", `${holdUntil("end")}; echo done`);
     await holder.line("held");
     const others = store.cluster.others(store.node);
     await Promise.all(others.map((node) => node.kill()));
