@@ -31,7 +31,10 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
     );
     for (const node of others) await node.start();
     await store.cluster.leader();
-    await expect(consul.run("lock", "-timeout=1s", "job", "true")).rejects.toThrow(/timeout/);
+    expect(holder.ending, holder.transcript()).toBeNull();
+    await expect(consul.run("lock", "-timeout=1s", "job", "true"), holder.transcript()).rejects.toThrow(
+      /timeout/,
+    );
     writeFileSync(join(consul.folder, "end"), "");
     expect((await holder.ended()).code).toBe(0);
     expect(holder.lines).toEqual(["held", "done"]);
