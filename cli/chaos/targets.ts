@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { ChaosState } from "../../shared/protocol/chaos.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
@@ -18,6 +19,8 @@ export interface ChaosTarget {
    */
   readonly urls: readonly string[];
 }
+
+const START_TIMEOUT_MS = 10_000;
 
 interface ChaosCluster {
   readonly nodes: readonly ChaosTarget[];
@@ -145,6 +148,15 @@ export async function withState(
     }),
   );
   return relayed.find(({ state }) => "stopped" in state) ?? direct;
+}
+
+/** Waits until a restarted node responds with any status. Gives up silently, because only its peers may be able to reach it. */
+export async function untilListening(ask: Ask, { urls }: ChaosTarget): Promise<void> {
+  const deadline = performance.now() + START_TIMEOUT_MS;
+  while (performance.now() < deadline) {
+    if (await ask(`${urls[0]}/health`, { method: "GET", token: null }).catch(() => null)) return;
+    await sleep(50);
+  }
 }
 
 export async function answers(ask: Ask, { urls }: ChaosTarget): Promise<boolean> {

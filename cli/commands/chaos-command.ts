@@ -8,7 +8,15 @@ import { CHAOS_ACTIONS } from "../../shared/protocol/chaos.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
 import type { Ask, ChaosTarget } from "../chaos/targets.ts";
-import { answers, atGivenUrls, findCluster, findTarget, stateOf, withState } from "../chaos/targets.ts";
+import {
+  answers,
+  atGivenUrls,
+  findCluster,
+  findTarget,
+  stateOf,
+  untilListening,
+  withState,
+} from "../chaos/targets.ts";
 import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
 import { firstReached, requestJson } from "../support/http-json.ts";
 import { print } from "../support/output.ts";
@@ -133,6 +141,7 @@ async function endFault(
     // without an injected fault.
     const isNeeded = faulty.includes(node) || (action === "start" && !(await answers(ask, node)));
     await firstReached(node.urls, (url) => cause(ask, url, action));
+    if (action === "start") await untilListening(ask, node);
     lines.push(`${node.id} ${isNeeded ? DONE[action] : `is not ${word}`}`);
   }
   const left = target === null ? [] : faulty.filter(({ id }) => id !== target.id);

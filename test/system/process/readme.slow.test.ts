@@ -3,7 +3,6 @@ import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import { startCluster } from "../../support/process/cluster-page.ts";
 import { BIN, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
-import { until } from "../../support/until.ts";
 
 const blocks = blocksOf("README.md", "sh");
 
@@ -38,7 +37,7 @@ test.skipIf(IS_WINDOWS)(
       "green",
       expect.stringMatching(/^[ABC] is started$/),
     ]);
-    for (const url of urls) await until(`${url} is healthy`, async () => (await fetch(`${url}/health`)).ok);
+    for (const url of urls) expect((await fetch(`${url}/status`)).status).toBe(200);
     const [written, status] = (await outputOf(withCurl!)).map((line) => JSON.parse(line));
     expect(written).toMatchObject({ ok: true, result: "OK" });
     expect(status).toMatchObject({ node: "B", log: expect.any(Array) });
