@@ -134,6 +134,24 @@ test("an announcement replaces a listed address that works for a peer, but has n
   expect(node.raft.peers.find(({ id }) => id === leader.id)?.address).toBe(leader.address);
 });
 
+test("a moved member is found after a restart, although another member had its listed address for a while", async () => {
+  const cluster = await MovingCluster.start({ listsIds: true });
+  const { world } = cluster;
+  const { leader } = world;
+  const [moved, node] = world.followers as [Machine, Machine];
+  const { address } = moved;
+  await cluster.move(moved);
+  await world.run(3000);
+  leader.address = address;
+  await cluster.restart(leader, node);
+  await world.run(3000);
+  await cluster.move(leader);
+  await world.run(3000);
+  await cluster.restart(node);
+  await cluster.connect();
+  await expectFailover(cluster);
+});
+
 test("only a member's own data directory is told where other members have moved", async () => {
   const cluster = await MovingCluster.start({ listsIds: true });
   const { world } = cluster;
