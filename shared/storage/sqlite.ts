@@ -254,17 +254,17 @@ function toPort(rows: readonly Record<string, unknown>[]): Record<string, SqlVal
     const copy: Record<string, SqlValue> = isPlain ? {} : Object.create(null);
     for (const column of columns) {
       const value = row[column];
-      copy[column] = value instanceof Uint8Array ? ownBuffer(value) : (value as SqlValue);
+      copy[column] = ArrayBuffer.isView(value) ? ownBuffer(value) : (value as SqlValue);
     }
     return copy;
   });
 }
 
 /** Returns a buffer with exactly the blob's bytes, as the storage port requires. */
-function ownBuffer({ buffer, byteOffset, byteLength }: Uint8Array): ArrayBuffer {
-  return (
-    byteLength === buffer.byteLength ? buffer : buffer.slice(byteOffset, byteOffset + byteLength)
-  ) as ArrayBuffer;
+function ownBuffer({ buffer, byteOffset, byteLength }: ArrayBufferView): ArrayBuffer {
+  // In Vitest's jsdom environment, the global `ArrayBuffer` is not the class that node:sqlite uses.
+  if (buffer instanceof ArrayBuffer && byteLength === buffer.byteLength) return buffer;
+  return new Uint8Array(buffer, byteOffset, byteLength).slice().buffer;
 }
 
 /** A cursor over rows that are already in memory. Like a Durable Object's cursor, it returns each row only once. */

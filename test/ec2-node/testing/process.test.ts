@@ -37,6 +37,26 @@ test("a store works if all timers were frozen before the import", LONG, async ()
   expect(output).toEqual([200, 0]);
 });
 
+test("a store works with another realm's byte classes, as in Vitest's jsdom environment", LONG, async () => {
+  const output = await run(`
+    const { runInNewContext } = process.getBuiltinModule("node:vm");
+    Object.assign(globalThis, runInNewContext("({ ArrayBuffer, Uint8Array })"));
+    ${IMPORT}
+    const store = await createTestStore();
+    const client = store.createClient();
+    await client.put("old", "v");
+    // An idle node drops its caches, and then reads values from SQLite.
+    await new Promise((resolve) => setTimeout(resolve, 2500));
+    await client.put("buffer", Buffer.from("a"), { expireInMs: 60_000 });
+    await client.update("encoded", () => new TextEncoder().encode("b"));
+    await client.command("SET text=c");
+    const texts = [];
+    for (const key of ["old", "buffer", "encoded", "text"]) texts.push((await client.get(key)).text());
+    console.log(JSON.stringify(texts));
+    await store.close();`);
+  expect(output).toEqual(["v", "a", "b", "c"]);
+});
+
 test("an open store has no port, and does not keep the process alive", LONG, async () => {
   const resources = await run(`${IMPORT}
     await (await createTestStore()).createClient().put("k", "", { expireInMs: 3_600_000 });
