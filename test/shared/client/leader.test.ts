@@ -1,4 +1,6 @@
 import { expect, test, vi } from "vitest";
+import { createCaller } from "../../../shared/client/caller.ts";
+import { renewSession } from "../../../shared/client/session/session.ts";
 import type { Script, Seen } from "./support.ts";
 import {
   A,
@@ -260,6 +262,22 @@ test("the client searches for the leader again if no response has named the lead
   await vi.advanceTimersByTimeAsync(2_000);
   await success(client.put("x", "5"));
   expect(network.asked).toEqual([A, A, B]);
+});
+
+test("a renewal searches for the leader only if none is known", async () => {
+  const leader = { url: A };
+  const renewed: Script = ({ node }) => (node === leader.url ? json([{ ID: "s" }]) : refused({} as Seen));
+  const { network } = scripted(led(leader, renewed), { nodes });
+  const caller = createCaller({ nodes, fetch: network.fetch });
+  async function searchesOfRenewal(): Promise<number> {
+    network.seen.length = 0;
+    await vi.advanceTimersByTimeAsync(31_000);
+    await success(renewSession(caller, "s", new AbortController().signal));
+    return network.seen.filter(({ node, path }) => node === A && path === "/status").length;
+  }
+  expect([await searchesOfRenewal(), await searchesOfRenewal()]).toEqual([1, 0]);
+  leader.url = B;
+  expect([await searchesOfRenewal(), await searchesOfRenewal()]).toEqual([0, 1]);
 });
 
 test("if the leader is not in the client's node list, writes go to the listed nodes round-robin", async () => {
