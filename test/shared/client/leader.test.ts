@@ -360,6 +360,22 @@ test("stale reads go to all nodes round-robin, without a leader search", async (
   expect(network.calls[0]!.query.has("stale")).toBe(true);
 });
 
+test.each([true, false])(
+  "a scan that the leader does not serve stays at one node until that fails (stale: %s)",
+  async (stale) => {
+    let pages = 0;
+    const script: Script = (request) => {
+      if (request.path === "/status") return status(ids[request.node]!, "Follower", 3, "D");
+      if (++pages === 4) return refused(request);
+      return json({ Rows: [row(`p/${pages}`, "", 9)], More: pages < 7 }, 200, { "x-consul-index": "9" });
+    };
+    const { client, network } = scripted(script, { nodes });
+    await success(Array.fromAsync(client.scan("p/", { stale })));
+    const [first, last] = [network.asked[0], network.asked.at(-1)];
+    expect(network.asked).toEqual([first, first, first, first, last, last, last]);
+  },
+);
+
 test("`status` and `health` query the specified node and do not fail over", async () => {
   const script: Script = ({ node, path }) =>
     path === "/status" ? status(ids[node]!) : json({ ok: true, node: ids[node] });
