@@ -57,15 +57,21 @@ test("the limit grows over a link with a round trip of 200 ms", { tags: "long" }
 test.each([
   { count: 500, timeoutMs: 500 },
   { count: 1_500, timeoutMs: 1_000 },
-])("$count distant calls complete within a timeout of $timeoutMs ms", async ({ count, timeoutMs }) => {
-  const { burst } = client(() => 200, [A], timeoutMs);
-  expect(Math.max(...(await finish(burst(count))))).toBeLessThan(timeoutMs);
-});
+])(
+  "$count distant calls complete within a timeout of $timeoutMs ms",
+  { tags: "long" },
+  async ({ count, timeoutMs }) => {
+    const { burst } = client(() => 200, [A], timeoutMs);
+    expect(Math.max(...(await finish(burst(count))))).toBeLessThan(timeoutMs);
+  },
+);
 
-test("a short timeout does not raise the limit at a node that takes seconds to respond", async () => {
-  const { seen, burst } = client(() => 1_200, [A], 3_500);
-  await finish(burst(1_000));
-  expect(seen.peak).toBeLessThanOrEqual(256);
+test("the limit does not jump when a burst at an overloaded node runs out of time", {
+  tags: "long",
+}, async () => {
+  const { seen, burst } = client(() => (performance.now() === 0 ? 500 : seen.sent % 500 === 0 ? 900 : 1_100));
+  await finish(burst(3_000));
+  expect(seen.peak).toBeLessThan(150);
 });
 
 test("an earlier fast response, as to a stale read, does not throttle a slow burst", async () => {
