@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect } from "vitest";
+import { afterAll, expect } from "vitest";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { platformTests } from "./support/platform-tests.ts";
 import { prepareForVitest } from "./support/vitest-environment.ts";
@@ -14,12 +14,15 @@ function quickArguments(): string[] {
   return /\bvitest (run .*)$/.exec(scripts.test)![1]!.split(" ");
 }
 
+// A failed test prints Wine's logs, so they must outlive it.
+let wine: Wine | undefined;
+afterAll(() => wine?.remove());
+
 test.skipIf(!hasWine)(
   "the quick tests that touch files, sockets or processes pass on Windows",
   { timeout: WITHIN_MS + 300_000 },
-  async ({ sandbox, onTestFinished }) => {
-    const wine = new Wine();
-    onTestFinished(() => wine.remove());
+  async ({ sandbox }) => {
+    wine = new Wine();
     wine.install();
     const vitest = onDriveZ(join(CHECKOUT, "node_modules/vitest/vitest.mjs"));
     const files = platformTests(join(CHECKOUT, "test")).map((file) => `test/${file}`);
