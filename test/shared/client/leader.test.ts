@@ -370,7 +370,8 @@ test.each([true, false])(
       return json({ Rows: [row(`p/${pages}`, "", 9)], More: pages < 7 }, 200, { "x-consul-index": "9" });
     };
     const { client, network } = scripted(script, { nodes });
-    await success(Array.fromAsync(client.scan("p/", { stale })));
+    const scan = client.scan("p/", { stale })[Symbol.asyncIterator]();
+    for (let page = 0; page < 6; page++) await success(scan.next());
     const [first, last] = [network.asked[0], network.asked.at(-1)];
     expect(network.asked).toEqual([first, first, first, first, last, last, last]);
   },
