@@ -20,7 +20,7 @@ export const FIGURE_2 = {
   "saves-term": { text: "currentTerm survives a restart.", scenario: "restart", needs: "term restored" },
   "saves-vote": { text: "votedFor survives a restart." },
   "saves-log": { text: "The log survives a restart.", scenario: "restart", needs: "log restored" },
-  syncs: { text: "State is on the disk (fsync) before the node responds." },
+  syncs: { text: "State is synced to disk (fsync) before the node responds." },
   "resets-next-index": { text: "A new leader sets each nextIndex to the end of its log." },
   "resets-match-index": { text: "A new leader resets each matchIndex." },
   "refuses-old-leader": {
@@ -73,7 +73,7 @@ export const FIGURE_2 = {
     needs: "shorter log refused",
   },
   "compares-last-terms": {
-    text: "A voter compares the last terms of the logs (lastLogTerm) before their lengths.",
+    text: "A voter compares lastLogTerm before comparing log length.",
   },
   applies: { text: "A node applies committed entries to its state machine, in order (lastApplied)." },
   "term-from-vote": { text: "A node adopts a higher term from RequestVote." },
@@ -151,5 +151,7 @@ export const FIGURE_2 = {
   "never-commits-alone": {
     text: "A leader still needs a majority after it has waited for more than half of --patience.",
   },
-  "commits-own-term": { text: "A leader counts copies only for entries of its own term (Figure 8)." },
+  "commits-own-term": {
+    text: "A leader commits by counting replicas only for entries from its current term (Figure 8).",
+  },
 } as const satisfies Record<string, PaperRule>;

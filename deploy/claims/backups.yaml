@@ -1,4 +1,4 @@
-# The volume of the backups. It is outside kubernetes/, so that deleting those manifests keeps it.
+# The backup volume. It is outside kubernetes/, so that deleting those manifests keeps it.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -31,7 +31,7 @@ spec:
                 capabilities: { drop: [ALL] }
               command: [sh, -c]
               args:
-                # The key token may hold a list, which a client cannot use. The key backup-token then holds one token.
+                # A client cannot use a token list. If `token` holds one, put a single token in `backup-token`.
                 - |
                   token=/etc/raft-lite/backup-token
                   [ -e $token ] || token=/etc/raft-lite/token

@@ -39,7 +39,7 @@ export function overviewHtml(result: ClassResult): string {
     `<p>${date.slice(0, 16).replace("T", " ")} UTC: <code>${escapeHtml(program)}</code></p>`,
     `<p>Judged with <code>${escapeHtml(flags.join(" "))}</code></p>`,
     ...notes.map((note) => `<p>${escapeHtml(note)}</p>`),
-    `<nav>The table: <a href="class.csv">class.csv</a>, or <a download="class-excel.csv" href="${excel}">the same for Excel</a></nav>`,
+    `<nav>Download <a href="class.csv">class.csv</a> or the <a download="class-excel.csv" href="${excel}">Excel version</a></nav>`,
     "<h2>The most frequent faults</h2>",
     faults.length === 0
       ? "<p>The lab found no fault.</p>"

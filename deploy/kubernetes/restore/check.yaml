@@ -1,4 +1,4 @@
-# Tries a backup in a temporary volume. Follow "Restore" in docs/operating/containers.md.
+# Test-restores a backup into a temporary volume. Follow "Restore" in docs/operating/containers.md.
 apiVersion: batch/v1
 kind: Job
 metadata:
