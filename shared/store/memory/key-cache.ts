@@ -183,17 +183,20 @@ export class KeyCache {
   }
 
   /**
-   * Loads the evicted records back from the change log, so that a write-back round can write them. Skips keys that the
-   * interrupted round has already written. Such a key's row may already show a prefix deletion that the change log lacks.
-   * The sweep skips deleted rows, so it would never delete the reloaded record, and the key would come back.
+   * Loads the evicted records back from the change log, so that a write-back round can write them.
+   *
+   * Keys that the interrupted round has already written stay in the round, because the next `dropRecords` must register them
+   * again. They are not cached, because such a key's row may already show a prefix deletion that the change log lacks. The
+   * sweep skips deleted rows, so it would never delete the reloaded record, and the key would come back.
    */
   #restore(): void {
     const resumesAt = this.#roundResumesAt;
     for (const record of this.#droppedUnder("")) {
       if (resumesAt === null || record.segment > this.#roundSegment) this.addDirty(record);
-      else if (record.key >= resumesAt) {
-        this.#index(record);
+      else {
         this.#round.push(record);
+        if (record.key < resumesAt) this.#written++;
+        else this.#index(record);
       }
     }
     this.#dropped = null;

@@ -67,6 +67,29 @@ describe("a store that has dropped its caches", () => {
     expect(bench.store.get("a/2")).toBeNull();
   });
 
+  test.for([
+    ["overwritten", put("a", "new"), ["a=new", "z=old"]],
+    ["deleted", del("a"), ["z=old"]],
+  ] as const)(
+    "dropping caches twice during one write-back round does not bring back a key's %s value",
+    ([, change, expected]) => {
+      const bench = new Bench({ dirtyKeys: 5, keysPerFlush: 1, quietRecords: 0 });
+      const listed = () =>
+        bench.store.list("").flatMap(({ key, value }) => (key[0] === "m" ? [] : `${key}=${text(value)}`));
+      // The old value of `a` shares a segment with `z`, which the round writes last.
+      bench.operations(["a", "z"].map((key) => put(key, "old")));
+      bench.flush();
+      bench.operations([change]);
+      bench.flush();
+      bench.operations(["m1", "m2", "m3"].map((key) => put(key, "old")));
+      for (let flush = 0; flush < 6; flush++) {
+        bench.flush();
+        bench.store.dropCaches();
+        expect(listed()).toEqual(expected);
+      }
+    },
+  );
+
   test.for([1, 2, 3])(
     "a store that drops its caches writes the same rows as one that keeps them (seed %d)",
     { tags: "long" },
