@@ -10,7 +10,7 @@ export function TopLine({ children }: { readonly children: ComponentChildren }):
       <b>Raft Lite</b>
       <nav>{children}</nav>
       <button type="button" class="link" onClick={toggleMotion}>
-        {isStill ? "Play animations" : "Pause animations"}
+        {isStill ? "Enable animations" : "Disable animations"}
       </button>
       <button type="button" class="link" onClick={toggleTheme}>
         {isDark ? "Light" : "Dark"}
