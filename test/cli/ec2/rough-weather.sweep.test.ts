@@ -15,6 +15,9 @@ const INSTANCE_ENDS_WHILE_ATTACHING = 984_783_580;
 const CUT_AFTER_THROTTLING = 387_577_322;
 /** With this seed, a new volume is seen once, and is unknown again when it is to be attached. */
 const VOLUME_FLICKERS = 790_099;
+/** With this seed, an instance terminates just after `up` has found it running. */
+const INSTANCE_ENDS_AFTER_UP = 959_635_394;
+const PINNED = [INSTANCE_ENDS_WHILE_ATTACHING, CUT_AFTER_THROTTLING, VOLUME_FLICKERS, INSTANCE_ENDS_AFTER_UP];
 /** The maximum number of attempts at one command. */
 const MAX_ATTEMPTS = 12;
 
@@ -31,8 +34,8 @@ const WEATHER = [
   "changed-meanwhile",
 ];
 
-/** Returns a deployment on a simulated AWS with random faults. */
-function roughDeployment(seed: number, random: Random): Deployment {
+/** Returns a deployment on a simulated AWS with random faults, and a check for injected terminations that are still to come. */
+function roughDeployment(seed: number, random: Random) {
   mocked?.restore();
   const d = new Deployment({
     seed,
@@ -56,17 +59,16 @@ function roughDeployment(seed: number, random: Random): Deployment {
   misbehaviour.unanswered = random.pick([0, 0, 0.02]);
   if (random.chance(0.3)) misbehaviour.withoutCapacity({ times: random.int(1, 9) });
   let deaths = random.chance(0.3) ? random.int(1, 2) : 0;
+  let lastDeathAt = 0;
   ec2.instances.fateOf = () => {
     if (deaths === 0 || random.chance(0.5)) return null;
     deaths -= 1;
-    return {
-      afterMs: random.int(0, 20_000),
-      code: "Server.InternalError",
-      message: "Internal error on launch",
-    };
+    const afterMs = random.int(0, 20_000);
+    lastDeathAt = Math.max(lastDeathAt, d.cloud.world.now + afterMs);
+    return { afterMs, code: "Server.InternalError", message: "Internal error on launch" };
   };
   mocked = mockClients(d.cloud);
-  return d;
+  return { d, isDeathPending: () => d.cloud.world.now < lastDeathAt };
 }
 
 /** Reruns a command until it succeeds, and kills some of the runs at random. */
@@ -95,13 +97,20 @@ async function insist(
 }
 
 describe("`ec2` commands under random injected AWS failures", () => {
-  test.each([INSTANCE_ENDS_WHILE_ATTACHING, CUT_AFTER_THROTTLING, VOLUME_FLICKERS, ...seeds(RUNS)])(
+  test.each([...PINNED, ...seeds(RUNS)])(
     "a cluster is created and destroyed despite random AWS failures (seed %i)",
     async (seed) => {
       const random = new Random(seed, "weather");
-      const d = roughDeployment(seed, random);
-      const hasNothingToDo = ({ stdout }: Run): boolean => stdout.includes("nothing to do");
-      await insist(d, random, () => d.up(), hasNothingToDo);
+      const { d, isDeathPending } = roughDeployment(seed, random);
+      // `up` cannot know that a running instance is about to terminate, so it must run again after that.
+      let wasDeathPending = false;
+      const up = () => {
+        wasDeathPending = isDeathPending();
+        return d.up();
+      };
+      const hasNothingToDo = ({ stdout }: Run): boolean =>
+        stdout.includes("nothing to do") && !wasDeathPending;
+      await insist(d, random, up, hasNothingToDo);
       d.comeBack();
       expectWhole(d);
       const node = random.pick(["A", "B", "C"]);
@@ -113,7 +122,7 @@ describe("`ec2` commands under random injected AWS failures", () => {
         () => true,
       );
       // A kill during the last AWS request leaves no work undone, but a failed launch does, so run `up` again.
-      await insist(d, random, () => d.up(), hasNothingToDo);
+      await insist(d, random, up, hasNothingToDo);
       d.comeBack();
       expectWhole(d);
       expect(placesOf(d)).toEqual(before);
