@@ -271,8 +271,10 @@ export class LabCluster {
     if (!this.takesWrites) return null;
     const command = this.command(key, value);
     const waitTimeoutMs = this.#timeoutFor("serves");
-    for (const endMs = this.now + waitTimeoutMs; ; await this.observer.watchFor(RETRY_MS)) {
+    let firstTerm: number | null = null;
+    for (const startMs = this.now; ; await this.observer.watchFor(RETRY_MS)) {
       const leader = await this.leader();
+      firstTerm ??= leader.term;
       const sentMs = this.now;
       const sent = await this.send(leader.id, command);
       const { outcome, text, exchange } = sent;
@@ -283,7 +285,9 @@ export class LabCluster {
         this.writes.push(write);
         return write;
       }
-      if (this.now < endMs) continue;
+      // Allow extra time after an election, because pauses on a busy machine can depose several correct leaders in a row.
+      const limitMs = (this.observer.last.get(leader.id)!.term === firstTerm ? 1 : 2) * waitTimeoutMs;
+      if (this.now < startMs + limitMs) continue;
       if (await this.#isMisunderstood(sent))
         return this.#giveUpWrites(
           `it only guessed ${exchange.request}, which gave ${text}, and no log has the command`,
@@ -292,7 +296,7 @@ export class LabCluster {
       const roles = await this.observer.until((samples) => rolesText(this.#connected(samples)));
       throw new LabViolation(
         "serves",
-        `${command} was not committed within ${seconds(waitTimeoutMs)}, although a majority is connected (${roles}); ${leader.id} gave ${answerText(sent)}`,
+        `${command} was not committed within ${seconds(limitMs)}, although a majority is connected (${roles}); ${leader.id} gave ${answerText(sent)}`,
         { node: leader.id },
       );
     }

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { LabCluster } from "../../../cli/lab/cluster.ts";
 import type { LabHarness } from "../../../cli/lab/harness/harness.ts";
 import { IDS } from "../../../cli/lab/harness/harness.ts";
@@ -13,6 +13,8 @@ interface Nodes {
   leader: string;
   term: number;
   readonly logs: Record<string, string[]>;
+  /** Called for each command. If it returns true, the leader responds with 503. */
+  rejects?: () => boolean;
 }
 
 /** Returns three fake nodes on one server, which replicate instantly. `faults` defines how the lab's actions affect them. */
@@ -22,6 +24,7 @@ async function scripted(faults: (nodes: Nodes) => Partial<LabHarness>): Promise<
     const id = request.url!.charAt(1);
     if (request.method === "POST") {
       const { cmd } = (await json(request)) as { cmd: string };
+      if (nodes.rejects?.()) return void reply.writeHead(503).end('{"error":"Not leader"}');
       for (const log of Object.values(nodes.logs)) log.push(cmd);
     }
     const state = id === nodes.leader ? "Leader" : "Follower";
@@ -95,6 +98,32 @@ test("if the leader is deposed while the lab isolates it, the lab isolates the n
   expect((await cluster.isolateLeader()).leader.id).toBe("B");
   expect(cuts).toEqual([["A"], [], ["B"]]);
 });
+
+test.for([
+  { failures: 3, isDeposed: true, result: /^committed in term 4$/ },
+  { failures: 3, isDeposed: false, result: /not committed within 10\.0 s/ },
+  { failures: 9, isDeposed: true, result: /not committed within 20\.0 s/ },
+])(
+  "elections double the timeout for a write: $failures attempts of 4 s fail, leaders deposed: $isDeposed",
+  { tags: "long" },
+  async ({ failures, isDeposed, result }) => {
+    let attempts = 0;
+    const cluster = await scripted((nodes) => {
+      nodes.rejects = () => {
+        if (++attempts > failures) return false;
+        if (isDeposed) nodes.leader = IDS[nodes.term++ % IDS.length]!;
+        return true;
+      };
+      return {};
+    });
+    vi.spyOn(cluster, "now", "get").mockImplementation(() => 4000 * attempts);
+    const outcome = await cluster.neededWrite("x", 5).then(
+      ({ leader }) => `committed in term ${leader.term}`,
+      (error: Error) => error.message,
+    );
+    expect(outcome).toMatch(result);
+  },
+);
 
 test("after a slow election the lab waits longer for the nodes, and a later fast election does not shorten the wait", async () => {
   const cluster = await scripted(() => ({}));
