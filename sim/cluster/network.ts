@@ -50,6 +50,7 @@ const maxRetryMs = 1000;
 interface SimulatedRpc {
   readonly from: Endpoint;
   readonly to: Endpoint;
+  readonly address: string;
   readonly body: ExchangeBody;
   readonly sentAt: number;
   readonly end: RpcCallbacks;
@@ -72,6 +73,8 @@ export class SimulatedNetwork {
   readonly #endpoints = new Map<string, Endpoint>();
   /** Addresses without a machine. */
   readonly #vacant = new Map<string, "closed" | "silent">();
+  /** The vacant addresses that do not even deliver the requests in flight. See `move`. */
+  readonly #formerAliases = new Set<string>();
   /** The RPCs in flight. */
   readonly #rpcs = new Set<SimulatedRpc>();
   /** For each pair of sender and receiver, the latest send time among the delivered messages. Used to count reorderings. */
@@ -119,9 +122,17 @@ export class SimulatedNetwork {
     this.#vacant.set(address, port);
   }
 
-  /** Replaces all addresses of `endpoint` with `to`. */
-  move(endpoint: Endpoint, to: string, port: "closed" | "silent"): void {
-    for (const [address, at] of this.#endpoints) if (at === endpoint) this.vacate(address, port);
+  /**
+   * Replaces all addresses of `endpoint` with `to`. Requests in flight to its own address `from` still arrive, as on a host
+   * that briefly has both. Those to an alias do not: an alias that follows the move and then fails is a retired proxy, which
+   * only the operator can replace (docs/operating/members.md#member-addresses).
+   */
+  move(endpoint: Endpoint, from: string, to: string, port: "closed" | "silent"): void {
+    for (const [address, at] of this.#endpoints) {
+      if (at !== endpoint) continue;
+      this.vacate(address, port);
+      if (address !== from) this.#formerAliases.add(address);
+    }
     this.add(endpoint, [to]);
   }
 
@@ -164,6 +175,7 @@ export class SimulatedNetwork {
     const rpc: SimulatedRpc = {
       from,
       to,
+      address,
       body,
       sentAt: this.#scheduler.now,
       end,
@@ -228,7 +240,9 @@ export class SimulatedNetwork {
 
   #arrive(rpc: SimulatedRpc): void {
     const { from, to, breaks } = rpc;
-    if (to.port === "closed") {
+    const vacant = this.#formerAliases.has(rpc.address) ? this.#vacant.get(rpc.address) : undefined;
+    if (vacant === "silent") return;
+    if ((vacant ?? to.port) === "closed") {
       if (rpc.arrived) this.#break(rpc);
       else this.#fail(rpc, rpc.duplicated ? "broken" : "refused");
       return;

@@ -84,8 +84,9 @@ export class AddressChanges {
     if (this.#cluster.machines.some((one) => this.#wouldLose(one, machine))) return;
     this.#hasMoved = true;
     machine.crash(false);
+    const from = machine.address;
     machine.address = this.unused();
-    network.move(machine, machine.address, this.#random.pick(["closed", "silent"] as const));
+    network.move(machine, from, machine.address, this.#random.pick(["closed", "silent"] as const));
     monitor.does(machine.id, "moves", machine.address);
     counts.add("members: moved");
     machine.start();
