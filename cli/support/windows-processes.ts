@@ -18,17 +18,24 @@ export async function killWindowsTree(root: number): Promise<void> {
   if (!hasFailed || /\/t\b/i.test((await run("taskkill", "/?")).output)) return;
   // Find the descendants with wmic, because Wine's taskkill has no /t option.
   const { output } = await run("wmic", "process", "get", "ParentProcessId,ProcessId");
-  const rows = [...output.matchAll(/^(\d+) +(\d+)/gm)];
-  const tree = new Set([root]);
-  for (const pid of tree)
-    for (const [, parent, child] of rows) if (Number(parent) === pid) tree.add(Number(child));
-  for (const pid of tree) {
+  for (const pid of wineProcessTree(root, output)) {
     try {
       process.kill(pid);
     } catch {
       // The process has already exited.
     }
   }
+}
+
+/**
+ * Returns `root` and its descendants from wmic's rows of parent and process ids. An orphan keeps its parent's id even after
+ * that id is reused, so a child must be younger than its parent. Wine reports no creation times, but lists the oldest first.
+ */
+export function wineProcessTree(root: number, listing: string): number[] {
+  const tree: number[] = [];
+  for (const [, parent, pid] of listing.matchAll(/^(\d+) +(\d+)/gm))
+    if (Number(pid) === root || tree.includes(Number(parent))) tree.push(Number(pid));
+  return tree.length > 0 ? tree : [root];
 }
 
 async function run(program: string, ...args: string[]): Promise<{ hasFailed: boolean; output: string }> {
