@@ -1,4 +1,5 @@
 import { isIPv4 } from "node:net";
+import type { NetworkInterfaceInfo } from "node:os";
 import { networkInterfaces } from "node:os";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { PeerAddress } from "./peers.ts";
@@ -59,9 +60,21 @@ function isLoopback(address: string): boolean {
   return address === "::1" || (isIPv4(address) && address.startsWith("127."));
 }
 
+/**
+ * Returns this machine's interfaces, or none if the system refuses to list them, as Android and sandboxes without netlink
+ * do. Callers must treat the list as a hint.
+ */
+export function ownInterfaces(): NetworkInterfaceInfo[] {
+  try {
+    return Object.values(networkInterfaces()).flatMap((list = []) => list);
+  } catch {
+    return [];
+  }
+}
+
 /** The addresses of this machine's interfaces. */
 export function ownAddresses(): string[] {
-  return Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((entry) => entry.address));
+  return ownInterfaces().map(({ address }) => address);
 }
 
 /** The host by which this machine reaches a server that listens on `host`. */

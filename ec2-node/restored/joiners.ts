@@ -1,10 +1,10 @@
 import { existsSync } from "node:fs";
 import { BlockList, isIP } from "node:net";
-import { hostname, networkInterfaces } from "node:os";
+import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
 import type { ListedPeer } from "../../shared/node/node-options.ts";
 import { LOCAL_HOST } from "../defaults.ts";
-import { ownAddresses } from "../options/self.ts";
+import { ownAddresses, ownInterfaces } from "../options/self.ts";
 import type { RestoredCluster } from "./restored-cluster.ts";
 
 /**
@@ -104,9 +104,9 @@ function ownHostFor(machine: string, { host }: StartedNode): string {
   if (!EVERYWHERE.includes(host)) return host;
   if (isLoopback(machine)) return isIP(machine) === 4 ? LOCAL_HOST : machine;
   const family = isIP(machine) === 6 ? "ipv6" : "ipv4";
-  const outer = Object.values(networkInterfaces())
-    .flatMap((list = []) => list)
-    .filter((one) => !one.internal && !one.scopeid && one.family.toLowerCase() === family);
+  const outer = ownInterfaces().filter(
+    (one) => !one.internal && !one.scopeid && one.family.toLowerCase() === family,
+  );
   if (isIP(machine) === 0) return hostname();
   const inSubnet = outer.find(({ address, cidr }) => {
     const subnet = new BlockList();

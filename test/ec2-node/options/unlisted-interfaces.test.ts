@@ -1,0 +1,30 @@
+import { hostname } from "node:os";
+import { expect, vi } from "vitest";
+import { parsePeers } from "../../../ec2-node/options/peers.ts";
+import { joinersFor } from "../../../ec2-node/restored/joiners.ts";
+import { startNode } from "../../../ec2-node/start-node.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+vi.mock("node:os", async (original) => ({
+  ...(await original<object>()),
+  networkInterfaces() {
+    throw new Error("A system error occurred: uv_interface_addresses returned Unknown system error 13");
+  },
+}));
+
+test("a node serves writes if the network interfaces cannot be listed", { tags: "long" }, async ({
+  sandbox,
+}) => {
+  await using node = await startNode({ id: "A", host: "127.0.0.1", port: 0, dataDir: sandbox.directory });
+  await node.execute("SET x=5");
+  expect(await node.execute("GET x")).toMatchObject({ result: "5" });
+});
+
+test("a restored node tells peers to join by hostname if the network interfaces cannot be listed", () => {
+  const peers = parsePeers(["B=192.0.2.2:8000"]);
+  const place = { host: "0.0.0.0", port: 8000, clientPort: null, advertise: null };
+  const node = { id: "A", ...place, dataDirectory: "data/A", peers, joins: null };
+  expect(joinersFor(peers, node, { joined: [], former: [] })).toMatchObject([
+    { id: "B", join: `http://${hostname()}:8000` },
+  ]);
+});
