@@ -2,6 +2,7 @@ import { isIPv4 } from "node:net";
 import type { NetworkInterfaceInfo } from "node:os";
 import { networkInterfaces } from "node:os";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { warn } from "../../shared/text/warn.ts";
 import type { PeerAddress } from "./peers.ts";
 
 /** What a node knows of itself before it has connected to a peer. */
@@ -60,6 +61,8 @@ function isLoopback(address: string): boolean {
   return address === "::1" || (isIPv4(address) && address.startsWith("127."));
 }
 
+let hasWarned = false;
+
 /**
  * Returns this machine's interfaces, or none if the system refuses to list them, as Android and sandboxes without netlink
  * do. Callers must treat the list as a hint.
@@ -67,7 +70,12 @@ function isLoopback(address: string): boolean {
 export function ownInterfaces(): NetworkInterfaceInfo[] {
   try {
     return Object.values(networkInterfaces()).flatMap((list = []) => list);
-  } catch {
+  } catch (error) {
+    if (!hasWarned)
+      warn(
+        `cannot list the network interfaces, so this node may not recognize its own address unless it advertises it (${(error as Error).message})`,
+      );
+    hasWarned = true;
     return [];
   }
 }

@@ -12,15 +12,20 @@ vi.mock("node:os", async (original) => ({
   },
 }));
 
-test("a node serves writes if the network interfaces cannot be listed", { tags: "long" }, async ({
-  sandbox,
-}) => {
+test("a node warns once and serves writes if the network interfaces cannot be listed", {
+  tags: "long",
+}, async ({ sandbox }) => {
+  const warn = vi.spyOn(console, "warn").mockReturnValue();
   await using node = await startNode({ id: "A", host: "127.0.0.1", port: 0, dataDir: sandbox.directory });
   await node.execute("SET x=5");
   expect(await node.execute("GET x")).toMatchObject({ result: "5" });
+  expect(warn).toHaveBeenCalledExactlyOnceWith(
+    expect.stringMatching(/cannot list the network interfaces.*error 13/),
+  );
 });
 
 test("a restored node tells peers to join by hostname if the network interfaces cannot be listed", () => {
+  vi.spyOn(console, "warn").mockReturnValue();
   const peers = parsePeers(["B=192.0.2.2:8000"]);
   const place = { host: "0.0.0.0", port: 8000, clientPort: null, advertise: null };
   const node = { id: "A", ...place, dataDirectory: "data/A", peers, joins: null };
