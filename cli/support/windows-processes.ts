@@ -4,6 +4,7 @@ import { statSync } from "node:fs";
 import { delimiter, extname, resolve } from "node:path";
 import { finished } from "node:stream/promises";
 import { quotedForWindows } from "./shell-text.ts";
+import { wineProcessTree } from "./wine-process-tree.ts";
 
 /** Process helpers for Windows, which has no process groups or signals, and runs batch files only through cmd.exe. */
 
@@ -25,17 +26,6 @@ export async function killWindowsTree(root: number): Promise<void> {
       // The process has already exited.
     }
   }
-}
-
-/**
- * Returns `root` and its descendants from wmic's rows of parent and process ids. An orphan keeps its parent's id even after
- * that id is reused, so a child must be younger than its parent. Wine reports no creation times, but lists the oldest first.
- */
-export function wineProcessTree(root: number, listing: string): number[] {
-  const tree: number[] = [];
-  for (const [, parent, pid] of listing.matchAll(/^(\d+) +(\d+)/gm))
-    if (Number(pid) === root || tree.includes(Number(parent))) tree.push(Number(pid));
-  return tree.length > 0 ? tree : [root];
 }
 
 async function run(program: string, ...args: string[]): Promise<{ hasFailed: boolean; output: string }> {
