@@ -16,6 +16,11 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
   { file: "test/ec2-node/disk/data-directory.test.ts", name: "a user who may not write", reason: ROOT },
   { file: "test/cli/start/start-options.test.ts", name: "a user who may not write", reason: ROOT },
   { file: "test/worker/storage.test.ts", name: "with power failures", reason: NO_CRASH },
+  {
+    file: "test/system/process/power-cut.slow.test.ts",
+    name: "a power cut",
+    reason: "the machine does not allow loop mounts",
+  },
   { file: "test/system/process/launcher.test.ts", name: "which Node it needs", reason: NEW_NODE },
   {
     file: "test/system/process/crash.slow.test.ts",
