@@ -327,22 +327,26 @@ describe("a power failure at any moment", () => {
       },
     ],
   ];
-  it.each(mutants)("the power failure test catches a storage adapter that %s", async (_title, broken) => {
-    const caught = async (): Promise<unknown> => {
-      for (let seed = 1; seed <= MUTANT_SEEDS; seed++) {
-        try {
-          await runSeed(seed, broken);
-        } catch (error) {
-          return error;
+  it.each(mutants)(
+    "the power failure test catches a storage adapter that %s",
+    { tags: "extended" },
+    async (_title, broken) => {
+      const caught = async (): Promise<unknown> => {
+        for (let seed = 1; seed <= MUTANT_SEEDS; seed++) {
+          try {
+            await runSeed(seed, broken);
+          } catch (error) {
+            return error;
+          }
         }
-      }
-      return null;
-    };
-    // The mutant must be caught by lost or torn data, not by an error in the test.
-    expect(await caught()).toSatisfy((error: unknown) =>
-      error instanceof RaftLiteError
-        ? error.code === "storage-damaged"
-        : (error as Error)?.name === "AssertionError",
-    );
-  });
+        return null;
+      };
+      // The mutant must be caught by lost or torn data, not by an error in the test.
+      expect(await caught()).toSatisfy((error: unknown) =>
+        error instanceof RaftLiteError
+          ? error.code === "storage-damaged"
+          : (error as Error)?.name === "AssertionError",
+      );
+    },
+  );
 });

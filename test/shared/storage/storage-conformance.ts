@@ -260,6 +260,12 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(await (await under.crash(random)).getAlarm()).toBe(FAR_FUTURE);
   }),
 
+  crashCheck("a crash does not restore an alarm once `deleteAlarm` has resolved", async (under, random) => {
+    await under.storage.setAlarm(FAR_FUTURE);
+    await under.storage.deleteAlarm();
+    expect(await (await under.crash(random)).getAlarm()).toBeNull();
+  }),
+
   crashCheck(
     "a crash loses only the newest unsynced transactions, each as a whole",
     async (under, random) => {

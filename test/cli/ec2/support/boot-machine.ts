@@ -24,6 +24,7 @@ export class BootMachine implements Disposable {
       this.#write(path, moved.replaceAll("[ -b ", "[ -f "));
     }
     for (const name of ["systemctl", "udevadm", "mount", "mountpoint"]) this.replace(name, "");
+    this.shell("cp opt/raft-lite/fetch opt/raft-lite/real-fetch");
     for (const path of ["opt/raft-lite/fetch", "etc/fstab", "etc/systemd/system/other"])
       this.#write(path, "");
     const name = `nvme-Amazon_Elastic_Block_Store_${launch.volumeId.replace("-", "")}`;
