@@ -128,6 +128,14 @@ test.each(Object.entries(OPEN))("only the expected routes have the access level 
   expect(rows.map(({ path }) => path).sort()).toEqual([...paths].sort());
 });
 
+test.each([
+  ["/v1/members/:id", "all", STORE],
+  ["/v1/backup", "read-all", STORE],
+  ["/command", "all", null],
+])("%s needs the right `%s`", (path, right, store) => {
+  expect(tableOf(store).find((row) => row.path === path)).toMatchObject({ right });
+});
+
 test("the first path segment of every route is reserved, so that it cannot be used as a node id", () => {
   for (const { path } of tableOf(STORE)) expect(isRouteSegment(path.split("/")[1]!), path).toBe(true);
 });

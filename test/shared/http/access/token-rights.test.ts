@@ -4,9 +4,11 @@ import { connect } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { startNode } from "../../../../ec2-node/start-node.ts";
 import { followed, parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
+import { createCallId, timeoutWithCall } from "../../../../shared/protocol/call-id.ts";
+import { DESTROY_SESSION_JSON } from "../../../../shared/protocol/lock-requests.ts";
 import { VERBS } from "../../../../shared/store/commands/transaction.ts";
 import { withDirectory } from "../../storage/support.ts";
-import { Caller } from "../consul/support.ts";
+import { Caller, UNKNOWN_SESSION } from "../consul/support.ts";
 
 const secretOf = (name: string) => name.repeat(20);
 const line = (name: string, rights: string) => `${name} ${secretOf(name)} ${rights}\n`;
@@ -76,6 +78,7 @@ test("a token for app/ cannot read or write other keys through any route", { tag
     ...[
       "private",
       "app",
+      "private/app/a",
       "config/a",
       ".raft-lite/locks/private",
       `.raft-lite/receipts/${foreign}/0`,
@@ -90,6 +93,10 @@ test("a token for app/ cannot read or write other keys through any route", { tag
     ["HEAD", "kv/private"],
     ["POST", "../command", { cmd: "GET private" }],
     ["PUT", `kv/app/a?acquire=${foreign}`],
+    ["PUT", `kv/app/a?release=${foreign}`],
+    ...["cas", "delete", "delete-cas", "delete-tree", "lock", "unlock"].map(
+      (Verb): [string, string, object] => ["PUT", "txn", [{ KV: { Verb, Key: "config/a", Session: own } }]],
+    ),
     ["PUT", `session/destroy/${foreign.toUpperCase()}`],
     ["PUT", `session/renew/${foreign}`],
     ["DELETE", "members/A"],
@@ -109,7 +116,7 @@ test("/status, the web page and the session list hide keys and sessions that a r
     `observe/keys?search=${search}`,
     `observe/list?search=${search}`,
   ]);
-  keys.push("observe/locks", "observe/sessions");
+  keys.push("observe/locks", "observe/sessions", "locks");
   for (const path of ["../status?log=all", "observe", ...keys, "session/list", `session/info/${foreign}`]) {
     expect((await admin.get(path)).text, path).toMatch(PRIVATE);
     expect(await app.get(path), path).toMatchObject({
@@ -135,6 +142,106 @@ test("a restricted token has full access to its own keys", async () => {
   expect((await app.get("session/list")).body).toEqual([]);
   expect((await backup.get("../status")).text).toMatch(PRIVATE);
   expect((await backup.put("session/create")).status).toBe(403);
+});
+
+test("only a token with all rights may choose its session's id", async () => {
+  const { world, admin, app } = await open();
+  const Until = world.leader.node.lastEntryTime + 10_000;
+  const Txn = [{ KV: { Verb: "lock", Key: "app/a", Session: UNKNOWN_SESSION } }];
+  const Acquire = { Session: UNKNOWN_SESSION, Until, FirstIndex: 1, Queue: "app/queue/", Txn };
+  expect(await app.session({ Acquire })).not.toBe(UNKNOWN_SESSION);
+  expect(
+    (await app.put(`session/create?timeout=${timeoutWithCall(5_000, createCallId(Until))}`)).status,
+  ).toBe(400);
+  expect(await admin.session({ Acquire })).toBe(UNKNOWN_SESSION);
+});
+
+test("a session belongs to the token that created it, for as long as that token may write", async () => {
+  const { world, app, backup: other, file } = await open();
+  file.text = line("app", "write:app/") + line("backup", "write:app/");
+  const own = await app.session();
+  await app.put(`kv/app/a?acquire=${own}`);
+  for (const path of [`session/renew/${own}`, `session/destroy/${own}`, `kv/app/a?release=${own}`])
+    expect((await other.put(path)).status, path).toBe(403);
+  expect((await other.get("session/list")).body).toEqual([]);
+  Object.assign(other, {
+    machine: world.leader,
+    headers: { ...other.headers, "content-type": DESTROY_SESSION_JSON },
+  });
+  const release = [
+    { Verb: "check-session", Key: "app/a", Session: own },
+    { Verb: "delete", Key: "app/a" },
+  ];
+  expect((await other.txn(...release)).status).toBe(403);
+  file.text = line("app", "read:app/");
+  expect((await app.put(`session/destroy/${own}`)).status).toBe(403);
+});
+
+test("a follower that has not heard of a session yet still checks its owner", async () => {
+  const { world, admin, app } = await open();
+  app.machine.node.cutOff(true);
+  const foreign = await Object.assign(admin, { machine: world.leader }).session();
+  expect(app.machine.store.sessions.has(foreign)).toBe(false);
+  app.machine.node.cutOff(false);
+  expect((await app.put(`kv/app/a?acquire=${foreign}`)).status).toBe(403);
+});
+
+test("a restricted token appends no entry to destroy a session that does not exist", async () => {
+  const { world, app } = await open();
+  const { lastIndex } = world.leader.status.raft;
+  expect((await app.put(`session/destroy/${UNKNOWN_SESSION}`)).text).toBe("true");
+  expect(world.leader.status.raft.lastIndex).toBe(lastIndex);
+});
+
+test("a restricted token may only lock and read the receipts of its own sessions", async () => {
+  const { admin, app } = await open();
+  const terms = { Behavior: "delete" };
+  const [own, second, foreign] = [await app.session(terms), await app.session(), await admin.session(terms)];
+  const receipt = (session: string) => `.raft-lite/receipts/${session}/0`;
+  expect((await app.put(`kv/${receipt(own)}?acquire=${own}`)).text).toBe("true");
+  expect((await app.get(`kv/${receipt(own)}`)).status).toBe(200);
+  for (const path of [receipt(foreign), `${receipt(own)}?recurse`])
+    expect((await app.get(`kv/${path}`)).status, path).toBe(403);
+  for (const step of [
+    { Verb: "set" },
+    { Verb: "unlock" },
+    { Session: second },
+    { Key: `${receipt(own)}/more` },
+    { Key: receipt(own).replace("receipts", "anything") },
+  ])
+    expect(
+      (await app.txn({ Verb: "lock", Key: receipt(own), Session: own, ...step })).status,
+      JSON.stringify(step),
+    ).toBe(403);
+});
+
+test("a restricted token does not see who waits for other locks", async () => {
+  const { world, admin, app, foreign } = await open();
+  for (const caller of [admin, app]) Object.assign(caller, { machine: world.leader });
+  await admin.put(`kv/.raft-lite/locks/private/.queue/markers/${foreign}?acquire=${foreign}`);
+  for (const path of ["locks", "observe"]) {
+    expect((await admin.get(path)).text).toContain('"lock":"private"');
+    expect((await app.get(path)).text).not.toMatch(PRIVATE);
+  }
+});
+
+test("blocking reads use the rights that their token has when they end", async () => {
+  const { world, admin, backup, file } = await open();
+  const block = async (path: string) =>
+    await backup.blocked(`${path}index=${(await backup.get(path)).index}`);
+  const changes = `kv/config/?recurse&changes=${world.leader.status.raft.clusterId}`;
+  const { index } = await backup.get("kv/config/?recurse&changes");
+  const reads = [
+    await block("kv/config/a?"),
+    await block("kv/config/?recurse&"),
+    await backup.blocked(`${changes}&index=${index}`),
+  ];
+  const sessions = await block("session/list?");
+  file.text = line("admin", "all") + line("backup", "read:app/");
+  await admin.put("kv/config/a", "private");
+  await admin.session();
+  for (const read of reads) expect((await world.answer(read)).status).toBe(403);
+  expect((await world.answer(sessions)).body).toEqual([]);
 });
 
 test("a watcher whose token was withdrawn does not get the change", async () => {
