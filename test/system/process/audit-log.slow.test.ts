@@ -94,6 +94,13 @@ test("the audit log names the token, address, keys and result of every write, an
   applied(op("unlock", "x", false));
   await send("GET", "/v1/backup");
   applied({ op: "backup" });
+  await send("GET", "/v1/backup?stale");
+  applied({ op: "backup" });
+  const steps = ["set", "cas", "delete-cas"].map((Verb) => ({
+    KV: { Verb, Key: "c", Value: btoa(VALUE), ...(Verb !== "set" && { Index: 1 }) },
+  }));
+  await send("PUT", "/v1/txn", JSON.stringify(steps));
+  applied(op("put", "c", false), op("put", "c", false), op("delete", "c", false));
   await send("DELETE", "/v1/members/B");
   expected.push({ outcome: "none", code: "unknown-member", ops: [{ op: "remove-member", member: "B" }] });
 
@@ -109,6 +116,8 @@ test("the audit log names the token, address, keys and result of every write, an
     index: lines()[0].index + 1,
     ops: [op("put", "shop/a", false)],
   });
+  const fields = lines().flatMap(({ ops }) => ops.flatMap(Object.keys));
+  expect(new Set(fields)).toEqual(new Set(["op", "key", "ok", "session", "member"]));
   expect(new Set(lines().map(({ from }) => from))).toEqual(new Set(["127.0.0.1"]));
   expect(readFileSync(path, "utf8")).not.toMatch(new RegExp(`${VALUE}|${btoa(VALUE)}|${TOKEN}|/v1/`));
 });
@@ -157,7 +166,9 @@ describe.runIf(process.platform === "linux")("on Linux", () => {
     expect(node.count(/audit log are being dropped: ENOSPC/)).toBe(1);
   });
 
-  test("a reader that stalls holds up neither writes nor the node's exit", async ({ sandbox }) => {
+  test("a reader that stalls holds up neither writes nor the node's exit", { tags: "extended" }, async ({
+    sandbox,
+  }) => {
     const pipe = join(sandbox.directory, "pipe");
     execFileSync("mkfifo", [pipe]);
     const reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);

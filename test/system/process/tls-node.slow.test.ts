@@ -74,9 +74,9 @@ test("both ports serve clients without a certificate, and refuse plain HTTP", as
   );
 });
 
-test("over TLS, a blocking read returns the new value even with a request pipelined behind it, and ends on disconnect", async ({
-  sandbox,
-}) => {
+test("over TLS, a blocking read returns the new value even with a request pipelined behind it, and ends on disconnect", {
+  tags: "extended",
+}, async ({ sandbox }) => {
   const node = await start(sandbox, "A", { tls: (await writeSet(sandbox.directory, own)).files });
   await node.execute("SET x=0");
   const waiting = (count: number) =>
@@ -215,7 +215,9 @@ test("a node that is waiting for disk space reports that state to TLS clients", 
   }
 });
 
-test("a cluster switches to TLS one node at a time, and accepts writes throughout", async ({ sandbox }) => {
+test("a cluster switches to TLS one node at a time, and accepts writes throughout", {
+  tags: "extended",
+}, async ({ sandbox }) => {
   const { files } = await writeSet(sandbox.directory, own);
   const ports = await sandbox.ports(4);
   // A has no peer list, so it knows the other nodes only by their http:// addresses in the log.
