@@ -1,7 +1,10 @@
 import { runInDurableObject } from "cloudflare:test";
+import { DurableObject } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import type { Settings } from "../../worker/config/settings.ts";
+import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
+import { createRaftGroups } from "../../worker/groups/create-raft-groups.ts";
 import { NOT_RUNNING_HEADER } from "../../worker/http/headers.ts";
 import { RaftObject } from "../../worker/main.ts";
 import { until } from "../support/until.ts";
@@ -88,6 +91,22 @@ describe("a secret", () => {
       await reply.text();
     });
   });
+
+  it("a node sends the first secret to an external peer, and follows no redirect", async () => {
+    using fetching = vi
+      .spyOn(globalThis, "fetch")
+      .mockImplementation(async () => new Response("", { status: 503 }));
+    const settings = {
+      RAFT_NODES: "calling=do,C=https://c.example",
+      RAFT_SECRET: `s3cret\n${"next".repeat(8)}`,
+      RAFT_CHAOS: "1",
+    };
+    await nodeUnder("calling", settings, async (ask) => {
+      await (await ask("/status")).text();
+      const [, init] = await until("an RPC", () => fetching.mock.calls[0]);
+      expect(init).toMatchObject({ headers: bearer("s3cret"), redirect: "manual" });
+    });
+  });
 });
 
 describe("a token", () => {
@@ -133,6 +152,23 @@ describe("a token", () => {
     });
   });
 });
+
+it.each(["/A/status", "/status", "/C/status"])(
+  "the Worker adds no credential of its own to %s",
+  async (path) => {
+    const shown = async ({ headers }: Request) => new Response(headers.get("authorization") ?? "none");
+    using _ = vi.spyOn(globalThis, "fetch").mockImplementation((_url, request) => shown(request as Request));
+    const env = {
+      RAFT_NODES: "A=do,C=https://c.example",
+      RAFT_SECRET: "s3cret",
+      RAFT_TOKEN: "t0ken",
+      RAFT: { getByName: () => ({ fetch: shown }) },
+    };
+    const passedOn = async (headers = {}) =>
+      (await createRaftWorker().fetch(new Request(`http://h${path}`, { headers }), env)).text();
+    expect([await passedOn(), await passedOn(bearer("guess"))]).toEqual(["none", "Bearer guess"]);
+  },
+);
 
 describe("an external node that responds with a redirect", () => {
   it.each(["/C/command", "/command"])(
@@ -196,6 +232,13 @@ describe("a bad configuration", () => {
       expect(problem).toMatchObject({ code: "bad-configuration", outcome: "none" });
       expect(problem.detail).toContain('RAFT_NODES: "A=mars" is neither "do" nor a URL');
     }
+  });
+
+  it("a credential among the options is rejected, because it would protect nothing", () => {
+    const options = { env: testEnv, token: "t0ken" } as never;
+    expect(() => createRaftWorker(options)).toThrow("token is no option");
+    expect(() => createRaftObject(DurableObject, options)).toThrow("token is no option");
+    expect(() => createRaftGroups(DurableObject, options)).toThrow("token is no option");
   });
 
   it("a bad configuration prevents a node from starting", async () => {

@@ -15,7 +15,9 @@ const changesOf = (id: string) =>
   );
 
 describe("a Durable Object's storage", () => {
-  it("heartbeats write no rows and do not change the Durable Object's alarm", async () => {
+  it("heartbeats write no rows and do not change the Durable Object's alarm", {
+    tags: "extended",
+  }, async () => {
     await leaderOf();
     expect((await command("SET x=1")).status).toBe(200);
     // Wait for a few messages, so that the followers have learned of the commit and responded.
@@ -55,7 +57,9 @@ describe("a Durable Object's storage", () => {
 });
 
 describe("the alarm", () => {
-  it("a pending alarm is not set again, however often the Durable Object restarts", async () => {
+  it("a pending alarm is not set again, however often the Durable Object restarts", {
+    tags: "extended",
+  }, async () => {
     const stub = () => testEnv.FAULTY.getByName("pending");
     const ended = async () => (await stub().fetch(`${ORIGIN}/status`)).text();
     const session = await stub().fetch(`${ORIGIN}/v1/session/create`, {
@@ -81,6 +85,7 @@ describe("the alarm", () => {
   });
 
   it("the alarm restarts an evicted node, which then wakes its peers", async () => {
+    expect((await command("SET x=2")).status).toBe(200);
     const boots = await Promise.all(ids.map((id) => metricOf(id, "boot")));
     await abortAllDurableObjects();
     expect(await runDurableObjectAlarm(stubOf("B"))).toBe(true);

@@ -1,9 +1,11 @@
 import { describe, expect, it } from "vitest";
+import { socketProtocols } from "../../../shared/client/object/socket.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../../../shared/http/limits.ts";
 import { defineObject } from "../../../shared/programs/objects/define-object.ts";
 import { TYPED_VALUE_TYPE } from "../../../shared/protocol/object-calls.ts";
 import { stateFromText, stateToText } from "../../../shared/util/state-text.ts";
 import type { AuthorizeGroup } from "../../../worker/groups/group-front.ts";
+import { WATCH_HEADER } from "../../../worker/http/headers.ts";
 import { until } from "../../support/until.ts";
 import { ORIGIN } from "../support/cluster.ts";
 import { problemOf, Stage } from "../support/stage.ts";
@@ -40,10 +42,79 @@ function open(authorize: AuthorizeGroup) {
 const onlyAnn: AuthorizeGroup = async (_request, _name, _method, argument) =>
   ((await argument()) as { who?: unknown } | undefined)?.who === "ann";
 
+describe("access to a group's methods and sockets", () => {
+  const [admin, writer] = ["admin-".repeat(5), "writer-".repeat(5)];
+  const settings = { RAFT_TOKEN: `admin ${admin} all\nwriter ${writer} write:*` };
+
+  it("a call needs a token with all permissions, even if `authorize` allows it", async () => {
+    for (const options of [{}, { authorize: () => true }]) {
+      const stage = new Stage({ machine, settings, ...options });
+      for (const route of ["v1/object/command?", "v1/object/read?", "B/v1/object/read?watch=&"]) {
+        const post = (query: string) => stage.ask(`/g/room/${route}${query}`, { method: "POST" });
+        expect(problemOf(await post(""))).toBe("401 unauthorized");
+        expect(problemOf(await post(`token=${writer}`))).toBe("403 forbidden");
+      }
+      expect(stage.calls).toEqual([]);
+    }
+  });
+
+  it("a socket needs a token and an allowed origin, and can watch only a read", async () => {
+    const stage = new Stage({ machine, settings });
+    const statusOf = async (route: string, token?: string, more = {}) => {
+      const headers = { ...UPGRADE, "sec-websocket-protocol": socketProtocols(token).join(), ...more };
+      const { status, webSocket } = await stage.groups.fetch(
+        new Request(`${ORIGIN}/g/room/v1/${route}`, { headers }),
+      );
+      webSocket?.accept();
+      webSocket?.close();
+      return status;
+    };
+    for (const route of ["object/read", "changes"]) {
+      expect([await statusOf(route), await statusOf(route, "wrong")]).toEqual([401, 401]);
+      expect(await statusOf(`${route}?token=${admin}`, admin, { origin: "https://other.example" })).toBe(403);
+    }
+    expect(await statusOf("object/read", writer)).toBe(403);
+    for (const route of ["object/command", "object/toString"]) expect(await statusOf(route, admin)).toBe(404);
+    expect(stage.calls).toEqual([]);
+    expect(await statusOf("object/read", admin)).toBe(101);
+  });
+
+  it("no method is served without `remote`", async () => {
+    const stage = new Stage({
+      machine: defineObject({ initial: () => ({}), commands: {}, reads: { read: () => 1 } }),
+    });
+    for (const init of [{ method: "POST" }, { headers: UPGRADE }])
+      expect((await stage.ask("/g/room/v1/object/read", init)).status).toBe(404);
+    expect(stage.calls).toEqual([]);
+  });
+
+  it("`authorize` gets the group and the method that will run", async () => {
+    const { post } = open((_, name, method) => name === "room" && method === "read");
+    expect((await post("%72ead", ANN)).status).toBe(200);
+    for (const route of ["command", "%63ommand", "command?method=read", "read/../command", "shout?watch="])
+      expect(problemOf(await post(route, ANN)), route).toBe("403 forbidden");
+  });
+
+  it("a client cannot choose the watched read by the internal header or route", async () => {
+    const { stage } = open((_request, _name, method) => method !== "shout");
+    const headers = { ...UPGRADE, [WATCH_HEADER]: '["shout","private",true]' };
+    for (const route of ["raft/watch", "A/raft/watch"])
+      expect((await stage.ask(`/g/room/${route}`, { headers })).status).toBe(403);
+    for (const route of ["v1/object/read", "v1/changes"]) {
+      const socket = (await stage.groups.fetch(new Request(`${ORIGIN}/g/room/${route}`, { headers })))
+        .webSocket!;
+      const first = new Promise((resolve) => socket.addEventListener("message", ({ data }) => resolve(data)));
+      socket.accept();
+      expect(await first).not.toContain("private");
+      socket.close();
+    }
+  });
+});
+
 describe("the result of `authorize`", () => {
   it.each([401, 302, 500])("a Response with status %i refuses every route with 403", async (status) => {
     const { stage, post, upgrade } = open(async () => new Response("sign in", { status }));
-    for (const path of ["/v1/backup", "/status", "/A/status", "/health", "/v1/changes"])
+    for (const path of ["/v1/kv/key", "/v1/backup", "/status", "/A/status", "/health", "/v1/changes"])
       expect(problemOf(await stage.ask(`/g/room${path}`))).toBe("403 forbidden");
     expect(problemOf(await stage.ask("/g/room", { method: "DELETE" }))).toBe("403 forbidden");
     expect(problemOf(await post("command", ANN))).toBe("403 forbidden");

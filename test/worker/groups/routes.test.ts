@@ -174,7 +174,9 @@ describe("the routes of a group", () => {
     expect(problemOf(await stage.ask("/g/room/status"))).toBe("404 unknown-route");
   });
 
-  it("a group accepts HEAD and empty or chunked bodies, and rejects oversized bodies", async () => {
+  it("a group accepts HEAD and empty or chunked bodies, and rejects oversized bodies", {
+    tags: "extended",
+  }, async () => {
     const stage = new Stage();
     const put = (body: BodyInit | null) => stage.ask("/g/room/v1/kv/key", { method: "PUT", body });
     const chunked = (...parts: string[]) =>
@@ -197,13 +199,15 @@ describe("the routes of a group", () => {
     expect(await stage.ask("/g/room/v1/kv/key", { method: "HEAD" })).toMatchObject({ status: 200, text: "" });
   });
 
-  it("a group returns Consul's errors as plain text", async () => {
+  it("a group returns Consul's errors as plain text", { tags: "extended" }, async () => {
     const reply = await new Stage().ask("/g/room/v1/txn", { method: "PUT", body: "{" });
     expect(problemOf(reply)).toBe("400 bad-json");
     expect(reply.text).toMatch(/^Request decode failed: /);
   });
 
-  it("a group fails over for Go clients too, and gives them 500 instead of 503 on a timeout", async () => {
+  it("a group fails over for Go clients too, and gives them 500 instead of 503 on a timeout", {
+    tags: "extended",
+  }, async () => {
     const stage = new Stage();
     const init = { method: "PUT", headers: { "user-agent": "Go-http-client/1.1" } };
     await stage.chaos("stop", "A");
@@ -220,7 +224,9 @@ describe("the routes of a group", () => {
     expect(problemOf(await stage.ask("/g/room/A/status"))).toBe("503 stopped");
   });
 
-  it("a read returns the same X-Consul-Index at a group's URL as at a member's URL, with ?timeout=5000 or 5s", async () => {
+  it("a read returns the same X-Consul-Index at a group's URL as at a member's URL, with ?timeout=5000 or 5s", {
+    tags: "extended",
+  }, async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.put("later", "2");
@@ -235,7 +241,7 @@ describe("the routes of a group", () => {
     expect(await indexes("/g/room")).toEqual(alone);
   });
 
-  it("`createClient` works with a group's URL", async () => {
+  it("`createClient` works with a group's URL", { tags: "extended" }, async () => {
     const client = clientOf(new Stage());
     expect(await client.get("key")).toBeNull();
     const watch = client.watch("key");
@@ -253,7 +259,9 @@ describe("the routes of a group", () => {
 });
 
 describe("deleting a group", () => {
-  it("a group cannot be deleted while a lock is held, and fencing tokens keep rising after a deletion", async () => {
+  it("a group cannot be deleted while a lock is held, and fencing tokens keep rising after a deletion", {
+    tags: "extended",
+  }, async () => {
     const stage = new Stage();
     const client = clientOf(stage);
     const first = await client.lock("job");
@@ -268,7 +276,7 @@ describe("deleting a group", () => {
     await second.release();
   });
 
-  it("a group cannot be deleted until a registration is released", async () => {
+  it("a group cannot be deleted until a registration is released", { tags: "extended" }, async () => {
     const stage = new Stage();
     const me = await clientOf(stage).register("services/1", "up");
     expect(problemOf(await stage.ask("/g/room", DELETE))).toBe("409 locks-held");
@@ -276,7 +284,7 @@ describe("deleting a group", () => {
     expect(await stage.ask("/g/room", DELETE)).toMatchObject({ status: 200 });
   });
 
-  it("a group cannot be deleted during a lock-delay", async () => {
+  it("a group cannot be deleted during a lock-delay", { tags: "extended" }, async () => {
     const stage = new Stage();
     const put = (route: string) => stage.ask(`/g/room/v1/${route}`, { method: "PUT" });
     const { ID } = (await put("session/create")).json();
@@ -286,7 +294,7 @@ describe("deleting a group", () => {
     await stage.chaos("stop", ...ids);
   });
 
-  it("deleting a group needs a majority", async () => {
+  it("deleting a group needs a majority", { tags: "extended" }, async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.chaos("stop", "B", "C");
@@ -295,7 +303,9 @@ describe("deleting a group", () => {
     await stage.chaos("stop", "A");
   });
 
-  it("deleting a group erases its data from new backups and from all members, including one that was down", async () => {
+  it("deleting a group erases its data from new backups and from all members, including one that was down", {
+    tags: "extended",
+  }, async () => {
     const stage = new Stage();
     const holders = async () => {
       const holds = ({ storage: { sql } }: DurableObjectState) =>
@@ -329,7 +339,7 @@ describe("the repository's Worker", () => {
   const answerOf = async (bindings: object, path: string) =>
     await (await worker.fetch(new Request(ORIGIN + path), bindings)).json();
 
-  it("the default Worker serves groups alongside the single cluster", async () => {
+  it("the default Worker serves groups alongside the single cluster", { tags: "extended" }, async () => {
     expect((await ask("/g/room/v1/kv/key", { method: "PUT", body: "1" })).status).toBe(200);
     expect((await ask("/g/room/C/v1/kv/key?raw")).text).toBe("1");
     expect((await ask("/v1/kv/key?timeout=20s")).status).toBe(404);
