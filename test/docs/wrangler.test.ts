@@ -48,7 +48,7 @@ const variants = [...read(OPERATING).matchAll(/```toml\n(.*?)```/gs)].map(([, va
 }));
 
 function classOf(settings: Settings): string {
-  return settings.durable_objects!.bindings[0]!.class_name;
+  return settings.durable_objects!.bindings![0]!.class_name;
 }
 
 test("the expected number of wrangler settings is found in the docs", () => {
