@@ -16,6 +16,7 @@ const WRITERS: Record<ObjectFormat, ReleaseName> = {
   "8-b603a5b0": "sixth",
   "8-ce0712b0": "seventh",
   "8-ad2534f6": "eighth",
+  "8-11843636": "ninth",
 };
 
 /**

@@ -1,6 +1,6 @@
 /**
  * The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9; 5 to 7 by b6b6f25; 7 also by
- * c6d1566b, cdc629a4, b603a5b0, ce0712b0 and ad2534f6. The last three write 9 once a key has had an expiry.
+ * c6d1566b, cdc629a4, b603a5b0, ce0712b0, ad2534f6 and 11843636. The last four write 9 once a key has had an expiry.
  */
 export const FORMATS = [
   2,
@@ -14,14 +14,23 @@ export const FORMATS = [
   "7-b603a5b0",
   "7-ce0712b0",
   "7-ad2534f6",
+  "7-11843636",
   9,
   "9-ce0712b0",
   "9-ad2534f6",
+  "9-11843636",
 ] as const;
 export type Format = (typeof FORMATS)[number];
 
 /** Only `defineObject` uses format 8, so these fixtures hold no key-value store. Commit c6d1566b wrote the first. */
-export const OBJECT_FORMATS = [8, "8-cdc629a4", "8-b603a5b0", "8-ce0712b0", "8-ad2534f6"] as const;
+export const OBJECT_FORMATS = [
+  8,
+  "8-cdc629a4",
+  "8-b603a5b0",
+  "8-ce0712b0",
+  "8-ad2534f6",
+  "8-11843636",
+] as const;
 export type ObjectFormat = (typeof OBJECT_FORMATS)[number];
 
 /** The earliest moment in the fixtures of format 9. It lies in the year 2200, so that no key expires during a test. */
@@ -49,9 +58,11 @@ export const BACKUP_FORMATS: readonly Format[] = [
   "7-b603a5b0",
   "7-ce0712b0",
   "7-ad2534f6",
+  "7-11843636",
   9,
   "9-ce0712b0",
   "9-ad2534f6",
+  "9-11843636",
 ];
 
 /**
