@@ -1,4 +1,6 @@
 import { join } from "node:path";
+import { PassThrough } from "node:stream";
+import { AuditLog } from "../../../cli/node/audit-log.ts";
 import type { RunningNode } from "../../../ec2-node/run-node.ts";
 import { runNode } from "../../../ec2-node/run-node.ts";
 import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
@@ -65,6 +67,8 @@ export class ScrapedCluster {
     const settings = { ...readStartNodeOptions(this.#options.get(id)!), tls: this.#tls };
     const node = await runNode(settings, {
       stateMachine: new KeyValueStore(),
+      // A node has the audit log's metric only if it has that log.
+      auditLog: await AuditLog.open("-", settings, new PassThrough().resume()),
       onEvent: () => undefined,
       onFatal: (error) => {
         throw error;
