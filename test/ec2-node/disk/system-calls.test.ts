@@ -64,6 +64,8 @@ describe.runIf(spawnSync("strace", [...STRACE, "true"]).status === 0)(
         const program = [process.execPath, join(import.meta.dirname, "traced-process.ts"), path("source")];
         execFileSync("strace", [...STRACE, "--output", path("trace"), ...program], {
           cwd: path("root"),
+          // strace cannot see the operations of io_uring.
+          env: { ...process.env, UV_USE_IO_URING: "0" },
           stdio: ["ignore", stdout, "pipe"],
           timeout: 120_000,
         });

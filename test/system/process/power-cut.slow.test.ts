@@ -49,9 +49,9 @@ async function cutPower(...machines: Machine[]): Promise<void> {
   for (const { disk } of machines) await disk.cutPower();
 }
 
-/** Starts every fdatasync 0.4 s late. So if a node responds without waiting for it, the cut comes first. */
-async function delaySyncs(sandbox: Sandbox, ...machines: Machine[]): Promise<void> {
-  await Promise.all(machines.map(({ process }) => injectSyncs(sandbox, process, "delay_enter=400ms")));
+/** Starts every fdatasync late. So if a node responds without waiting for it, the cut comes first. */
+async function delaySyncs(sandbox: Sandbox, { process }: Machine, ms = 400): Promise<void> {
+  await injectSyncs(sandbox, process, `delay_enter=${ms}ms`);
 }
 
 async function run(sandbox: Sandbox, ...args: string[]): Promise<void> {
@@ -90,6 +90,7 @@ describe.runIf(canMountImages())("a power cut", () => {
       cluster.start();
       expect((await (await cluster.leader()).status("?log=0")).term).toBeGreaterThan(term);
       await writers.expectAllStored();
+      if (megabytes === 0) await writers.expectNothingLost();
       expect(await clientOf(leader).list("large/")).toHaveLength(megabytes);
     }
   });
@@ -187,15 +188,15 @@ describe.runIf(canMountImages())("a power cut", () => {
     const [port] = await sandbox.ports(1);
     const joiner = new Machine(sandbox, { id: "B", port: port!, words: ["--join", leader.url] });
     // The leader is frozen meanwhile, or the transfer could end before the syncs are delayed.
-    const startSlowly = async () => {
+    const startSlowly = async (ms?: number) => {
       leader.process.signal("SIGSTOP");
       joiner.start();
       await joiner.started();
-      await delaySyncs(sandbox, joiner);
+      await delaySyncs(sandbox, joiner, ms);
       leader.process.signal("SIGCONT");
     };
 
-    await startSlowly();
+    await startSlowly(1000);
     const log = join(joiner.dataDirectory, "raft.sqlite-wal");
     await until("a part of the snapshot is written", () => statSync(log).size > 1_000_000);
     await cutPower(joiner);
