@@ -1,6 +1,9 @@
+import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { createServer } from "node:net";
+import { brotliDecompressSync } from "node:zlib";
 import { describe, expect } from "vitest";
+import { call, post } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
@@ -57,6 +60,29 @@ test("RAFT_CHAOS=0 disables fault injection, and `chaos` prints the wrangler com
   const place = `--ip 127.0.0.1 --port ${second} --inspector-port 0 --persist-to '${sandbox.folder("second")}'`;
   await (await followAdvice(sandbox, cut(first), place)).line(/Ready on/);
   await until("the fault", async () => (await cut(second).ended()).code === 0);
+});
+
+test("`npx wrangler dev` opens the state that release 0.9 left, and serves a write on three nodes", async ({
+  sandbox,
+}) => {
+  // The folder .wrangler/state of commit 11843636 with its own wrangler, after writing old=9 to the cluster and to a group.
+  const fixture = new URL("../compat/released-data/wrangler-state-11843636.tar.br", import.meta.url);
+  const state = sandbox.folder("state");
+  execFileSync("tar", ["-x", "-C", state], { input: brotliDecompressSync(readFileSync(fixture)) });
+  const [port] = await sandbox.ports(1);
+  const place = ["--ip", "127.0.0.1", "--port", String(port), "--inspector-port", "0", "--persist-to", state];
+  const options = { cwd: CHECKOUT, env: { ...process.env, ...OFFLINE } };
+  await sandbox.run("wrangler dev", "npx", ["wrangler", "dev", ...place], options).line(/Ready on/);
+  const url = `http://127.0.0.1:${port}`;
+  expect((await post(`${url}/command?timeout=30s`, { cmd: "SET x=5" })).status).toBe(200);
+  const read = async (base: string, key: string) =>
+    (await call(`${url}/${base}/v1/kv/${key}?raw&timeout=30s`)).text;
+  for (const id of "ABC")
+    expect([await read(id, "old"), await read(id, "x"), await read(`g/room/${id}`, "old")]).toEqual([
+      "9",
+      "5",
+      "9",
+    ]);
 });
 
 describe.skipIf(!existsSync("/proc/self/stat"))("stopping `npm run dev`", () => {
