@@ -220,3 +220,17 @@ test("a transaction that names no session ignores the request to destroy one", a
   const reply = await get(send(new Request(`${nodes[0]}/v1/txn`, { method: "PUT", headers, body })));
   expect([reply.status, reply.headers.has(SESSION_DESTROYED_HEADER)]).toEqual([200, false]);
 });
+
+test("a short lock whose first request was slow is renewed at once, and aborts no request", async () => {
+  const { client, get, link, send } = await withFirstRequest();
+  const renewals: Request[] = [];
+  link.send = async (request) => {
+    if (request.url.includes("/session/create")) await new Promise((resolve) => setTimeout(resolve, 400));
+    if (request.url.includes("/session/renew")) renewals.push(request);
+    return await send(request);
+  };
+  const lock = await get(client.lock("job", { ttlMs: 2000 }));
+  await get(new Promise((resolve) => setTimeout(resolve, 50)));
+  expect(renewals.map(({ signal }) => signal.aborted)).toEqual([false]);
+  await get(lock.release());
+});
