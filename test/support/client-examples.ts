@@ -1,8 +1,14 @@
 const SETUP = /^import \{ createClient \}.*?^const client = .*?;\n/ms;
 
-/** A guide creates its client only in its first example. Copies that setup into the others, so that each is a complete program. */
+/**
+ * A guide creates its client only in its first example. Copies that setup into the others, so that each is a complete program
+ * for Node. Omits the examples that are Workers.
+ */
 export function withClientSetup([first = "", ...others]: readonly string[]): string[] {
   const setup = SETUP.exec(first)?.[0];
   if (setup === undefined) throw new Error("the guide's first example does not create a client");
-  return [first, ...others.map((example) => setup + example)];
+  return [
+    first,
+    ...others.filter((example) => !example.includes("cloudflare:workers")).map((example) => setup + example),
+  ];
 }

@@ -87,6 +87,8 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
   shell(addTools!);
   write("wrangler.jsonc", blocksOf(TUTORIAL, "jsonc")[0]!);
   write("tsconfig.json", blocksOf(TUTORIAL, "json")[0]!);
+  // The lock guide's Worker must compile with the tutorial's settings too.
+  write("src/locks.ts", blocksOf("docs/guides/locks.md", "ts").find((block) => block.includes("waitUntil"))!);
   write("src/index.ts", firstWorker!);
   let stop = await serve();
   // A GET books nothing, so the tutorial's first POST still gets the first seat.
