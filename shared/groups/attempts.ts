@@ -55,6 +55,8 @@ export interface GroupRequest<Answer> {
 export class Attempts<Answer> {
   /** The answer for the client. */
   taken: MemberReply<Answer> | null = null;
+  /** The member whose final reply was taken. */
+  servedBy: string | null = null;
   /**
    * A reply saying that the write took effect, but that the member no longer has its result. It is kept only as a fallback,
    * because a pending attempt at another member may still return the result.
@@ -200,8 +202,10 @@ export class Attempts<Answer> {
       this.#onFailure(member);
     } else {
       const verdict = verdictOf(reply.problem, reply.time !== undefined);
-      if (verdict === "final") this.#take(reply);
-      else if (verdict === "result-lost") this.withoutResult = reply;
+      if (verdict === "final") {
+        this.servedBy = member;
+        this.#take(reply);
+      } else if (verdict === "result-lost") this.withoutResult = reply;
       else this.#recordError(member, reply, verdict);
     }
   }

@@ -14,6 +14,14 @@ export const MAX_ATTEMPT_MS = 5000;
  */
 export const LAST_ANSWER_MS = 500;
 
+/**
+ * Returns `SILENCE_MS`, or less for a request with a short timeout. A silent member then gets half of the time that the
+ * client waits, which leaves the other half for the next member.
+ */
+export function silenceMsOf(timeoutMs: number): number {
+  return Math.min(SILENCE_MS, (timeoutMs + LAST_ANSWER_MS) / 2);
+}
+
 /** The pause after all members have failed. */
 export const ROUND_PAUSE_MS = 200;
 

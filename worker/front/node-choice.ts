@@ -15,12 +15,18 @@ export class NodeChoice {
    * expired with time, a client's write could go to a node that is still down, and fail.
    */
   readonly #failed = new Set<string>();
+  /**
+   * The node that last left a probe unanswered. It comes after the other failed nodes, which may only have lacked a leader
+   * because of it.
+   */
+  #silent: string | null = null;
   #probedAt = Number.NEGATIVE_INFINITY;
 
   /** The nodes in the order in which to call them. Nodes that neither lead nor have failed keep the given order. */
   order<Node extends { readonly id: string }>(preferred: readonly Node[]): Node[] {
     const failed = [...this.#failed];
     const rank = ({ id }: Node) => {
+      if (id === this.#silent) return 2 + failed.length;
       if (this.#failed.has(id)) return 2 + failed.indexOf(id);
       return id === this.#leader ? 0 : 1;
     };
@@ -31,6 +37,18 @@ export class NodeChoice {
   recordSuccess(id: string, now: number): void {
     this.#servedAt.set(id, now);
     this.#failed.delete(id);
+    if (this.#silent === id) this.#silent = null;
+  }
+
+  recordSilence(id: string): void {
+    this.recordFailure(id);
+    this.#silent = id;
+  }
+
+  /** Records a failure without a response. Such a node is no better than a silent one, which may have returned by now. */
+  recordUnreachable(id: string): void {
+    this.recordFailure(id);
+    if (this.#silent !== id) this.#silent = null;
   }
 
   recordFailure(id: string): void {

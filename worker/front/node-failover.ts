@@ -1,20 +1,23 @@
 import type { RaftLiteError } from "../../shared/errors.ts";
+import { SILENCE_MS } from "../../shared/groups/defaults.ts";
 import { classifyError, unreachableError } from "../../shared/groups/platform-error.ts";
 import { isReload, repeatAfterReload } from "../../shared/groups/reload.ts";
-import { webHost } from "../../shared/http/host.ts";
-import { CLIENT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import type { FrontRetry } from "../../shared/protocol/retry.ts";
-import { mayAskOthers } from "../../shared/protocol/retry.ts";
+import { mayAskOthers, verdictOf } from "../../shared/protocol/retry.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
 import type { ConfiguredNode } from "../config/config.ts";
 import { badConfiguration } from "../config/config.ts";
 import { LEADER_LOOKUP_MS } from "../config/defaults.ts";
-import { drain } from "../http/drain.ts";
-import { LEADER_HEADER, NOT_RUNNING_HEADER } from "../http/headers.ts";
+import { HEDGE_HEADER, LEADER_HEADER, NOT_RUNNING_HEADER } from "../http/headers.ts";
+import { bare, discard, readReply } from "../http/replies.ts";
+import { isRead } from "../http/requests.ts";
 import { logFailedRequest } from "../platform/platform-log.ts";
 import { withTimeout } from "../platform/with-timeout.ts";
 import { isGatewayError } from "./gateway-error.ts";
 import { NodeChoice } from "./node-choice.ts";
+import { asHedge, dueMsOf, mayHedge, repeatable } from "./resending.ts";
+import type { SilenceWatch } from "./silence.ts";
+import { SilenceError, unlessSilent } from "./silence.ts";
 
 /** Sends a request to a node. Rejects when the node died or cannot be reached. */
 export type FetchFromNode = (node: ConfiguredNode, request: Request) => Promise<Response>;
@@ -54,7 +57,7 @@ export class NodeFailover {
     } catch (error) {
       // Neither a client's disconnect nor a hot reload counts as a failure of the node.
       if (!request.signal.aborted && !isReload(error)) {
-        this.#choice.recordFailure(node.id);
+        this.#choice.recordUnreachable(node.id);
         if (node.url === null) logFailedRequest(node.id, classifyError(error));
       }
       throw unreachable(node.id, error);
@@ -63,10 +66,7 @@ export class NodeFailover {
     const isRunning = !response.headers.has(NOT_RUNNING_HEADER);
     this.#record(node, isRunning && response.status !== 503);
     this.#choice.recordLeader(node.id, response.headers.get(LEADER_HEADER), Date.now());
-    const bare = new Response(response.body, response);
-    bare.headers.delete(LEADER_HEADER);
-    bare.headers.delete(NOT_RUNNING_HEADER);
-    return { response: bare, retry: isRunning ? "no" : "yes" };
+    return { response: bare(response), retry: isRunning ? "no" : "yes" };
   }
 
   /**
@@ -86,18 +86,67 @@ export class NodeFailover {
     else this.#choice.recordFailure(id);
   }
 
-  /** Sends the request to one node. Tries the next node only if the request is a read, or has certainly not been executed. */
+  /**
+   * Sends the request to one node. After an error, tries the next node only if the request is a read, or has certainly not
+   * been executed. If the node seems silent, tries the next one only if `mayHedge` allows.
+   */
   async askAny(request: Request): Promise<Response> {
     const repeat = await repeatable(request);
-    const isRepeatable = isRead(request);
-    if (!isRepeatable) await this.#recheckExternalLeader();
-    const { response } = await tryInOrder(this.#chooseNodes(), {
-      send: (node) => this.ask(node, repeat === null ? request : repeat()),
-      isFinal: ({ retry }) => repeat === null || !allowsRetry(retry, isRepeatable),
-      onError: () => "ifRepeatable",
-      isRepeatable,
+    if (!isRead(request)) await this.#recheckExternalLeader();
+    const nodes = this.#chooseNodes();
+    const asked =
+      repeat === null ? this.#askInOrder(nodes.slice(0, 1), () => request) : this.#askInOrder(nodes, repeat);
+    return (await asked).response;
+  }
+
+  async #askInOrder(
+    [node, ...others]: readonly ConfiguredNode[],
+    copy: () => Request,
+  ): Promise<NodeResponse> {
+    const request = copy();
+    const suspicion = Promise.withResolvers<"hedge">();
+    let isOver = false;
+    const attempt = this.#watch(node!, this.ask(node!, request), {
+      dueMs: dueMsOf(request),
+      onSuspicion: () => mayHedge(request) && suspicion.resolve("hedge"),
+      isWanted: () => !(isOver || request.signal.aborted),
     });
-    return response;
+    if (others.length === 0) return await attempt;
+    const askOthers = () => this.#askInOrder(others, copy);
+    let first: NodeResponse | "hedge";
+    try {
+      first = await Promise.race([attempt, suspicion.promise]);
+    } catch (error) {
+      if (!isRead(request) || error instanceof SilenceError) throw error;
+      return await askOthers();
+    }
+    if (first !== "hedge") {
+      if (!allowsRetry(first.retry, isRead(request))) return first;
+      // This node's response tells a reader more than another's lost connection. For a write it would hide an unknown outcome.
+      return await (isRead(request) ? askOthers().catch(() => first) : askOthers());
+    }
+    const hedge = this.#askInOrder(others, () => asHedge(copy()));
+    const final = await firstFinal([attempt, hedge], isRead(request));
+    isOver = true;
+    if (final === null) throw new SilenceError(node!.id);
+    return final;
+  }
+
+  /** Settles as `call` does, unless the node is silent. Later requests avoid the node from the first suspicion on. */
+  #watch<Result>(
+    node: ConfiguredNode,
+    call: Promise<Result>,
+    { dueMs = SILENCE_MS, onSuspicion, isWanted = () => true }: Partial<SilenceWatch> = {},
+  ): Promise<Result> {
+    return unlessSilent(node.id, call, {
+      dueMs,
+      isWanted,
+      probe: async () => (await this.#isHealthy(node)) && this.#record(node, true),
+      onSuspicion: () => {
+        this.#choice.recordSilence(node.id);
+        onSuspicion?.();
+      },
+    });
   }
 
   /**
@@ -127,30 +176,34 @@ export class NodeFailover {
     const durableObjects = this.#chooseNodes().filter(({ url }) => url === null);
     if (durableObjects.length === 0)
       throw badConfiguration("RAFT_NODES names no Durable Object whose method could be called");
-    return await tryInOrder(durableObjects, {
-      send: async (node): Promise<Result> => {
-        // Look up the leader separately, because a method's result has no header that could name it.
-        if (this.#choice.needsLeader(Date.now())) void this.#learnLeader(node);
-        const result = await (isRepeatable ? repeatAfterReload(() => call(node)) : call(node));
+    let failure: unknown;
+    for (const node of durableObjects) {
+      // Look up the leader separately, because a method's result has no header that could name it.
+      if (this.#choice.needsLeader(Date.now())) void this.#learnLeader(node);
+      const send = async () => await call(node);
+      try {
+        const result = await this.#watch(node, isRepeatable ? repeatAfterReload(send) : send());
         this.#record(node, true);
         return result;
-      },
-      isFinal: () => true,
-      onError: (node, error) => this.#recordMethodError(node, error),
-      isRepeatable,
-    });
+      } catch (error) {
+        if (!allowsRetry(this.#recordMethodError(node, error), isRepeatable)) throw error;
+        failure = error;
+      }
+    }
+    throw failure;
   }
 
   /** Records the error of a method if the node has failed, and returns whether another node may be tried. */
   #recordMethodError({ id }: ConfiguredNode, error: unknown): FrontRetry {
-    if (isReload(error)) return "ifRepeatable";
+    if (isReload(error) || error instanceof SilenceError) return "ifRepeatable";
     const found = isOwnError(error) ? null : classifyError(error);
     const isOfPlatform = found !== null && found.kind !== "thrown";
     if (isOfPlatform) logFailedRequest(id, found);
     const origin = isOfPlatform ? "platform" : found === null ? "node" : "program";
     const { code, status, details } = fieldsOf(error);
     const retry = mayAskOthers({ ...fieldsOf(details), code, status: Number(status) }, origin);
-    if (retry !== "no") this.#choice.recordFailure(id);
+    if (isOfPlatform) this.#choice.recordUnreachable(id);
+    else if (retry !== "no") this.#choice.recordFailure(id);
     return retry;
   }
 
@@ -192,9 +245,9 @@ export class NodeFailover {
     if (serves) this.#record(node, true);
   }
 
-  async #isHealthy(elsewhere: ConfiguredNode): Promise<boolean> {
+  async #isHealthy(node: ConfiguredNode): Promise<boolean> {
     try {
-      const response = await this.#call(elsewhere, new Request("http://node/health"));
+      const response = await this.#call(node, new Request("http://node/health"));
       await response.body?.cancel();
       return response.ok;
     } catch {
@@ -204,25 +257,25 @@ export class NodeFailover {
 }
 
 /**
- * Buffers a request, and returns a function that creates a copy for each attempt. Returns null if the body is too long or
- * its length is unknown.
+ * Resolves with the first response that holds whatever becomes of the other attempts, or with null if there is none. A node's
+ * refusal of a write does not: it says that nothing was executed, but another attempt may still take effect.
  */
-async function repeatable(request: Request): Promise<(() => Request) | null> {
-  const { method, headers, url, signal } = request;
-  let body: BodyInit | null = null;
-  if (isRead(request)) {
-    // Discard the body of a GET or HEAD request, because it has no meaning and fetch does not allow one.
-    await drain(request);
-  } else if (request.body !== null) {
-    const length = Number(headers.get("content-length") ?? Number.NaN);
-    if (!(length <= CLIENT_BODY_LIMIT_BYTES)) return null;
-    body = (await webHost.readBody(request, CLIENT_BODY_LIMIT_BYTES)) as BodyInit;
-  }
-  return () => new Request(url, { method, headers, body, signal, redirect: "manual" });
-}
-
-function isRead({ method }: Request): boolean {
-  return method === "GET" || method === "HEAD";
+async function firstFinal(
+  attempts: readonly Promise<NodeResponse>[],
+  isForRead: boolean,
+): Promise<NodeResponse | null> {
+  const final = Promise.withResolvers<NodeResponse>();
+  let isTaken = false;
+  const examined = attempts.map(async (attempt) => {
+    const { response, retry } = await attempt;
+    const { answer, problem, time } = await readReply(response);
+    const isServed = retry === "no" && !response.headers.has(HEDGE_HEADER);
+    const isFinal = isServed && (isForRead || verdictOf(problem, time !== undefined) === "final");
+    if (isTaken || !isFinal) return discard(answer);
+    isTaken = true;
+    final.resolve({ response: answer, retry });
+  });
+  return await Promise.race([final.promise, Promise.allSettled(examined).then(() => null)]);
 }
 
 function unreachable(id: string, cause: unknown): RaftLiteError {
@@ -238,33 +291,4 @@ function isOwnError(error: unknown): boolean {
 
 function allowsRetry(retry: FrontRetry, isRepeatable: boolean): boolean {
   return retry === "yes" || (retry === "ifRepeatable" && isRepeatable);
-}
-
-interface NodeCall<Result> {
-  readonly send: (node: ConfiguredNode) => Promise<Result>;
-  /** Returns false for a result after which the next node is tried. */
-  readonly isFinal: (result: Result) => boolean;
-  /** Returns whether the next node may be tried after `send` has rejected. */
-  readonly onError: (node: ConfiguredNode, error: unknown) => FrontRetry;
-  readonly isRepeatable: boolean;
-}
-
-/** Tries each node at most once. If no result is final, returns the last result, or else throws the last error. */
-async function tryInOrder<Result>(
-  nodes: readonly ConfiguredNode[],
-  { send, isFinal, onError, isRepeatable }: NodeCall<Result>,
-): Promise<Result> {
-  let last: Result | undefined;
-  let failure: unknown;
-  for (const node of nodes) {
-    try {
-      last = await send(node);
-      if (isFinal(last)) return last;
-    } catch (error) {
-      if (!allowsRetry(onError(node, error), isRepeatable)) throw error;
-      failure = error;
-    }
-  }
-  if (last === undefined) throw failure;
-  return last;
 }

@@ -1,5 +1,4 @@
-import type { ErrorCode } from "../../shared/error-codes.ts";
-import type { MemberAttempt, MemberReply } from "../../shared/groups/attempts.ts";
+import type { MemberAttempt } from "../../shared/groups/attempts.ts";
 import { unansweredError } from "../../shared/groups/attempts.ts";
 import { repeatAfterReload } from "../../shared/groups/reload.ts";
 import { clientCallOf } from "../../shared/http/call.ts";
@@ -7,21 +6,15 @@ import { retryStatusOf } from "../../shared/http/consul/retry-status.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs as timeoutOf } from "../../shared/http/parameters.ts";
 import { jsonText, PROBLEM_TYPE } from "../../shared/http/reply.ts";
-import { splitTimeout, TIME_HEADER } from "../../shared/protocol/call-id.ts";
+import { splitTimeout } from "../../shared/protocol/call-id.ts";
 import type { CallId } from "../../shared/storage/entry.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";
-import {
-  CALL_HEADER,
-  LEADER_HEADER,
-  NOT_RUNNING_HEADER,
-  PATH_HEADER,
-  WATCH_HEADER,
-} from "../http/headers.ts";
-import type { PlatformSocket } from "../platform/platform-types.ts";
+import { CALL_HEADER, PATH_HEADER, WATCH_HEADER } from "../http/headers.ts";
+import { bare, discard, readReply } from "../http/replies.ts";
+import { ACKS_PARAMETER, isRead, WATCH_PATH, waitOf, withParameters } from "../http/requests.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { GroupTarget } from "./handle.ts";
-import { ACKS_PARAMETER, isRead, WATCH_PATH, waitOf } from "./requests.ts";
 
 /** Forwards a client's request to a group's members. The request's path is relative to a member; `base` is the removed prefix. */
 
@@ -137,51 +130,4 @@ async function repeatable(
   checkContentLength(request, CLIENT_BODY_LIMIT_BYTES);
   const body = (await drainingHost.readBody(request, CLIENT_BODY_LIMIT_BYTES)) as BodyInit;
   return { ...init, body };
-}
-
-/** Returns the URL with the query parameters in `times` replaced. All other parameters stay exactly as the client wrote them. */
-function withParameters(address: string, times: Readonly<Record<string, string>>): string {
-  const url = new URL(address);
-  const isKept = (pair: string) =>
-    pair !== "" && !Object.hasOwn(times, [...new URLSearchParams(pair).keys()][0] ?? "");
-  const added = Object.entries(times).map(([name, time]) => `${name}=${time}`);
-  url.search = [...url.search.slice(1).split("&").filter(isKept), ...added].join("&");
-  return url.href;
-}
-
-/**
- * Converts a member's response for `Failover`. An error's body is read at once, because failover depends on its content, and
- * the error may be kept while other members are tried.
- */
-async function readReply(given: Response): Promise<MemberReply<Response>> {
-  const { status, headers } = given;
-  const time = headers.has(TIME_HEADER) ? Number(headers.get(TIME_HEADER)) : undefined;
-  const isProblem = headers.get("content-type") === PROBLEM_TYPE;
-  if (status < 400 || !(isProblem || status >= 500 || headers.get("content-type")?.startsWith("text/plain")))
-    return { answer: bare(given), time };
-  const text = await given.text();
-  const {
-    code = headers.get("raft-code"),
-    outcome = headers.get("raft-outcome"),
-    applied,
-  } = fieldsOf(isProblem ? parseJson(text) : null);
-  return {
-    answer: bare(given, text),
-    problem: { code: String(code) as ErrorCode, status, outcome, applied },
-    time,
-  };
-}
-
-function bare(reply: Response, body: BodyInit | null = reply.body): Response {
-  const copy = new Response(body, reply);
-  copy.headers.delete(LEADER_HEADER);
-  copy.headers.delete(NOT_RUNNING_HEADER);
-  return copy;
-}
-
-function discard(reply: Response): void {
-  const { webSocket } = reply as { readonly webSocket?: (PlatformSocket & { accept(): void }) | null };
-  webSocket?.accept();
-  webSocket?.close(1000, "another member has answered");
-  reply.body?.cancel().catch(() => undefined);
 }

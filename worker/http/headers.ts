@@ -23,3 +23,9 @@ export const WATCH_HEADER = "raft-lite-watch";
 
 /** On a request from a program's alarm to a group's member: how deep it is nested (request-depth.ts). */
 export const DEPTH_HEADER = "raft-lite-depth";
+
+/**
+ * On a request: another node may be executing a copy of it, so it must not reach a custom route. On a reply: the request was
+ * refused for that reason.
+ */
+export const HEDGE_HEADER = "raft-lite-hedge";

@@ -94,6 +94,20 @@ describe("the Worker's failover between a group's members", () => {
     expect(attempts.map(({ signal }) => signal.aborted)).toEqual([true, true, false]);
   });
 
+  it("with a short timeout, a silent member gets half of the time that the client waits", async () => {
+    expect((await run([silent, answers], { timeoutMs: 2000 })).asked).toEqual(["A@0", "B@1250"]);
+  });
+
+  it("a member that is silent for a whole timeout is tried last by the next request", async () => {
+    expect((await run([silent, answers], { timeoutMs: 300 })).asked).toEqual(["A@0"]);
+    expect((await run([silent, answers], { timeoutMs: 300 })).asked).toEqual(["B@0"]);
+  });
+
+  it("a member that serves after an election comes before the silent one again", async () => {
+    expect((await run([silent, delayed(4500, answers), leaderless])).answer).toBe("B");
+    expect((await run([silent, answers, answers])).asked).toEqual(["B@0"]);
+  });
+
   it("the Worker uses a slow first attempt's response, and discards the second attempt's", async () => {
     const discard = vi.fn();
     const result = await run([delayed(2500, answers), delayed(1000, answers)], { discard });

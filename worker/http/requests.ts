@@ -1,7 +1,7 @@
 import { blocking } from "../../shared/http/kv/kv-parameters.ts";
 import { parametersOf } from "../../shared/http/parameters.ts";
 
-/** Request predicates that the Worker and the members share. A request's path is relative to the member. */
+/** Helpers for the requests from the Worker to a Durable Object. A request's path is relative to the node. */
 
 export function isRead({ method }: Request): boolean {
   return method === "GET" || method === "HEAD";
@@ -33,4 +33,14 @@ export function waitOf(request: Request): number | null {
   } catch {
     return null;
   }
+}
+
+/** Returns the URL with the query parameters in `times` replaced. All other parameters stay exactly as the client wrote them. */
+export function withParameters(address: string, times: Readonly<Record<string, string>>): string {
+  const url = new URL(address);
+  const isKept = (pair: string) =>
+    pair !== "" && !Object.hasOwn(times, [...new URLSearchParams(pair).keys()][0] ?? "");
+  const added = Object.entries(times).map(([name, time]) => `${name}=${time}`);
+  url.search = [...url.search.slice(1).split("&").filter(isKept), ...added].join("&");
+  return url.href;
 }
