@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
 import type { Random } from "../../../sim/random.ts";
 import type { StoreLoad } from "../../../sim/workloads/store/load.ts";
 import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
@@ -19,6 +20,8 @@ const graceMs = 400;
 /** What all clients of a history share. */
 export interface ClientGround {
   readonly nodes: readonly TestNode[];
+  /** See `HistoryHarness`. Every third client sends its requests there. */
+  readonly front?: string | undefined;
   readonly load: StoreLoad;
   readonly recorder: Recorder;
   readonly incarnations: Incarnations;
@@ -45,11 +48,14 @@ export class HttpClient {
 
   /** Resolves when the client has stopped. Rejects if a response is invalid. */
   async run(): Promise<void> {
+    const usesFront = this.#ground.front !== undefined && this.#number % 3 === 0;
     while (!this.#stopping) {
       const random = this.#random;
       const timeoutMs = Math.ceil(random.chance(0.2) ? random.between(20, 200) : random.between(500, 2000));
       const operation = this.#ground.load.next(this.#number, random);
-      const { type } = await this.#ground.lulls.outside(() => this.ask(this.#node, operation, timeoutMs));
+      const { type } = await this.#ground.lulls.outside(() =>
+        this.ask(usesFront ? null : this.#node, operation, timeoutMs),
+      );
       if (type !== "ok" || random.chance(0.05)) {
         if (random.chance(0.7)) this.#node = random.pick(this.#ground.nodes);
       }
@@ -62,22 +68,29 @@ export class HttpClient {
     this.#stopping = true;
   }
 
-  async ask(node: TestNode, operation: StoreOperation, timeoutMs: number): Promise<CallOutcome> {
+  /** `node` null: the Worker chooses. */
+  async ask(node: TestNode | null, operation: StoreOperation, timeoutMs: number): Promise<CallOutcome> {
     const { recorder, load, incarnations } = this.#ground;
-    const run = incarnations.of(node);
-    const invocation = recorder.invoke(this.#number, node.id, run, operation);
+    const run = node === null ? incarnations.alone() : incarnations.of(node);
+    const invocation = recorder.invoke(this.#number, node?.id ?? "the Worker", run, operation);
     const outcome = await this.#call(node, operation, timeoutMs);
     recorder.end(
-      incarnations.of(node) === run ? invocation : { ...invocation, run: incarnations.alone() },
+      node === null || incarnations.of(node) === run
+        ? invocation
+        : { ...invocation, run: incarnations.alone() },
       outcome,
     );
     if (outcome.type === "ok") load.heard(this.#number, operation, outcome.answer);
     return outcome;
   }
 
-  async #call(node: TestNode, operation: StoreOperation, timeoutMs: number): Promise<CallOutcome> {
+  async #call(node: TestNode | null, operation: StoreOperation, timeoutMs: number): Promise<CallOutcome> {
     const asked = toHttpCall(operation, timeoutMs, this.#random.chance(0.4));
-    const { method, path, body } = asked;
+    const { method, body } = asked;
+    // With an idempotency key, the Worker may send a write to a second node.
+    const hasKey = node === null && operation.type === "write" && this.#random.chance(0.7);
+    const timeout = hasKey ? timeoutWithCall(timeoutMs, createCallId(Date.now() + 30_000)) : timeoutMs;
+    const path = asked.path.replace(/timeout=\d+/, `timeout=${timeout}`);
     const heldMs =
       operation.type === "read" && operation.mode.type === "blocking" ? operation.mode.waitMs : 0;
     const options = {
@@ -85,7 +98,9 @@ export class HttpClient {
       timeoutMs: timeoutMs + heldMs + graceMs,
       ...(body !== undefined && { body }),
     };
-    const reply = await call(`${node.url}${path}`, options).catch((error: NodeJS.ErrnoException) => error);
+    const reply = await call(`${node?.url ?? this.#ground.front}${path}`, options).catch(
+      (error: NodeJS.ErrnoException) => error,
+    );
     if (!(reply instanceof Error)) return readReply(operation, asked, reply);
     // A refused connection means that nothing of this call was sent: each call has a connection of its own.
     return { type: reply.code === "ECONNREFUSED" ? "none" : "unknown" };

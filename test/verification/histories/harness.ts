@@ -7,6 +7,8 @@ import type { SteadyWrites } from "./steady-writes.ts";
 /** Three running nodes, and the faults to inject into them. */
 export interface HistoryHarness<Node extends TestNode = TestNode> {
   readonly cluster: Cluster<Node>;
+  /** The URL of a Worker that chooses a node itself. */
+  readonly front?: string;
   readonly faults: Faults<Node>;
   /** Background writes outside the history. No acknowledged write may be lost. */
   readonly writes?: SteadyWrites;

@@ -111,7 +111,7 @@ export async function runHistoryOn(
 }
 
 async function use(
-  { cluster, faults, evictions }: HistoryHarness,
+  { cluster, front, faults, evictions }: HistoryHarness,
   recorder: Recorder,
   incarnations: Incarnations,
   random: Random,
@@ -121,6 +121,7 @@ async function use(
   const load = new StoreLoad(shape);
   const ground = {
     nodes: cluster.nodes,
+    front,
     load,
     recorder,
     incarnations,

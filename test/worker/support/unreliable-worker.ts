@@ -3,6 +3,7 @@ import type { HandleRequest } from "../../../shared/groups/member-rpc.ts";
 import { CALL_HEADER } from "../../../worker/http/headers.ts";
 import worker, { RaftGroup as PlainRaftGroup } from "../../../worker/main.ts";
 import { observed } from "./object-events.ts";
+import { detached, silenceable, silenceRoute } from "./silence.ts";
 
 /**
  * The Worker, with group members whose responses are lost or late, so that the Worker retries. This affects deletions, and
@@ -27,7 +28,7 @@ const started = new Set<string>();
 const callIds = new Set<string>();
 let attempts = 0;
 
-export const RaftGroup = observed(PlainRaftGroup, (ctx) => {
+export const RaftGroup = observed(silenceable(PlainRaftGroup), (ctx) => {
   const name = ctx.id.name ?? "";
   const endIfDown = () => {
     if (down.has(name)) ctx.abort("this place is down");
@@ -49,12 +50,6 @@ export const RaftGroup = observed(PlainRaftGroup, (ctx) => {
     },
   };
 });
-
-/** Copies a request, so that it can still be executed after the Worker has abandoned it. */
-async function detached(request: Request): Promise<Request> {
-  const { url, method, headers } = request;
-  return new Request(url, { method, headers, body: method === "GET" ? null : await request.arrayBuffer() });
-}
 
 async function unreliably(callId: string | null, work: () => unknown): Promise<unknown> {
   const attempt = ++attempts;
@@ -79,7 +74,7 @@ async function unreliably(callId: string | null, work: () => unknown): Promise<u
 export default {
   async fetch(request: Request, env: object): Promise<Response> {
     const [, action, name = ""] = /^\/(down|up|mishaps)\/?(.*)$/.exec(new URL(request.url).pathname) ?? [];
-    if (action === undefined) return await worker.fetch(request, env);
+    if (action === undefined) return silenceRoute(request) ?? (await worker.fetch(request, env));
     if (action === "down") down.add(name);
     if (action === "up") down.delete(name);
     // Forget the member, so that its next start is not counted as a restart after an eviction.
