@@ -31,3 +31,6 @@ export const MAX_WATCH_LENGTH = 1900;
 export const MEMBER_WAITING_BYTES = 2 << 20;
 export const MEMBER_CACHE_BYTES = 256 << 10;
 export const MEMBER_WAITS = 1000;
+
+/** A member compacts its log sooner than a standalone node, because it starts, and so reads that log, for most requests. */
+export const MEMBER_COMPACTION_ENTRIES = 250;
