@@ -45,12 +45,6 @@ export class NodeChoice {
     this.#silent = id;
   }
 
-  /** Records a failure without a response. Such a node is no better than a silent one, which may have returned by now. */
-  recordUnreachable(id: string): void {
-    this.recordFailure(id);
-    if (this.#silent !== id) this.#silent = null;
-  }
-
   recordFailure(id: string): void {
     this.#failed.delete(id);
     this.#failed.add(id);
@@ -89,15 +83,15 @@ export class NodeChoice {
   }
 
   /**
-   * Returns the node to probe now, or null. A node is probed if it is marked as failed but other nodes report it as leader.
+   * Returns the node to probe now, or null. That is a failed node that others report as leader, or else the silent node.
    * Probes are spaced by time instead of waiting for the previous one, which may never finish: Cloudflare drops it when the
    * client's request ends.
    */
   takeProbe(now: number): string | null {
-    if (this.#leader === null || !this.#failed.has(this.#leader)) return null;
-    if (isRecent(this.#probedAt, now)) return null;
+    const due = this.#leader !== null && this.#failed.has(this.#leader) ? this.#leader : this.#silent;
+    if (due === null || isRecent(this.#probedAt, now)) return null;
     this.#probedAt = now;
-    return this.#leader;
+    return due;
   }
 }
 

@@ -15,7 +15,7 @@ import { logFailedRequest } from "../platform/platform-log.ts";
 import { withTimeout } from "../platform/with-timeout.ts";
 import { isGatewayError } from "./gateway-error.ts";
 import { NodeChoice } from "./node-choice.ts";
-import { asHedge, dueMsOf, mayHedge, repeatable } from "./resending.ts";
+import { dueMsOf, hedgeOf, repeatable } from "./resending.ts";
 import type { SilenceWatch } from "./silence.ts";
 import { SilenceError, unlessSilent } from "./silence.ts";
 
@@ -57,7 +57,7 @@ export class NodeFailover {
     } catch (error) {
       // Neither a client's disconnect nor a hot reload counts as a failure of the node.
       if (!request.signal.aborted && !isReload(error)) {
-        this.#choice.recordUnreachable(node.id);
+        this.#choice.recordFailure(node.id);
         if (node.url === null) logFailedRequest(node.id, classifyError(error));
       }
       throw unreachable(node.id, error);
@@ -88,7 +88,7 @@ export class NodeFailover {
 
   /**
    * Sends the request to one node. After an error, tries the next node only if the request is a read, or has certainly not
-   * been executed. If the node seems silent, tries the next one only if `mayHedge` allows.
+   * been executed. If the node seems silent, tries the next one only if `hedgeOf` allows.
    */
   async askAny(request: Request): Promise<Response> {
     const repeat = await repeatable(request);
@@ -104,29 +104,32 @@ export class NodeFailover {
     copy: () => Request,
   ): Promise<NodeResponse> {
     const request = copy();
-    const suspicion = Promise.withResolvers<"hedge">();
+    const suspicion = Promise.withResolvers<"suspected">();
     let isOver = false;
     const attempt = this.#watch(node!, this.ask(node!, request), {
       dueMs: dueMsOf(request),
-      onSuspicion: () => mayHedge(request) && suspicion.resolve("hedge"),
+      onSuspicion: () => suspicion.resolve("suspected"),
       isWanted: () => !(isOver || request.signal.aborted),
     });
     if (others.length === 0) return await attempt;
     const askOthers = () => this.#askInOrder(others, copy);
-    let first: NodeResponse | "hedge";
+    let first: NodeResponse | "suspected";
     try {
       first = await Promise.race([attempt, suspicion.promise]);
     } catch (error) {
-      if (!isRead(request) || error instanceof SilenceError) throw error;
+      if (!isRead(request)) throw error;
       return await askOthers();
     }
-    if (first !== "hedge") {
+    if (first !== "suspected") {
       if (!allowsRetry(first.retry, isRead(request))) return first;
       // This node's response tells a reader more than another's lost connection. For a write it would hide an unknown outcome.
       return await (isRead(request) ? askOthers().catch(() => first) : askOthers());
     }
-    const hedge = this.#askInOrder(others, () => asHedge(copy()));
-    const final = await firstFinal([attempt, hedge], isRead(request));
+    // An external node would pass a hedge to a custom route.
+    const durableObjects = others.filter(({ url }) => url === null);
+    const hedge = durableObjects.length === 0 ? null : await hedgeOf(copy);
+    if (hedge === null) return await attempt;
+    const final = await firstFinal([attempt, this.#askInOrder(durableObjects, hedge)], isRead(request));
     isOver = true;
     if (final === null) throw new SilenceError(node!.id);
     return final;
@@ -141,7 +144,11 @@ export class NodeFailover {
     return unlessSilent(node.id, call, {
       dueMs,
       isWanted,
-      probe: async () => (await this.#isHealthy(node)) && this.#record(node, true),
+      probe: async () => {
+        const isHealthy = await this.#isHealthy(node);
+        if (isHealthy) this.#record(node, true);
+        return isHealthy !== null;
+      },
       onSuspicion: () => {
         this.#choice.recordSilence(node.id);
         onSuspicion?.();
@@ -177,16 +184,21 @@ export class NodeFailover {
     if (durableObjects.length === 0)
       throw badConfiguration("RAFT_NODES names no Durable Object whose method could be called");
     let failure: unknown;
+    /** The call to a silent node. If the method itself blocks its node, it may still succeed, and will block the next one too. */
+    let overdue: Promise<Result> | undefined;
     for (const node of durableObjects) {
       // Look up the leader separately, because a method's result has no header that could name it.
       if (this.#choice.needsLeader(Date.now())) void this.#learnLeader(node);
       const send = async () => await call(node);
+      const attempt = isRepeatable ? repeatAfterReload(send) : send();
       try {
-        const result = await this.#watch(node, isRepeatable ? repeatAfterReload(send) : send());
+        if (overdue !== undefined) return await Promise.race([attempt, overdue.catch(() => attempt)]);
+        const result = await this.#watch(node, attempt);
         this.#record(node, true);
         return result;
       } catch (error) {
         if (!allowsRetry(this.#recordMethodError(node, error), isRepeatable)) throw error;
+        if (error instanceof SilenceError) overdue = attempt;
         failure = error;
       }
     }
@@ -202,8 +214,7 @@ export class NodeFailover {
     const origin = isOfPlatform ? "platform" : found === null ? "node" : "program";
     const { code, status, details } = fieldsOf(error);
     const retry = mayAskOthers({ ...fieldsOf(details), code, status: Number(status) }, origin);
-    if (isOfPlatform) this.#choice.recordUnreachable(id);
-    else if (retry !== "no") this.#choice.recordFailure(id);
+    if (retry !== "no") this.#choice.recordFailure(id);
     return retry;
   }
 
@@ -245,13 +256,14 @@ export class NodeFailover {
     if (serves) this.#record(node, true);
   }
 
-  async #isHealthy(node: ConfiguredNode): Promise<boolean> {
+  /** Resolves with null if there is no response. */
+  async #isHealthy(node: ConfiguredNode): Promise<boolean | null> {
     try {
       const response = await this.#call(node, new Request("http://node/health"));
       await response.body?.cancel();
       return response.ok;
     } catch {
-      return false;
+      return null;
     }
   }
 }
@@ -266,16 +278,22 @@ async function firstFinal(
 ): Promise<NodeResponse | null> {
   const final = Promise.withResolvers<NodeResponse>();
   let isTaken = false;
+  /** The error of a read, in case no attempt does better. */
+  let fallback: NodeResponse | null = null;
   const examined = attempts.map(async (attempt) => {
     const { response, retry } = await attempt;
     const { answer, problem, time } = await readReply(response);
     const isServed = retry === "no" && !response.headers.has(HEDGE_HEADER);
-    const isFinal = isServed && (isForRead || verdictOf(problem, time !== undefined) === "final");
+    const isFinal = isServed && verdictOf(problem, time !== undefined) === "final";
+    if (isServed && isForRead && !isFinal) {
+      fallback = { response: answer, retry };
+      return;
+    }
     if (isTaken || !isFinal) return discard(answer);
     isTaken = true;
     final.resolve({ response: answer, retry });
   });
-  return await Promise.race([final.promise, Promise.allSettled(examined).then(() => null)]);
+  return await Promise.race([final.promise, Promise.allSettled(examined).then(() => fallback)]);
 }
 
 function unreachable(id: string, cause: unknown): RaftLiteError {

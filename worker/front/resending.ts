@@ -1,10 +1,12 @@
 import { SILENCE_MS, silenceMsOf } from "../../shared/groups/defaults.ts";
 import { clientCallOf } from "../../shared/http/call.ts";
+import { isReadOnly } from "../../shared/http/consul/transaction-steps.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
 import { OBJECT_PATH, POLL_MS } from "../../shared/protocol/object-calls.ts";
+import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";
-import { HEDGE_HEADER } from "../http/headers.ts";
+import { HEDGE_FOR_STORE, HEDGE_HEADER } from "../http/headers.ts";
 import { isRead, waitOf, withParameters } from "../http/requests.ts";
 
 /** Which requests to a cluster may be sent to a second node, and when. */
@@ -13,30 +15,55 @@ const BUILT_IN_READS =
   /^\/(status|health|metrics|v1\/(kv(\/.*)?|session\/(list|(info|node)\/.*)|status\/(leader|peers)|observe(\/\w+)?|members|locks|backup|agent\/self))\/?$/;
 /** The built-in routes at which all requests with one idempotency key take effect once. */
 const KEYED_WRITES =
-  /^\/(command|client|client_command|v1\/(kv(\/.*)?|txn|session\/(create|(destroy|renew)\/.*)|object\/.*))\/?$/;
+  /^\/(command|client|client_command|v1\/(kv(\/.*)?|txn|session\/(destroy|renew)\/.*|object\/.*))\/?$/;
+/** The routes at which the body decides whether the request writes. */
+const READS_IN_BODY = /^\/(command|client|client_command|v1\/txn)$/;
 
-/** Whether a copy of the request, a *hedge*, may go to another node while the first node may still be executing it. */
-export function mayHedge(request: Request): boolean {
+/** Whether the request's URL shows that it is safe to execute twice. */
+function isIdempotent(request: Request): boolean {
   const { pathname } = new URL(request.url);
   if (isRead(request)) return BUILT_IN_READS.test(pathname);
-  const parameters = parametersOf(request.url);
-  // A watch of an object is a POST, but can name only a read.
-  if (pathname.startsWith(OBJECT_PATH) && parameters.has("watch")) return true;
-  return KEYED_WRITES.test(pathname) && clientCallOf(parameters) !== undefined;
+  return (
+    isObjectWatch(request) ||
+    (KEYED_WRITES.test(pathname) && clientCallOf(parametersOf(request.url)) !== undefined)
+  );
 }
 
-export function asHedge(request: Request): Request {
+/** A watch of an object is a POST, but can name only a read. */
+function isObjectWatch({ method, url }: Request): boolean {
+  return method === "POST" && new URL(url).pathname.startsWith(OBJECT_PATH) && parametersOf(url).has("watch");
+}
+
+/** Whether the key-value store would only read for this transaction or text command. */
+async function isReadOfStore(request: Request): Promise<boolean> {
+  const { pathname } = new URL(request.url);
+  if (!READS_IN_BODY.test(pathname)) return false;
+  const text = await request.text();
+  if (pathname !== "/v1/txn") return /^\s*get\s/i.test(String(fieldsOf(parseJson(text)).cmd));
+  return isReadOnly(text);
+}
+
+/**
+ * A *hedge* is a copy of a request that goes to another node while the first node may still be executing it. Resolves with a
+ * function that creates one, or with null if the request must not be hedged.
+ */
+export async function hedgeOf(copy: () => Request): Promise<(() => Request) | null> {
+  const request = copy();
+  const needsStore = !isIdempotent(request);
+  if (needsStore && !(await isReadOfStore(request))) return null;
   // A blocking read has used up its wait at the first node.
   const url = waitOf(request) === null ? request.url : withParameters(request.url, { wait: "1ms" });
-  const hedge = new Request(url, request);
-  hedge.headers.set(HEDGE_HEADER, "1");
-  return hedge;
+  return () => {
+    const hedge = new Request(url, copy());
+    hedge.headers.set(HEDGE_HEADER, needsStore ? HEDGE_FOR_STORE : "1");
+    return hedge;
+  };
 }
 
 /** Returns the time after which the response is overdue. */
 export function dueMsOf(request: Request): number {
   const parameters = parametersOf(request.url);
-  const waitMs = parameters.get("watch") ? POLL_MS : (waitOf(request) ?? 0);
+  const waitMs = isObjectWatch(request) && parameters.get("watch") ? POLL_MS : (waitOf(request) ?? 0);
   try {
     return waitMs + silenceMsOf(timeoutMs({ parameters }));
   } catch {
@@ -56,8 +83,10 @@ export async function repeatable(request: Request): Promise<(() => Request) | nu
     // Discard the body of a GET or HEAD request, because it has no meaning and fetch does not allow one.
     await drain(request);
   } else if (request.body !== null) {
-    // A client inside the Worker sends no length.
-    const length = Number(headers.get("content-length") ?? (mayHedge(request) ? 0 : Number.NaN));
+    // Inside the Worker, the client library's requests have no length. They all have a timeout.
+    const { pathname, searchParams } = new URL(url);
+    const isBuiltIn = isIdempotent(request) || (READS_IN_BODY.test(pathname) && searchParams.has("timeout"));
+    const length = Number(headers.get("content-length") ?? (isBuiltIn ? 0 : Number.NaN));
     if (!(length <= CLIENT_BODY_LIMIT_BYTES)) return null;
     body = (await drainingHost.readBody(request, CLIENT_BODY_LIMIT_BYTES)) as BodyInit;
   }

@@ -11,9 +11,9 @@ const MAX_PROBE_PAUSE_MS = 4 * SILENCE_MS;
 export interface SilenceWatch {
   /** When the response is overdue, and the first probe is sent. */
   readonly dueMs: number;
-  /** Sends the node a separate request that changes nothing. Resolves when that has ended in any way. */
-  probe(): Promise<unknown>;
-  /** Called when a probe has taken longer than a round trip. The node may only be busy. */
+  /** Sends the node a separate request that changes nothing. Resolves with whether the node has responded. */
+  probe(): Promise<boolean>;
+  /** Called when a probe has failed, or has taken longer than a round trip. The node may only be busy. */
   onSuspicion(): void;
   /** Returns false once the response is no longer needed. */
   isWanted(): boolean;
@@ -40,10 +40,12 @@ export async function unlessSilent<Result>(
   let pauseMs = watch.dueMs;
   while (!(await withTimeout(pauseMs, ended)) && watch.isWanted()) {
     pauseMs = Math.min(2 * pauseMs, MAX_PROBE_PAUSE_MS);
-    const answered = Promise.race([ended, watch.probe().then(() => true)]);
+    const answered = Promise.race([ended, watch.probe()]);
     if (await withTimeout(roundTripMs, answered)) continue;
     watch.onSuspicion();
-    if (!(await withTimeout(PROBE_TIMEOUT_MS - roundTripMs, answered))) throw new SilenceError(id);
+    // A failed probe is no silence: an overloaded node may refuse it, and still finish the call.
+    if ((await withTimeout(PROBE_TIMEOUT_MS - roundTripMs, answered)) === undefined)
+      throw new SilenceError(id);
   }
   return await call;
 }

@@ -29,3 +29,5 @@ export const DEPTH_HEADER = "raft-lite-depth";
  * refused for that reason.
  */
 export const HEDGE_HEADER = "raft-lite-hedge";
+/** That header's value on a request that only the key-value store is known not to write for. */
+export const HEDGE_FOR_STORE = "store";

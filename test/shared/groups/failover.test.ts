@@ -103,6 +103,11 @@ describe("the Worker's failover between a group's members", () => {
     expect((await run([silent, answers], { timeoutMs: 300 })).asked).toEqual(["B@0"]);
   });
 
+  it("a silent member is tried after those that responded with an error", async () => {
+    await run([silent, stopped, stopped], { timeoutMs: 2000 });
+    expect((await run([silent, answers, answers])).asked).toEqual(["B@0"]);
+  });
+
   it("a member that serves after an election comes before the silent one again", async () => {
     expect((await run([silent, delayed(4500, answers), leaderless])).answer).toBe("B");
     expect((await run([silent, answers, answers])).asked).toEqual(["B@0"]);

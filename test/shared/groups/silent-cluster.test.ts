@@ -1,6 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { createRaftObject, createRaftWorker } from "../../../exports/worker.ts";
 import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
+import { readConfig } from "../../../worker/config/config.ts";
+import { Front } from "../../../worker/front/front.ts";
 import { till } from "../../support/remote-object.ts";
 import { pause, VirtualPlatform } from "../../support/virtual/platform.ts";
 
@@ -54,6 +56,7 @@ const keyed = (path: string, forMs = 60_000) =>
 describe.each<[string, (scene: Awaited<ReturnType<typeof start>>) => Promise<string>]>([
   ["a method", ({ call }) => call()],
   ["a custom GET", ({ send }) => send("GET", "/own")],
+  ["a custom GET with a parameter of watches", ({ send }) => send("GET", "/own?watch=1")],
   ["a custom POST with an idempotency key", ({ send }) => send("POST", keyed("/own"))],
   ["a custom GET at a path of the store", ({ send }) => send("GET", "/v1/kv/x")],
   ["a custom PUT at a path of the store", ({ send }) => send("PUT", keyed("/v1/kv/x"))],
@@ -112,9 +115,76 @@ describe("a Worker's cluster", { tags: "long" }, () => {
     expect(await platform.run(() => send("POST", keyed("/v1/object/add", 1000), "1"))).toBe(UNKNOWN);
   });
 
+  test("does not let a custom state machine execute the hedge of a command that looks like a read", async () => {
+    const { platform, send } = await start(0);
+    platform.silent = "A";
+    expect(await platform.run(() => send("POST", "/command?timeout=5000", '{"cmd":"get 1"}'))).toBe(UNKNOWN);
+  });
+
   test("sends no probe with a request that is answered in time", async () => {
     const { platform, send } = await start(1500);
     await platform.run(() => send("GET", "/own").then(() => pause(10_000)));
     expect(platform.calls).toEqual(["A fetch"]);
+  });
+});
+
+describe("the Worker, with scripted nodes", () => {
+  const never = () => new Promise<never>(() => undefined);
+  const reply = async (text: string, status = 200) => new Response(text, { status });
+
+  function frontOver(answer: (id: string, path: string) => Promise<Response>) {
+    const platform = new VirtualPlatform();
+    const front = new Front(readConfig({}), ({ id }, { url }) => answer(id, new URL(url).pathname));
+    const ask = (path: string, init?: RequestInit) =>
+      platform.run(async () => (await front.handle(new Request(`http://h${path}`, init))).text());
+    return { platform, front, ask };
+  }
+
+  test("hedges a read if the probe fails", async () => {
+    const { ask } = frontOver((id, path) => {
+      if (id !== "A") return reply(id);
+      return path === "/health" ? Promise.reject(new Error("Network connection lost")) : never();
+    });
+    expect(await ask("/v1/kv/x")).toBe("B");
+  });
+
+  test.each([
+    [3000, "A"],
+    [60_000, "no leader"],
+  ])("returns a hedge's error only if the first node, busy for %i ms, does no better", async (ms, text) => {
+    const { ask } = frontOver((id) =>
+      id === "A" ? pause(ms).then(() => reply(id)) : reply("no leader", 503),
+    );
+    expect(await ask("/v1/kv/x")).toBe(text);
+  });
+
+  test.each([
+    ["POST", "/command", { cmd: "SET x=GET x" }],
+    ["PUT", "/v1/txn", [{ KV: { Verb: "get", Key: "x" } }, { KV: { Verb: "delete", Key: "x" } }]],
+  ])("does not hedge %s %s if it writes", async (method, path, body) => {
+    const { ask } = frontOver((id) => (id === "A" ? never() : reply(id)));
+    expect(
+      JSON.parse(await ask(`${path}?timeout=5000`, { method, body: JSON.stringify(body) })),
+    ).toMatchObject({
+      outcome: "unknown",
+    });
+  });
+
+  test("avoids a silent node even after the others have failed too", async () => {
+    const written: string[] = [];
+    const { ask } = frontOver((id, path) => {
+      if (path !== "/health") written.push(id);
+      if (id === "A") return never();
+      return id === "B" ? reply("no leader", 503) : Promise.reject(new Error("Network connection lost"));
+    });
+    for (let n = 0; n < 5; n++) await ask("/v1/kv/x", { method: "DELETE" });
+    expect(written.join("")).toBe("ABCBC");
+  });
+
+  test("returns the result of a method with `retryUnknown` that blocks every node that runs it", async () => {
+    const { platform, front } = frontOver(never);
+    expect(await platform.run(() => front.callMethod(({ id }) => pause(20_000).then(() => id), true))).toBe(
+      "A",
+    );
   });
 });

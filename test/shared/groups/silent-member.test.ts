@@ -63,6 +63,8 @@ const CALLS: Record<string, Call> = {
   scan: store((c) => first(c.scan("")), KEY),
   keys: store((c) => c.keys(""), ["key"]),
   changes: store(async (c) => JSON.stringify(await first(c.changes(""))), expect.stringContaining('"key"')),
+  "read-only txn": store(async (c) => (await c.txn([{ verb: "get", key: "key" }])).entries, [KEY]),
+  "read by command": store(async (c) => (await c.command("GET key")).result, "1"),
   put: store((c) => c.put("new", "1", { cas: 0 }), OK),
   delete: store((c) => c.delete("key"), OK),
   deleteAll: store((c) => c.deleteAll("k"), OK),
@@ -220,5 +222,36 @@ describe.for(SITUATIONS)(
       });
       expect(await platform.run(() => call.run(scene), 120_000)).toEqual(call.result);
     });
+  },
+);
+
+describe.for([
+  ["group", "warm"],
+  ["group", "new"],
+  ["cluster", "warm"],
+] as const)(
+  "a %s keeps a default lock in a %s isolate",
+  { tags: ["long", "extended"] },
+  ([host, isolate]) => {
+    test.for(Array.from({ length: 12 }, (_, n) => 600 + 290 * n))(
+      "if its leader falls silent after %i ms",
+      async (ms) => {
+        const platform = new VirtualPlatform();
+        const createWorker = deploy(platform, host);
+        const warm = createWorker();
+        const fetch = (request: Request) => (isolate === "new" ? createWorker() : warm).fetch(request);
+        const client = createClient({ nodes: ["https://site.example/g/room"], fetch });
+        await platform.run(async () => {
+          await client.put("key", "1", { timeoutMs: 60_000 });
+          await pause(3000);
+          const { leader } = await client.command("GET key");
+          const lock = await client.lock("job");
+          await pause(ms);
+          platform.silent = leader;
+          await pause(25_000);
+          expect(lock.lost.aborted).toBe(false);
+        });
+      },
+    );
   },
 );

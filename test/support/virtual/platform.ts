@@ -5,9 +5,6 @@ import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 
 type Methods = Record<string, (...args: unknown[]) => unknown>;
 
-/** The one-way delay between two regions. */
-const LATENCY_MS = 40;
-
 export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /**
@@ -23,6 +20,8 @@ export class VirtualPlatform {
   ) => object;
   /** The id of the member whose calls, incoming and outgoing, never settle. They also ignore their signals. */
   silent: string | null = null;
+  /** The one-way delay between two regions. */
+  latencyMs = 40;
   /** The Worker's calls, such as "A fetch". */
   readonly calls: string[] = [];
   readonly #objects = new Map<string, { readonly instance: Methods; readonly gates: Promise<unknown>[] }>();
@@ -77,7 +76,7 @@ export class VirtualPlatform {
   async #call(from: string, name: string, method: string, args: unknown[]): Promise<unknown> {
     const to = name[0]!;
     const travel = async () => {
-      await pause(LATENCY_MS);
+      await pause(this.latencyMs);
       if (this.silent === from || this.silent === to) await new Promise(() => undefined);
     };
     if (from === "Worker") this.calls.push(`${to} ${method}`);
