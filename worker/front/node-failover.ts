@@ -112,23 +112,12 @@ export class NodeFailover {
       isWanted: () => !(isOver || request.signal.aborted),
     });
     if (others.length === 0) return await attempt;
-    const askOthers = () => this.#askInOrder(others, copy);
-    let first: NodeResponse | "suspected";
-    try {
-      first = await Promise.race([attempt, suspicion.promise]);
-    } catch (error) {
-      if (!isRead(request)) throw error;
-      return await askOthers();
-    }
-    if (first !== "suspected") {
-      if (!allowsRetry(first.retry, isRead(request))) return first;
-      // This node's response tells a reader more than another's lost connection. For a write it would hide an unknown outcome.
-      return await (isRead(request) ? askOthers().catch(() => first) : askOthers());
-    }
     // An external node would pass a hedge to a custom route.
     const durableObjects = others.filter(({ url }) => url === null);
-    const hedge = durableObjects.length === 0 ? null : await hedgeOf(copy);
-    if (hedge === null) return await attempt;
+    const isSuspected =
+      (await Promise.race([Promise.allSettled([attempt]), suspicion.promise])) === "suspected";
+    const hedge = isSuspected && durableObjects.length > 0 ? await hedgeOf(copy) : null;
+    if (hedge === null) return await orNext(attempt, () => this.#askInOrder(others, copy), isRead(request));
     const final = await firstFinal([attempt, this.#askInOrder(durableObjects, hedge)], isRead(request));
     isOver = true;
     if (final === null) throw new SilenceError(node!.id);
@@ -174,7 +163,7 @@ export class NodeFailover {
 
   /**
    * Calls a method of one Durable Object. Tries another only if the first call has certainly changed nothing, or may be
-   * repeated. Rejects with the last error.
+   * repeated. Rejects with the last error that left the outcome unknown, or else with the last error.
    */
   async callMethod<Result>(
     call: (durableObject: ConfiguredNode) => PromiseLike<Result>,
@@ -184,6 +173,7 @@ export class NodeFailover {
     if (durableObjects.length === 0)
       throw badConfiguration("RAFT_NODES names no Durable Object whose method could be called");
     let failure: unknown;
+    let doubt: unknown;
     /** The call to a silent node. If the method itself blocks its node, it may still succeed, and will block the next one too. */
     let overdue: Promise<Result> | undefined;
     for (const node of durableObjects) {
@@ -192,17 +182,20 @@ export class NodeFailover {
       const send = async () => await call(node);
       const attempt = isRepeatable ? repeatAfterReload(send) : send();
       try {
-        if (overdue !== undefined) return await Promise.race([attempt, overdue.catch(() => attempt)]);
+        if (overdue !== undefined)
+          return await Promise.race([attempt, overdue.catch(() => this.#watch(node, attempt))]);
         const result = await this.#watch(node, attempt);
         this.#record(node, true);
         return result;
       } catch (error) {
-        if (!allowsRetry(this.#recordMethodError(node, error), isRepeatable)) throw error;
+        const retry = this.#recordMethodError(node, error);
+        if (!allowsRetry(retry, isRepeatable)) throw error;
+        if (retry === "ifRepeatable") doubt = error;
         if (error instanceof SilenceError) overdue = attempt;
         failure = error;
       }
     }
-    throw failure;
+    throw doubt ?? failure;
   }
 
   /** Records the error of a method if the node has failed, and returns whether another node may be tried. */
@@ -266,6 +259,24 @@ export class NodeFailover {
       return null;
     }
   }
+}
+
+/** Settles as `attempt` does, unless it ends in a way that lets the request go on to the next nodes. Silence does not. */
+async function orNext(
+  attempt: Promise<NodeResponse>,
+  next: () => Promise<NodeResponse>,
+  isForRead: boolean,
+): Promise<NodeResponse> {
+  let first: NodeResponse;
+  try {
+    first = await attempt;
+  } catch (error) {
+    if (!isForRead || error instanceof SilenceError) throw error;
+    return await next();
+  }
+  if (!allowsRetry(first.retry, isForRead)) return first;
+  // This response tells a reader more than another node's lost connection. For a write it would hide an unknown outcome.
+  return await (isForRead ? next().catch(() => first) : next());
 }
 
 /**

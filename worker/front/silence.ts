@@ -7,6 +7,8 @@ import { withTimeout } from "../platform/with-timeout.ts";
 const PROBE_TIMEOUT_MS = HOLD_BACK_MS;
 /** The pause between the probes of a slow call doubles up to this limit, because each probe is billed. */
 const MAX_PROBE_PAUSE_MS = 4 * SILENCE_MS;
+/** An overloaded node may refuse a probe and still finish the call. So only this many failures in a row, about 30 s, count. */
+const MAX_FAILED_PROBES = 5;
 
 export interface SilenceWatch {
   /** When the response is overdue, and the first probe is sent. */
@@ -38,14 +40,14 @@ export async function unlessSilent<Result>(
   const ended = Promise.allSettled([call]);
   const roundTripMs = Math.min(LEADER_LOOKUP_MS, watch.dueMs / 2);
   let pauseMs = watch.dueMs;
+  let failedProbes = 0;
   while (!(await withTimeout(pauseMs, ended)) && watch.isWanted()) {
     pauseMs = Math.min(2 * pauseMs, MAX_PROBE_PAUSE_MS);
     const answered = Promise.race([ended, watch.probe()]);
-    if (await withTimeout(roundTripMs, answered)) continue;
-    watch.onSuspicion();
-    // A failed probe is no silence: an overloaded node may refuse it, and still finish the call.
-    if ((await withTimeout(PROBE_TIMEOUT_MS - roundTripMs, answered)) === undefined)
-      throw new SilenceError(id);
+    if (!(await withTimeout(roundTripMs, answered))) watch.onSuspicion();
+    const answer = await withTimeout(PROBE_TIMEOUT_MS - roundTripMs, answered);
+    failedProbes = answer ? 0 : failedProbes + 1;
+    if (answer === undefined || failedProbes === MAX_FAILED_PROBES) throw new SilenceError(id);
   }
   return await call;
 }

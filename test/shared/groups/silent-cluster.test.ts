@@ -3,6 +3,7 @@ import { createRaftObject, createRaftWorker } from "../../../exports/worker.ts";
 import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
 import { readConfig } from "../../../worker/config/config.ts";
 import { Front } from "../../../worker/front/front.ts";
+import { NOT_RUNNING_HEADER } from "../../../worker/http/headers.ts";
 import { till } from "../../support/remote-object.ts";
 import { pause, VirtualPlatform } from "../../support/virtual/platform.ts";
 
@@ -168,6 +169,37 @@ describe("the Worker, with scripted nodes", () => {
     ).toMatchObject({
       outcome: "unknown",
     });
+  });
+
+  test("gives up on a write if every probe fails", async () => {
+    const { ask } = frontOver((_, path) =>
+      path === "/health" ? Promise.reject(new Error("lost")) : never(),
+    );
+    expect(JSON.parse(await ask("/v1/kv/x", { method: "DELETE" }))).toMatchObject({ outcome: "unknown" });
+  });
+
+  test("passes a write on if a suspected node was only opening, and has not executed it", async () => {
+    const opening = () => new Response("opening", { status: 503, headers: { [NOT_RUNNING_HEADER]: "1" } });
+    const { ask } = frontOver((id) => (id === "A" ? pause(4000).then(opening) : reply(id)));
+    expect(await ask("/v1/kv/x", { method: "DELETE" })).toBe("B");
+  });
+
+  test("reports a silent node's unknown outcome, although the other nodes refused the method", async () => {
+    const { platform, front } = frontOver(never);
+    const refusal = { code: "no-leader", status: 503, details: { outcome: "none" } };
+    const call = () => front.callMethod(({ id }) => (id === "A" ? never() : Promise.reject(refusal)), true);
+    await expect(platform.run(call)).rejects.toMatchObject({ details: { outcome: "unknown" } });
+  });
+
+  test("gives up on a second silent node once the method's first call has failed", async () => {
+    const { platform, front } = frontOver(never);
+    const method = ({ id }: { id: string }) =>
+      id === "A"
+        ? pause(30_000).then(() => Promise.reject(new Error("lost")))
+        : id === "B"
+          ? never()
+          : Promise.resolve(id);
+    expect(await platform.run(() => front.callMethod(method, true))).toBe("C");
   });
 
   test("avoids a silent node even after the others have failed too", async () => {
