@@ -30,6 +30,7 @@ async function sendWith(copy: string, url: string): Promise<void> {
 test.each(["the client", ...COPIES])(
   "%s survives a socket that refuses its type of service",
   async (sender) => {
+    expect(COPIES).toContain("node_modules/undici");
     const stored = JSON.stringify({ ok: true, results: [{ ok: true, ModifyIndex: 7 }] });
     const server = createServer((_request, response) => response.end(stored)).listen(0, "127.0.0.1");
     await once(server, "listening");

@@ -155,6 +155,7 @@ describe("an invalid request", () => {
     "GET /status HTTP/1.1\r\nhost: x\r\n\r\n",
     "GET http://anything.test/status HTTP/1.1\r\nhost: x\r\n\r\n",
     "GET /status HTTP/1.1\r\nhost:\r\n\r\n",
+    "GET http://anything.test/status HTTP/1.1\r\nhost: x:99999\r\n\r\n",
     "GET /status HTTP/1.0\r\n\r\n",
     "GET /status HTTP/1.1\r\nhost: x\r\nexpect: nonsense\r\n\r\n",
   ])("%j is accepted as a valid request", async (text) => {
