@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
-import { onTestFinished, vi } from "vitest";
+import { expect, onTestFinished, vi } from "vitest";
 import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
+import { Random } from "../../../sim/random.ts";
+import { SEED } from "../seed.ts";
 
 type Methods = Record<string, (...args: unknown[]) => unknown>;
 
@@ -31,6 +33,13 @@ export class VirtualPlatform {
   constructor() {
     vi.useFakeTimers();
     for (const level of ["log", "warn"] as const) vi.spyOn(console, level).mockReturnValue();
+    // Election timeouts follow the seed, so that a failure can be replayed.
+    const random = new Random(SEED, expect.getState().currentTestName ?? "");
+    vi.spyOn(crypto, "getRandomValues").mockImplementation((view) => {
+      const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
+      bytes.set(bytes.map(() => random.int(0, 255)));
+      return view;
+    });
     onTestFinished(() => void vi.useRealTimers());
   }
 
