@@ -68,10 +68,16 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
   expect((await removed.process.ended()).code).toBe(0);
   await site.expectSound("AB");
 
+  const kv = (words: string) => site.type(`raft-lite kv ${words} --url http://10.0.0.2:8000`, first);
+  await kv("put app/color green");
   const inBackup = site.acknowledged;
   await site.follow(manual.steps("Back up"));
   await site.type("raft-lite restore monday.gz --id A --data-dir unpacked", first);
   await site.type("gunzip < monday.gz | raft-lite restore - --id A --data-dir piped", first);
+
+  await kv("delete app/color");
+  await site.follow(manual.steps("Recover deleted keys"));
+  expect(await kv("get app/color")).toContain("green");
 
   // A has every acknowledged write, because a two-node cluster needs both nodes for a majority.
   await second!.loseDisk();
