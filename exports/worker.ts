@@ -22,6 +22,7 @@ export type {
   RaftGroupsOptions,
   RaftMachineGroups,
   RaftMachineGroupsOptions,
+  RaftObjectCopies,
 } from "../worker/groups/create-raft-groups.ts";
 export { createRaftGroups } from "../worker/groups/create-raft-groups.ts";
 export type { GroupHandle, GroupMachine } from "../worker/groups/handle.ts";

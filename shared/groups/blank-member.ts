@@ -60,10 +60,11 @@ export async function executeCall(
   member: FoundingMember,
   { command, call }: CommandRequest,
   timeoutMs: number,
+  forward = true,
 ): Promise<MemberAnswer> {
   await member.found();
   const node = await member.node();
-  const options = { timeoutMs, forward: true, call };
+  const options = { timeoutMs, forward, call };
   const { result, time } = await node.execute(command.schema, command.bytes, options);
   return { ...(isRefusal(result) ? errorAnswer(refusalError(result)) : { value: result }), time };
 }

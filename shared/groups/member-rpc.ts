@@ -16,7 +16,13 @@ export type HandleRequest =
   /** Runs the state machine's read function whose name is `read`. */
   | { readonly read: string; readonly argument: unknown; readonly isRemote?: true }
   /** Reads whether the group's replicated object (`defineObject`) has an alarm set. */
-  | { readonly hasAlarm: true };
+  | { readonly hasAlarm: true }
+  /** Reads the object's export, which is null if no state is stored. */
+  | { readonly exportState: true }
+  /** Creates the group if necessary, and returns the id of a leader that a quorum has just confirmed. */
+  | { readonly findLeader: true }
+  /** Replaces the object's state with an export. Only the leader accepts it. */
+  | { readonly importState: Uint8Array; readonly call: CallId };
 
 /** A member's response: a value or an error. The error is sent as plain data, because Workers RPC does not preserve its class. */
 export type MemberAnswer = (

@@ -15,6 +15,12 @@ export const GROUP_QUIESCE_AFTER_MS = 150;
  */
 export const GROUP_TIMEOUT_MS = 10_000;
 
+/** The timeout of an export or import. It leaves an import time for a second and third leader. */
+export const COPY_TIMEOUT_MS = 45_000;
+
+/** How long one leader gets for an import. Replicating 8 MB between regions takes a few seconds. */
+export const IMPORT_ATTEMPT_MS = 15_000;
+
 /**
  * How long a stale read waits for a newly initialized member to receive the group's data. It is less than `SILENCE_MS`, so
  * that the member responds before the routing Worker fails over to the next member.

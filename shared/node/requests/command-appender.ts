@@ -7,6 +7,7 @@ import type { Uses } from "../context/node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import { bugText } from "../state-machine/bug-text.ts";
 import type { CommandRunner, EntryPlace, PreparedChange } from "../state-machine/command-runner.ts";
+import { IMPORT_LABEL, IMPORT_SCHEMA } from "../state-machine/command-runner.ts";
 import { partsOf } from "../state-machine/command-text.ts";
 import { expiriesOf, knownLevelOf, runnerOf } from "../state-machine/hooks.ts";
 import { STORAGE_FULL } from "./refusals.ts";
@@ -194,11 +195,11 @@ export class CommandAppender {
     return true;
   }
 
-  #reportBug({ bytes }: Payload, bug: unknown): void {
+  #reportBug({ schema, bytes }: Payload, bug: unknown): void {
     const [name] = partsOf(new TextDecoder().decode(bytes.subarray(0, 100)));
     this.#context.reporter.report({
       type: "program-failed",
-      what: `The command ${name}`,
+      what: `The command ${schema === IMPORT_SCHEMA ? IMPORT_LABEL : name}`,
       error: bugText(bug),
     });
   }

@@ -31,6 +31,10 @@ export function refusePromise<Value>(what: string, value: Value): Value {
   throw new TypeError(`${what} is asynchronous, and must not wait for anything`);
 }
 
+export function tagsOf({ migrations }: ObjectProgram): string[] {
+  return migrations.map(({ tag }) => tag);
+}
+
 /** Returns the migrations that have not been applied to a state with these tags. */
 export function missingMigrations({ migrations }: ObjectProgram, tags: readonly string[]): Migration[] {
   return migrations.filter(({ tag }) => !tags.includes(tag));

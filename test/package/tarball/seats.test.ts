@@ -178,7 +178,8 @@ describe("the `defineObject` guide", () => {
   let folder: string;
 
   beforeAll(() => {
-    folder = guideProject("objects", files, settings);
+    const [forCopies] = blocksOf("docs/guides/objects.md", "jsonc");
+    folder = guideProject("objects", files, settings.replace("{", `{${forCopies}`));
     const config = readFileSync(join(project, "vitest.config.ts"), "utf8");
     writeFileSync(join(folder, "vitest.config.ts"), config.replace("wrangler.toml", "wrangler.jsonc"));
   });
@@ -187,7 +188,24 @@ describe("the `defineObject` guide", () => {
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
   test("the example test of an alarm in the `defineObject` guide passes", () => {
-    expect(shell("vitest run", folder)).toMatch(/Tests +1 passed/);
+    expect(shell("vitest run show.test", folder)).toMatch(/Tests +1 passed/);
+  });
+
+  test("the guide's scheduled copy goes to R2, and restores the object", () => {
+    writeFileSync(
+      join(folder, "test/copies.test.ts"),
+      `import { expect, test } from "vitest";
+       import { restore, scheduled } from "../src/copies.ts";
+       import { shows } from "../src/shows.ts";
+       test("restore", async () => {
+         await shows.getByName("friday").hold("1A");
+         await scheduled({ scheduledTime: Date.UTC(2027, 0, 2, 3) });
+         await shows.getByName("friday").hold("1B");
+         await restore("2027-01-02");
+         expect(await shows.getByName("friday").held()).toEqual(["1A"]);
+       });`,
+    );
+    expect(shell("vitest run copies", folder)).toMatch(/Tests +1 passed/);
   });
 
   test("the example Worker in the `defineObject` guide reports a seat reservation over its WebSocket", async ({
@@ -227,13 +245,12 @@ describe("the `defineObject` guide", () => {
     expect(keys).toEqual([expect.any(String), keys[0]]);
   });
 
-  test("migration, rollback, copying and conversion work as the `defineObject` guide describes", () => {
+  test("migration, rollback and conversion work as the `defineObject` guide describes", () => {
     writeFileSync(
       join(folder, "years.ts"),
       `import { startNode } from "raft-lite/node-host";
        import { counter, released } from "./src/counter.ts";
        import { show as v1 } from "./src/show.ts";
-       import { show as copy } from "./src/show-copy.ts";
        import { show as v2 } from "./src/show-v2.ts";
        async function ask(dataDir, program, request) {
          await using node = await startNode({ id: "A", dataDir, stateMachine: program.create(), log() {} });
@@ -241,12 +258,8 @@ describe("the `defineObject` guide", () => {
          return await answer.catch(({ code }) => code);
        }
        await ask("show", v1, v1.commands.hold("1A"));
-       const dump = JSON.parse(JSON.stringify(await ask("show", copy, copy.reads.dump())));
-       await ask("copy", copy, copy.commands.load(dump));
        await ask("counter", released, released.commands.add(0.5));
        console.log(JSON.stringify({
-         copied: await ask("copy", v1, v1.reads.held()),
-         loadedTwice: await ask("copy", copy, copy.commands.load(dump)),
          migrated: await ask("show", v2, v2.reads.holder("1A")),
          rolledBack: await ask("show", v1, v1.reads.held()),
          stored: await ask("show", v2, v2.commands.hold({ seat: "1B", who: "ann" })),
@@ -260,8 +273,6 @@ describe("the `defineObject` guide", () => {
        }));`,
     );
     expect(JSON.parse(shell("node years.ts", folder))).toEqual({
-      copied: ["1A"],
-      loadedTwice: "not-empty",
       migrated: "unknown",
       rolledBack: ["1A"],
       oldCallerRefused: "taken",

@@ -157,6 +157,15 @@ const CALLS: Record<string, Call> = {
     (groups) => groups.delete("room").then(() => groups.getByName("room").count()),
     0,
   ),
+  "export and import": handle(
+    async (groups) => {
+      const text = await groups.export("room");
+      await groups.getByName("room").add(1);
+      for (const name of ["room", "new"]) await groups.import(name, text);
+      return [await groups.getByName("room").count(), await groups.getByName("new").count()];
+    },
+    [1, 1],
+  ),
   runAlarm: handle((groups) => groups.runAlarm("room"), false),
 };
 

@@ -5,7 +5,7 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import type { NodeStatus } from "../../../shared/node/api.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import type { Settings } from "../../../worker/config/settings.ts";
-import type { RaftGroupsOptions, RaftMachineGroups } from "../../../worker/groups/create-raft-groups.ts";
+import type { RaftGroupsOptions, RaftMachineGroups, RaftObjectCopies } from "../../../worker/groups/create-raft-groups.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
 import type { GroupHandle, GroupMachine } from "../../../worker/groups/handle.ts";
 import { until } from "../../support/until.ts";
@@ -52,7 +52,7 @@ class Base {}
  * all RPCs, and lets a test intercept them. Methods without a name parameter use the group `room`.
  */
 export class Stage<Machine extends GroupMachine = never> {
-  readonly groups: RaftMachineGroups<typeof Base, Machine>;
+  readonly groups: RaftMachineGroups<typeof Base, Machine> & RaftObjectCopies;
   readonly calls: SeenRpc[] = [];
   /** The members whose constructor throws. */
   readonly broken = new Set<string>();
