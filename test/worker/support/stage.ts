@@ -5,7 +5,11 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import type { NodeStatus } from "../../../shared/node/api.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import type { Settings } from "../../../worker/config/settings.ts";
-import type { RaftGroupsOptions, RaftMachineGroups, RaftObjectCopies } from "../../../worker/groups/create-raft-groups.ts";
+import type {
+  RaftGroupsOptions,
+  RaftMachineGroups,
+  RaftObjectCopies,
+} from "../../../worker/groups/create-raft-groups.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
 import type { GroupHandle, GroupMachine } from "../../../worker/groups/handle.ts";
 import { until } from "../../support/until.ts";
