@@ -1,6 +1,6 @@
 import { expect } from "vitest";
-import { Isolate } from "../../../bench/edge/isolate.ts";
 import { openCopiesSite } from "../../support/edge/copies-site.ts";
+import { Isolate } from "../../support/edge/isolate.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 test("an export undoes a bad migration, as the guide describes", async ({ sandbox }) => {

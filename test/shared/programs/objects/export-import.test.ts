@@ -161,7 +161,7 @@ describe("a rejected import names the cause, and changes nothing", () => {
   });
 
   test("too large for an isolate's memory", { tags: "long" }, async () => {
-    const world = await ObjectWorld.start(programOf(), () => ({ isDurableObject: true }), ["A"]);
+    const world = await ObjectWorld.start(programOf(), () => ({ isDurableObject: () => true }), ["A"]);
     const parts = Array.from({ length: 250_000 }, () => [6, null]);
     const edits: Untyped[] = [
       [-1, [0], { edit: 1 }],

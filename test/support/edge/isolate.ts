@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { until } from "../../test/support/until.ts";
+import { until } from "../until.ts";
 
 interface HeapUsage {
   readonly usedSize: number;
