@@ -242,6 +242,7 @@ describe.for([
   "a %s keeps a default lock in a %s isolate",
   { tags: ["long", "extended"] },
   ([host, isolate]) => {
+    let excused = 0;
     test.for(Array.from({ length: 12 }, (_, n) => 600 + 290 * n))(
       "if its leader falls silent after %i ms",
       async (ms) => {
@@ -258,13 +259,14 @@ describe.for([
           await pause(ms);
           platform.silent = leader;
           const log = vi.mocked(console.log).mockClear();
-          await pause(25_000);
-          // A split vote costs a second election timeout, and the two together may exceed the lock's TTL.
+          for (let steps = 0; steps < 250 && !lock.lost.aborted; steps++) await pause(100);
+          // Only a split vote excuses the loss: two election timeouts may exceed the lock's TTL. About 1 in 100 does.
           const terms = log.mock.calls
             .filter(([line]) => !line.startsWith(`[Node ${leader}`))
             .flatMap(([line]) => /Candidate \(term \d+/.exec(line) ?? []);
-          const isSplit = new Set(terms).size < terms.length;
-          expect(lock.lost.aborted && !isSplit).toBe(false);
+          if (lock.lost.aborted && new Set(terms).size < terms.length)
+            expect(++excused).toBeLessThanOrEqual(2);
+          else expect(lock.lost.aborted).toBe(false);
         });
       },
     );
