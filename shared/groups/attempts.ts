@@ -41,6 +41,8 @@ export interface GroupRequest<Answer> {
   /** The call id (idempotency key) that the client sent with its write. By default, the routing Worker creates one. */
   readonly call?: CallId | undefined;
   readonly timeoutMs: number;
+  /** Replaces `SILENCE_MS`, for a request that is slow and costly to repeat. */
+  readonly silenceMs?: number | undefined;
   /** How long a blocking read may wait, in addition to the timeout. */
   readonly waitMs?: number;
   /** The signal of the client's request. */

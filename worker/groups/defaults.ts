@@ -21,6 +21,12 @@ export const COPY_TIMEOUT_MS = 45_000;
 /** How long one leader gets for an import. Replicating 8 MB between regions takes a few seconds. */
 export const IMPORT_ATTEMPT_MS = 15_000;
 
+/** A leader that has failed this often during one import gets no further copy, because the import may be what resets it. */
+export const MAX_IMPORT_FAILURES = 3;
+
+/** How long one member gets for an export before a second one builds it too. */
+export const EXPORT_SILENCE_MS = 5000;
+
 /**
  * How long a stale read waits for a newly initialized member to receive the group's data. It is less than `SILENCE_MS`, so
  * that the member responds before the routing Worker fails over to the next member.

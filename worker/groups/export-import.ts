@@ -2,13 +2,14 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { LAST_ANSWER_MS } from "../../shared/groups/defaults.ts";
 import type { MemberAnswer } from "../../shared/groups/member-rpc.ts";
 import { replyOf, valueOrThrow } from "../../shared/groups/member-rpc.ts";
+import { classifyError, forbidsRetry } from "../../shared/groups/platform-error.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { runnerOf } from "../../shared/node/state-machine/hooks.ts";
 import { badExport, checkExportSize } from "../../shared/programs/objects/export-format.ts";
 import type { CallId } from "../../shared/storage/entry.ts";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { withTimeout } from "../platform/with-timeout.ts";
-import { COPY_TIMEOUT_MS, IMPORT_ATTEMPT_MS } from "./defaults.ts";
+import { COPY_TIMEOUT_MS, IMPORT_ATTEMPT_MS, MAX_IMPORT_FAILURES } from "./defaults.ts";
 import type { GroupMachine, HandleTarget } from "./handle.ts";
 import { askGroup } from "./handle.ts";
 
@@ -28,17 +29,35 @@ export async function exportObject(target: HandleTarget): Promise<string> {
   return new TextDecoder().decode(bytes as Uint8Array);
 }
 
-/**
- * Replaces an object's state. An export is too large for a member to forward, so each attempt asks its member who leads, and
- * sends the export there. Attempts that find the same leader share one RPC, so a slow import is not sent three times.
- */
-export async function importObject(target: HandleTarget, text: string): Promise<void> {
+export function encodeImport(text: string): Uint8Array {
   if (typeof text !== "string")
     throw badExport("import takes the text of an export, such as `await r2Object.text()`");
   checkExportSize(text.length);
   const bytes = new TextEncoder().encode(text);
   checkExportSize(bytes.length);
-  const inFlight = new Map<string, Promise<MemberAnswer>>();
+  return bytes;
+}
+
+/**
+ * Replaces an object's state. An export is too large for a member to forward, so each attempt asks its member who leads, and
+ * sends the export there. Attempts that find the same leader share one RPC, so a slow import is not sent three times.
+ */
+export async function importObject(target: HandleTarget, bytes: Uint8Array): Promise<void> {
+  /** Each leader's pending RPC, or its last failure if it gets no more. */
+  const rpcs = new Map<string, Promise<MemberAnswer>>();
+  const failures = new Map<string, number>();
+  async function sendTo(leader: string, call: CallId): Promise<MemberAnswer> {
+    try {
+      const reply = await sendImport(target, leader, bytes, call);
+      rpcs.delete(leader);
+      return reply;
+    } catch (error) {
+      failures.set(leader, (failures.get(leader) ?? 0) + 1);
+      if (failures.get(leader)! < MAX_IMPORT_FAILURES && !forbidsRetry(classifyError(error)))
+        rpcs.delete(leader);
+      throw error;
+    }
+  }
   const answer = await target.failover.ask<MemberAnswer>({
     name: target.name,
     isWrite: true,
@@ -48,8 +67,7 @@ export async function importObject(target: HandleTarget, text: string): Promise<
       if (found.error !== undefined) return replyOf(found);
       signal.throwIfAborted();
       const leader = found.value as string;
-      const send = () => sendImport(target, leader, bytes, call!).finally(() => inFlight.delete(leader));
-      return replyOf(await getOrAdd(inFlight, leader, send));
+      return replyOf(await getOrAdd(rpcs, leader, () => sendTo(leader, call!)));
     },
   });
   resultOf(answer);

@@ -38,6 +38,7 @@ describe.concurrent("export and import", () => {
     await stage.groups.getByName("room").add();
     const text = await stage.groups.export("room");
     await stage.groups.delete("room");
+    await expect(stage.groups.import("room", "{}")).rejects.toMatchObject({ code: "bad-argument" });
     await expect(stage.groups.export("room")).rejects.toMatchObject({ status: 404 });
     await stage.groups.import("room", text);
     expect(await stage.groups.export("room")).toBe(text);

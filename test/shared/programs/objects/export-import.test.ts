@@ -114,13 +114,16 @@ describe("migrations", () => {
     expect(await world.states()).toEqual([{ count: 1 }]);
   });
 
-  test("an unconverted state machine is exported, and an import converts it", async () => {
+  test("an unconverted state machine is exported, and only a successful import converts it", async () => {
     const legacy = defineStateMachine({
       initial: () => ({ count: 0 }),
       commands: { add: (state) => ++state.count },
     });
     const world = await ObjectWorld.start(legacy);
     await world.call("add");
+    await world.deploy(programOf({ legacy, migrations: [times("bad", 0)] }));
+    await world.until(() => world.leaders.length === 1);
+    await expect(importInto(world, "garbage")).rejects.toMatchObject({ code: "bad-argument" });
     await world.deploy(programOf({ legacy }));
     await world.until(() => world.leaders.length === 1);
     expect(await exportFrom(world)).toBe(exportOf({ count: 1 }));
@@ -169,6 +172,7 @@ describe("a rejected import names the cause, and changes nothing", () => {
       ...parts,
     ];
     await expect(importInto(world, decode(writeExport(edits, [])))).rejects.toThrow(/of memory/);
+    expect(await world.look((machine) => machine.exportState())).toBe(null);
     expect(await world.call("add")).toBe(1);
   });
 });
