@@ -1,0 +1,23 @@
+import type { Caller } from "../transport/perform.ts";
+import { RequestQueue } from "../transport/request-queue.ts";
+import { SessionCleanup } from "./cleanup.ts";
+import { HeldKeys } from "./held-keys.ts";
+
+/** Each renewal in flight needs a connection. This many renew 5,000 default sessions on time over a round trip of 120 ms. */
+const MAX_RENEWALS = 256;
+
+/** State shared by all locks and registrations of one client. */
+export class SessionClient {
+  /** For all of the client's calls, so that any success resumes the cleanup. */
+  readonly caller: Caller;
+  readonly cleanup: SessionCleanup;
+  readonly heldKeys: HeldKeys;
+  /** Renewals wait only for each other. */
+  readonly renewals: RequestQueue = new RequestQueue(MAX_RENEWALS);
+
+  constructor(caller: Caller) {
+    this.cleanup = new SessionCleanup(caller);
+    this.caller = { ...caller, onSuccess: this.cleanup.recordSuccess };
+    this.heldKeys = new HeldKeys(this.caller);
+  }
+}
