@@ -150,6 +150,32 @@ test.each([
   },
 );
 
+test.each([
+  { batch: 50, serviceMs: 1 },
+  { batch: 3, serviceMs: 5 },
+])(
+  "calls that start $batch at a time do not raise the limit at a slow node",
+  { tags: "long" },
+  async ({ batch, serviceMs }) => {
+    let freeAt = 0;
+    const { seen, burst } = client(() => {
+      freeAt += serviceMs;
+      return freeAt - performance.now();
+    });
+    for (let at = 0; at * batch < 1_500; at++) setTimeout(() => burst(batch), 10 * at);
+    await vi.advanceTimersByTimeAsync(20_000);
+    expect(seen.sent).toBe(1_500);
+    expect(seen.peak).toBeLessThan(256);
+  },
+);
+
+test("slow calls among prompt ones are no backlog, and are not throttled", { tags: "long" }, async () => {
+  const { seen, burst } = client(() => (seen.sent % 2 === 0 ? 1 : 400));
+  for (let at = 0; at < 100; at++) setTimeout(() => burst(16), 10 * at);
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(seen.sent).toBe(1_600);
+});
+
 test("a saturated node that stalls during a burst gets no more requests", { tags: "long" }, async () => {
   let freeAt = 0;
   const { seen, burst } = client(() => {
