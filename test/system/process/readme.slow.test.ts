@@ -48,22 +48,28 @@ test.skipIf(IS_WINDOWS)(
   },
 );
 
-test("the README's task runs on one replica, and the other takes over within 10 s of its death", async ({
-  sandbox,
-}) => {
-  const { urls } = await startCluster(sandbox);
-  const program = blocksOf("README.md", "ts")[0]!
-    .replace(/http:\/\/127\.0\.0\.1:800(\d)/g, (_, at) => urls[at]!)
-    .replace("raft-lite/client/node", pathToFileURL(join(CHECKOUT, "exports/client-node.ts")).href);
-  writeFileSync(join(sandbox.directory, "app.mjs"), program);
-  const first = sandbox.run("first", PINNED_NODE, ["app.mjs"]);
-  await first.line("working");
-  const second = sandbox.run("second", PINNED_NODE, ["app.mjs"]);
-  await until(
-    "the second waits",
-    async () => (await fetch(`${urls[0]}/v1/kv/.raft-lite/locks/leaders/task/?keys`)).ok,
-  );
-  expect(second.stdout).toBe("");
-  await first.kill();
-  await second.line("working", 10_000);
-});
+test.for([
+  ["SIGKILL", 10_000, null],
+  ["SIGINT", 2_000, 0],
+  ["SIGTERM", 2_000, 0],
+] as const)(
+  "the README's task runs on one replica, and after %s the other takes over within %i ms",
+  async ([signal, withinMs, code], { sandbox }) => {
+    const { urls } = await startCluster(sandbox);
+    const program = blocksOf("README.md", "ts")[0]!
+      .replace(/http:\/\/127\.0\.0\.1:800(\d)/g, (_, at) => urls[at]!)
+      .replace("raft-lite/client/node", pathToFileURL(join(CHECKOUT, "exports/client-node.ts")).href);
+    writeFileSync(join(sandbox.directory, "app.mjs"), program);
+    const first = sandbox.run("first", PINNED_NODE, ["app.mjs"]);
+    await first.line("working");
+    const second = sandbox.run("second", PINNED_NODE, ["app.mjs"]);
+    await until(
+      "the second waits",
+      async () => (await fetch(`${urls[0]}/v1/kv/.raft-lite/locks/leaders/task/?keys`)).ok,
+    );
+    expect(second.stdout).toBe("");
+    first.signal(signal);
+    await second.line("working", withinMs);
+    expect([(await first.ended()).code, first.stderr]).toEqual([code, ""]);
+  },
+);
