@@ -9,7 +9,9 @@ const PAGE = "docs/start/quick-start.md";
 /** The oldest Node that the manual promises for the client. The sources and the other tests use a far newer one. */
 const OLDEST_NODE = "20.3.0";
 
-test("the quick start's program runs with the installed package on the oldest Node", async ({ sandbox }) => {
+test("the first programs of the quick start and the lock guide run with the installed package on the oldest Node", async ({
+  sandbox,
+}) => {
   const project = sandbox.folder("hello");
   const binary = `node-${process.platform}-${process.arch}`;
   const packages = [pack(project), `${binary}@${OLDEST_NODE}`];
@@ -18,14 +20,19 @@ test("the quick start's program runs with the installed package on the oldest No
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   await cluster.leader();
-  const program = blocksOf(PAGE, "js")[0]!.replace(
-    /http:\/\/127\.0\.0\.1:800(\d)/g,
-    (_, at) => cluster.nodes[at]!.url,
-  );
-  writeFileSync(join(project, "app.mjs"), program);
-
   const node = join(project, "node_modules", binary, "bin/node");
-  const app = sandbox.run("app", node, ["app.mjs"], { cwd: project, env: { NODE_OPTIONS: "" } });
-  expect(await app.ended(60_000)).toEqual({ code: 0, signal: null });
-  expect(app.lines).toEqual(blocksOf(PAGE, "text").at(-1)!.trimEnd().split("\n"));
+  const outputOf = async (source: string) => {
+    const program = source.replace(/http:\/\/127\.0\.0\.1:800(\d)/g, (_, at) => cluster.nodes[at]!.url);
+    writeFileSync(join(project, "app.mjs"), program);
+    const app = sandbox.run("app", node, ["app.mjs"], {
+      cwd: project,
+      env: { NODE_OPTIONS: "", NO_COLOR: "1" },
+    });
+    expect(await app.ended(60_000)).toEqual({ code: 0, signal: null });
+    return app.lines;
+  };
+  expect(await outputOf(blocksOf(PAGE, "js")[0]!)).toEqual(
+    blocksOf(PAGE, "text").at(-1)!.trimEnd().split("\n"),
+  );
+  expect(await outputOf(blocksOf("docs/guides/locks.md", "ts")[0]!)).toEqual(["null", "true", "null"]);
 });
