@@ -174,6 +174,7 @@ test("slow calls among prompt ones are no backlog, and are not throttled", { tag
   for (let at = 0; at < 100; at++) setTimeout(() => burst(16), 10 * at);
   await vi.advanceTimersByTimeAsync(1_000);
   expect(seen.sent).toBe(1_600);
+  await vi.advanceTimersByTimeAsync(400);
 });
 
 test("a saturated node that stalls during a burst gets no more requests", { tags: "long" }, async () => {
