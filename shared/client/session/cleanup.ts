@@ -23,8 +23,10 @@ export class SessionCleanup {
   /** It has no `onSuccess`, so that a task that fails halfway does not trigger its own retry. */
   readonly #caller: Caller;
   readonly #pending = new Set<CleanupTask>();
-  /** The retry in progress. `isDue`: a request has succeeded since its batch began. */
-  #batch: { readonly startedAt: number; isDue: boolean } | null = null;
+  /** Counts the client's successful requests, so that one is noticed even while a cleanup hangs. */
+  #successes = 0;
+  /** When the retry in progress began. */
+  #retryingSince: number | null = null;
 
   constructor(caller: Caller) {
     this.#caller = caller;
@@ -32,7 +34,10 @@ export class SessionCleanup {
 
   /** Runs `task`, and remembers it if it meets an outage. `timeoutMs` applies to each call. Never rejects. */
   async run(task: CleanupTask, timeoutMs = TIDY_MS): Promise<void> {
-    if (!(await this.#attempt(task, timeoutMs)) && this.#pending.size < MAX_PENDING) this.#pending.add(task);
+    const successes = this.#successes;
+    if ((await this.#attempt(task, timeoutMs)) || this.#pending.size >= MAX_PENDING) return;
+    this.#pending.add(task);
+    if (this.#successes > successes) this.recordSuccess();
   }
 
   /** Destroys a session whose keys, if any, start no lock-delay. Never rejects. */
@@ -41,24 +46,25 @@ export class SessionCleanup {
   }
 
   readonly recordSuccess = (): void => {
+    this.#successes++;
     if (this.#pending.size === 0) return;
-    if (this.#batch === null || performance.now() - this.#batch.startedAt > STALL_MS) void this.#retry();
-    else this.#batch.isDue = true;
+    if (this.#retryingSince === null || performance.now() - this.#retryingSince > STALL_MS)
+      void this.#retry();
   };
 
   async #retry(): Promise<void> {
-    const batch = { startedAt: performance.now(), isDue: false };
-    this.#batch = batch;
+    const [startedAt, successes] = [performance.now(), this.#successes];
+    this.#retryingSince = startedAt;
     const retries = [...this.#pending].slice(0, BATCH_SIZE).map(async (task) => {
       const isDone = await this.#attempt(task, TIDY_MS);
-      batch.isDue ||= isDone;
       // A task that failed again moves to the end.
       if (this.#pending.delete(task) && !isDone) this.#pending.add(task);
+      return isDone;
     });
-    await Promise.all(retries);
-    if (this.#batch !== batch) return;
-    this.#batch = null;
-    if (batch.isDue) this.recordSuccess();
+    const hasProgressed = (await Promise.all(retries)).includes(true);
+    if (this.#retryingSince !== startedAt) return;
+    this.#retryingSince = null;
+    if (hasProgressed || this.#successes > successes) this.recordSuccess();
   }
 
   /** Resolves with false if the task should be retried. */

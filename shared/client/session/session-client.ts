@@ -2,6 +2,7 @@ import type { Caller } from "../transport/perform.ts";
 import { RequestQueue } from "../transport/request-queue.ts";
 import { SessionCleanup } from "./cleanup.ts";
 import { HeldKeys } from "./held-keys.ts";
+import { DEFAULT_TTL_MS } from "./session.ts";
 
 /** Each renewal in flight needs a connection. This many renew 5,000 default sessions on time over a round trip of 120 ms. */
 const MAX_RENEWALS = 256;
@@ -12,12 +13,17 @@ export class SessionClient {
   readonly caller: Caller;
   readonly cleanup: SessionCleanup;
   readonly heldKeys: HeldKeys;
-  /** Renewals wait only for each other. */
-  readonly renewals: RequestQueue = new RequestQueue(MAX_RENEWALS);
+  readonly #renewals = new RequestQueue(MAX_RENEWALS);
+  readonly #shortRenewals = new RequestQueue(MAX_RENEWALS);
 
   constructor(caller: Caller) {
     this.cleanup = new SessionCleanup(caller);
     this.caller = { ...caller, onSuccess: this.cleanup.recordSuccess };
     this.heldKeys = new HeldKeys(this.caller);
+  }
+
+  /** Renewals wait only for each other. Short TTLs have their own queue, because one hung request can outlast them. */
+  renewalsFor(ttlMs: number): RequestQueue {
+    return ttlMs < DEFAULT_TTL_MS ? this.#shortRenewals : this.#renewals;
   }
 }

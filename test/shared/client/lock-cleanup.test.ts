@@ -3,7 +3,7 @@ import { describe, expect, test, vi } from "vitest";
 import { createCaller } from "../../../shared/client/caller.ts";
 import { notDone } from "../../../shared/client/errors.ts";
 import { SessionCleanup } from "../../../shared/client/session/cleanup.ts";
-import { breakOff } from "./lock-support.ts";
+import { breakOff, pause } from "./lock-support.ts";
 import { contended } from "./queue-support.ts";
 import { A, useVirtualTimeInEachTest } from "./support.ts";
 
@@ -123,6 +123,17 @@ describe("SessionCleanup", () => {
     expect(done).toBe(64);
     await vi.advanceTimersByTimeAsync(1);
     expect(done).toBe(10_000);
+  });
+
+  test("a request that succeeds while a cleanup hangs causes one retry", async () => {
+    const cleanup = new SessionCleanup(createCaller({ nodes: [A] }));
+    const task = vi.fn(() => pause(2_000).then(() => Promise.reject(outage)));
+    void cleanup.run(task);
+    cleanup.recordSuccess();
+    await vi.advanceTimersByTimeAsync(3_000);
+    cleanup.recordSuccess();
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(task).toHaveBeenCalledTimes(3);
   });
 
   test("resumes a retry that has vanished with its Worker's request, and drops a permanent error", async () => {

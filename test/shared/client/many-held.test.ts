@@ -49,18 +49,19 @@ describe("beyond a client's watches", { tags: "long" }, () => {
     expect(peak).toBeLessThan(128 + 256 + 10);
   });
 
-  test("a short lock's renewal passes those of longer ones, and the program's writes", {
-    tags: "extended",
-  }, async () => {
-    const { world, get, client, link, counted } = await holding(1_100);
-    await world.run(29_000);
-    const short = await get(client.lock("short", { ttlMs: 2_000 }));
-    link.send = (request) =>
-      pause(request.url.includes("/renew/") ? 550 : 4_000).then(() => counted(request));
-    for (let count = 0; count < 200; count++) client.put("other", "").catch(() => undefined);
-    await world.run(5_000);
-    expect(short.lost.aborted).toBe(false);
-  });
+  test.for([2_000, 10_000])(
+    "the renewal of a lock of %i ms passes those of longer locks, and the program's writes",
+    { tags: "extended" },
+    async (ttlMs) => {
+      const { world, get, client, link, counted } = await holding(ttlMs === 2_000 ? 300 : 1_100);
+      await world.run(27_000);
+      const { session, lost } = await get(client.lock("short", { ttlMs }));
+      link.send = (request) => pause(request.url.includes(session) ? 0 : 2_400).then(() => counted(request));
+      for (let count = 0; count < 200; count++) client.put("other", "").catch(() => undefined);
+      await world.run(11_000);
+      expect(lost.aborted).toBe(false);
+    },
+  );
 
   test.for([2_000, 10_000])(
     "a deletion or a destroyed session is noticed within %i ms, although a check hangs",

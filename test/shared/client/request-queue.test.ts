@@ -169,12 +169,21 @@ test.each([
   },
 );
 
-test("slow calls among prompt ones are no backlog, and are not throttled", { tags: "long" }, async () => {
-  const { seen, burst } = client(() => (seen.sent % 2 === 0 ? 1 : 400));
-  for (let at = 0; at < 100; at++) setTimeout(() => burst(16), 10 * at);
+test.each([
+  ["is mixed", (sent: number) => (sent % 5 === 0 ? 1_000 : 20)],
+  ["varies", (sent: number) => 15 + ((sent * 97) % 385)],
+  ["rises", () => Math.min(400, 5 + performance.now() / 5)],
+])("a steady load is not throttled if its latency %s", { tags: "long" }, async (_, latencyMs) => {
+  const { seen, burst } = client(() => latencyMs(seen.sent));
+  let started = 0;
+  for (let at = 0; at < 250; at++) {
+    const count = Math.min(12, 1 + (at >> 3));
+    started += count;
+    void burst(count);
+    await vi.advanceTimersByTimeAsync(10);
+  }
+  expect(seen.sent).toBe(started);
   await vi.advanceTimersByTimeAsync(1_000);
-  expect(seen.sent).toBe(1_600);
-  await vi.advanceTimersByTimeAsync(400);
 });
 
 test("a saturated node that stalls during a burst gets no more requests", { tags: "long" }, async () => {
