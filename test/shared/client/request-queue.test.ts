@@ -186,6 +186,16 @@ test.each([
   await vi.advanceTimersByTimeAsync(1_000);
 });
 
+test("slow calls among prompt ones are not throttled, even at an abrupt start", {
+  tags: "long",
+}, async () => {
+  const { seen, burst } = client(() => (seen.sent % 2 === 0 ? 1 : 400));
+  for (let at = 0; at < 100; at++) setTimeout(() => burst(16), 10 * at);
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(seen.sent).toBe(1_600);
+  await vi.advanceTimersByTimeAsync(400);
+});
+
 test("a saturated node that stalls during a burst gets no more requests", { tags: "long" }, async () => {
   let freeAt = 0;
   const { seen, burst } = client(() => {

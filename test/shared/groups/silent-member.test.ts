@@ -234,6 +234,8 @@ describe.for(SITUATIONS)(
   },
 );
 
+let excused = 0;
+
 describe.for([
   ["group", "warm"],
   ["group", "new"],
@@ -242,7 +244,6 @@ describe.for([
   "a %s keeps a default lock in a %s isolate",
   { tags: ["long", "extended"] },
   ([host, isolate]) => {
-    let excused = 0;
     test.for(Array.from({ length: 12 }, (_, n) => 600 + 290 * n))(
       "if its leader falls silent after %i ms",
       async (ms) => {
