@@ -46,6 +46,21 @@ export class Isolate implements Disposable {
     return usedSize + backingStorageSize;
   }
 
+  /**
+   * Like `liveMemory`, for a busy isolate, which would make new garbage before that method measures. A profile collects at
+   * once, and the requests are sent together, so that no event runs between them.
+   */
+  async liveMemoryNow(): Promise<number> {
+    await this.#call("HeapProfiler.startSampling");
+    const collect = () => this.#call("HeapProfiler.getSamplingProfile");
+    const [, , usage] = await Promise.all([
+      collect(),
+      collect(),
+      this.#call<HeapUsage>("Runtime.getHeapUsage"),
+    ]);
+    return usage.usedSize + (usage.backingStorageSize ?? 0);
+  }
+
   #call<Result>(method: string): Promise<Result> {
     return new Promise((resolve) => {
       this.#socket.send(JSON.stringify({ id: this.#answers.push(resolve), method }));

@@ -38,7 +38,10 @@ test("an object of 7 MB goes through R2 and back, while its members and the Work
     isDone = true;
   });
   let peak = 0;
-  while (!isDone) peak = Math.max(peak, await isolate.liveMemory(() => ask("friday/ping")));
+  while (!isDone) {
+    peak = Math.max(peak, await isolate.liveMemoryNow());
+    await ask("friday/ping");
+  }
   await annotate(`peak: ${Math.round(peak / 1e6)} MB`);
   expect(await results).toEqual([expect.toSatisfy((bytes) => bytes > 7e6), 10_001, "done", true]);
   expect(peak).toBeLessThan(128e6);
