@@ -1,6 +1,6 @@
 import type { SurveyingNode } from "../../shared/node/auto-join.ts";
+import { failureOfError } from "../../shared/node/peers/health/peer-health.ts";
 import { refusalBy, unreadableRefusal } from "../../shared/node/peers/identity/peer-refusals.ts";
-import { failureOfError } from "../../shared/node/peers/transport/peer-health.ts";
 import type { TransportReply } from "../../shared/node/ports.ts";
 import type { Introduction } from "../../shared/node/wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../shared/node/wire/wire.ts";

@@ -2,7 +2,7 @@ import type { Uses } from "../../context/node-context.ts";
 import type { TransportReply } from "../../ports.ts";
 import type { RequestHead } from "../../wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
-import { failureOfError, failureOfReply } from "./peer-health.ts";
+import { failureOfError, failureOfReply } from "../health/peer-health.ts";
 
 /**
  * Checks that the node with `storeId` responds at `head.to`, without recording the response. Resolves with null if it does,

@@ -2,7 +2,7 @@ import type { NodeId } from "../../../raft/types.ts";
 import { hasOnlyDurableObjects } from "../../context/hibernation.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { KnownPeers } from "../discovery/known-peers.ts";
-import type { PeerHealth } from "./peer-health.ts";
+import type { PeerHealth } from "../health/peer-health.ts";
 
 type LeaderReachContext = Uses<"id" | "options" | "clock" | "raft" | "maxElectionTimeoutMs">;
 

@@ -2,7 +2,7 @@ import type { NodeId } from "../../../raft/types.ts";
 import { sizeText } from "../../../text/size-text.ts";
 import { hasOnlyDurableObjects } from "../../context/hibernation.ts";
 import type { Uses } from "../../context/node-context.ts";
-import type { CommitWatch } from "./commit-watch.ts";
+import type { CommitWatch } from "../health/commit-watch.ts";
 
 type ForwardWatchContext = Uses<"options" | "clock" | "raft" | "maxElectionTimeoutMs">;
 

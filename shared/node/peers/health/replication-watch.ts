@@ -3,7 +3,7 @@ import type { NodeId, RaftView, Term } from "../../../raft/types.ts";
 import { hasOnlyDurableObjects } from "../../context/hibernation.ts";
 import type { RpcFailed, Uses } from "../../context/node-context.ts";
 import type { NodeMessage } from "../../wire/messages.ts";
-import type { FailureStreak, PeerLink } from "./peer-link.ts";
+import type { FailureStreak, PeerLink } from "../transport/peer-link.ts";
 
 type ReplicationWatchContext = Uses<"options" | "raft" | "reporter">;
 type Follower = RaftView["peers"][number];
