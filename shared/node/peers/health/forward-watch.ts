@@ -3,23 +3,12 @@ import { sizeText } from "../../../text/size-text.ts";
 import { hasOnlyDurableObjects } from "../../context/hibernation.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { CommitWatch } from "../health/commit-watch.ts";
+import { BLOCKED_AFTER, Streak } from "./streak.ts";
 
 type ForwardWatchContext = Uses<"options" | "clock" | "raft" | "maxElectionTimeoutMs">;
 
-// These periods are in minimum election timeouts.
-/** Forwarding is blocked when a streak has lasted this long. Failures that lie further apart belong to separate streaks. */
-const BLOCKED_AFTER = 10;
-/** A streak includes at most this much of the wait for its first failure, so one failure never blocks forwarding. */
-const MAX_FIRST_WAIT = 6;
-
-/** Failures of RPCs with forwarded commands to one leader. */
-interface ForwardStreak {
-  readonly leader: NodeId;
-  readonly since: number;
-  lastAt: number;
-  /** The size of the largest request that has failed. */
-  bytes: number;
-}
+/** Failures of RPCs with forwarded commands to one leader. `bytes` is the size of the largest request that has failed. */
+type ForwardStreak = Streak<{ readonly leader: NodeId; bytes: number }>;
 
 /**
  * Tracks whether a follower can forward writes. A link with a wrong MTU passes empty probes and small writes, so only a
@@ -52,16 +41,14 @@ export class ForwardWatch {
     const { options, raft, clock } = this.#context;
     if (peer !== raft.leader || hasOnlyDurableObjects(options, raft.configuration)) return;
     const now = clock.now();
-    if (this.streak === null || this.#isOver(this.streak, startedAt)) {
-      const since = Math.max(startedAt, now - MAX_FIRST_WAIT * raft.electionTimeoutMs());
-      this.streak = { leader: peer, since, lastAt: now, bytes };
-    }
-    this.streak.lastAt = now;
-    this.streak.bytes = Math.max(this.streak.bytes, bytes);
+    if (this.streak === null || this.#isOver(this.streak, startedAt))
+      this.streak = new Streak({ leader: peer, bytes }, now, now - startedAt, raft.electionTimeoutMs());
+    const { subject } = this.streak.extend(now);
+    subject.bytes = Math.max(subject.bytes, bytes);
   }
 
   recordSuccess(peer: NodeId, bytes: number): void {
-    if (peer === this.streak?.leader && bytes >= this.streak.bytes) this.streak = null;
+    if (peer === this.streak?.subject.leader && bytes >= this.streak.subject.bytes) this.streak = null;
   }
 
   /** Probes the leader if a probe is due. */
@@ -88,20 +75,18 @@ export class ForwardWatch {
     return `this node hears leader ${blocked.leader} but cannot forward writes to it: calls of ${sizeText(blocked.bytes)} keep failing`;
   }
 
-  #blocked(): ForwardStreak | null {
+  #blocked(): ForwardStreak["subject"] | null {
     const { streak } = this;
-    return streak?.leader === this.#context.raft.leader && this.#isLong(streak) ? streak : null;
-  }
-
-  #isLong({ since, lastAt }: ForwardStreak): boolean {
-    return lastAt - since >= this.#limitMs;
+    return streak?.subject.leader === this.#context.raft.leader && streak.hasLasted(this.#limitMs)
+      ? streak.subject
+      : null;
   }
 
   /** A streak ends with its leader. Time ends only a streak that has not blocked forwarding. */
   #isOver(streak: ForwardStreak, now: number): boolean {
     const { leader } = this.#context.raft;
-    if (leader !== null && leader !== streak.leader) return true;
-    return !this.#isLong(streak) && now - streak.lastAt >= this.#limitMs;
+    if (leader !== null && leader !== streak.subject.leader) return true;
+    return !streak.hasLasted(this.#limitMs) && !streak.hasFailedWithin(this.#limitMs, now);
   }
 
   get #limitMs(): number {

@@ -1,18 +1,15 @@
 import { isMember, members, quorumSize, withoutOpenSlots } from "../../../raft/quorum.ts";
-import type { NodeId, RaftView, Term } from "../../../raft/types.ts";
+import type { LogIndex, NodeId, RaftView, Term } from "../../../raft/types.ts";
 import { hasOnlyDurableObjects } from "../../context/hibernation.ts";
 import type { RpcFailed, Uses } from "../../context/node-context.ts";
 import type { NodeMessage } from "../../wire/messages.ts";
-import type { FailureStreak, PeerLink } from "../transport/peer-link.ts";
+import { BLOCKED_AFTER, Streak } from "./streak.ts";
 
 type ReplicationWatchContext = Uses<"options" | "raft" | "reporter">;
 type Follower = RaftView["peers"][number];
+type FailureStreak = Streak<{ readonly term: Term; readonly matchIndex: LogIndex }>;
 
 // These periods are in minimum election timeouts.
-/** A follower is blocked when its streak of failures or reports has lasted this long. */
-const BLOCKED_AFTER = 10;
-/** A streak includes at most this much of the wait for its first timeout, so one failure never blocks a follower. */
-const MAX_FIRST_WAIT = 6;
 /** A follower that is silent for this long is down or partitioned, which ends its streak. */
 const DOWN_AFTER = 4;
 /** The pause between two transfers. It outlasts a transfer whose target does not campaign. */
@@ -24,7 +21,6 @@ const RETRY_AFTER = 4;
  * behind a closed port.
  *
  * These rules prevent needless elections:
- * - Only a failed RPC lengthens a streak. Time alone does not, because a slow link may show no progress for a minute.
  * - A streak ends with a delivered RPC, even if the follower's disk is too slow to acknowledge it. It also ends with any
  *   new acknowledgement, and with the term.
  * - The responding voters must be a majority without the leader, whose longer log keeps it from voting for them.
@@ -33,14 +29,26 @@ const RETRY_AFTER = 4;
  */
 export class ReplicationWatch {
   readonly #context: ReplicationWatchContext;
-  readonly #links: ReadonlyMap<NodeId, PeerLink>;
+  /** Each follower's failed RPCs with entries, in one term and at one match index. */
+  readonly #failures = new Map<NodeId, FailureStreak>();
+  /** Each follower's consecutive reports, in one term, that it cannot call this node. */
+  readonly #reports = new Map<NodeId, Streak<Term>>();
   #retryAt = Number.NEGATIVE_INFINITY;
   /** The term in which each cause was last logged. */
   readonly #warnedIn = { entries: 0, calls: 0 };
 
-  constructor(context: ReplicationWatchContext, links: ReadonlyMap<NodeId, PeerLink>) {
+  constructor(context: ReplicationWatchContext) {
     this.#context = context;
-    this.#links = links;
+  }
+
+  /** Records a delivered RPC from the entries queue. */
+  recordDelivery(peer: NodeId): void {
+    this.#failures.delete(peer);
+  }
+
+  /** Records a reply without a report. */
+  recordNoReport(peer: NodeId): void {
+    this.#reports.delete(peer);
   }
 
   recordFailure({ peer, messages, timedOutAfterMs = 0 }: RpcFailed, now: number): void {
@@ -48,50 +56,42 @@ export class ReplicationWatch {
     if (raft.role !== "Leader" || hasOnlyDurableObjects(options, raft.configuration)) return;
     const view = raft.view();
     const follower = view.peers.find(({ id }) => id === peer);
-    const link = this.#links.get(peer);
-    if (follower === undefined || link === undefined) return;
+    if (follower === undefined) return;
     if (!this.#hasResponded(follower, DOWN_AFTER)) {
-      link.failureStreak = null;
+      this.#failures.delete(peer);
       return;
     }
     const { term } = view;
     if (!messages.some((one) => hasNewEntries(one, term, follower))) return;
-    link.failureStreak = this.#streakOf(follower) ?? {
-      term,
-      matchIndex: follower.matchIndex,
-      since: now - Math.min(timedOutAfterMs, MAX_FIRST_WAIT * raft.electionTimeoutMs()),
-      lastAt: now,
-    };
-    link.failureStreak.lastAt = now;
+    const streak =
+      this.#streakOf(follower) ??
+      new Streak({ term, matchIndex: follower.matchIndex }, now, timedOutAfterMs, raft.electionTimeoutMs());
+    this.#failures.set(peer, streak.extend(now));
     if (now >= this.#retryAt) this.#considerTransfer(view, now);
   }
 
-  /** Records a reply in which `peer` reports that it cannot call this node. `RpcClient` ends the streak at any other reply. */
+  /** Records a reply in which `peer` reports that it cannot call this node. */
   recordReport(peer: NodeId, now: number): void {
     const { raft } = this.#context;
-    const link = this.#links.get(peer);
-    if (raft.role !== "Leader" || raft.configuration === null || link === undefined) return;
+    if (raft.role !== "Leader" || raft.configuration === null) return;
     const { term, configuration } = raft;
-    if (link.reportStreak === null || this.#reportedMs(peer, now) === null)
-      link.reportStreak = { term, since: now, lastAt: now };
-    link.reportStreak.lastAt = now;
+    this.#reports.set(peer, this.#reportsOf(peer, now)?.extend(now) ?? new Streak(term, now));
     if (now < this.#retryAt) return;
     const limitMs = BLOCKED_AFTER * raft.electionTimeoutMs();
     const ids = members(configuration)
       .map(({ id }) => id)
-      .filter((id) => (this.#reportedMs(id, now) ?? 0) >= limitMs);
+      .filter((id) => this.#reportsOf(id, now)?.hasLasted(limitMs));
     if (ids.length < quorumSize(configuration)) return;
     const message = `Warning: cannot be called by ${ids.join(", ")}: they hear this leader, but their RPCs to it keep failing. Check this node's firewall and address`;
     this.#transfer("calls", message, now);
   }
 
-  /** For how long `peer` has been reporting, or null if it has no current streak. */
-  #reportedMs(peer: NodeId, now: number): number | null {
+  #reportsOf(peer: NodeId, now: number): Streak<Term> | null {
     const { raft } = this.#context;
-    const streak = this.#links.get(peer)?.reportStreak;
-    const isCurrent =
-      streak?.term === raft.term && now - streak.lastAt < DOWN_AFTER * raft.electionTimeoutMs();
-    return isCurrent ? streak.lastAt - streak.since : null;
+    const streak = this.#reports.get(peer);
+    return streak?.subject === raft.term && streak.hasFailedWithin(DOWN_AFTER * raft.electionTimeoutMs(), now)
+      ? streak
+      : null;
   }
 
   #considerTransfer({ configuration, peers }: RaftView, now: number): void {
@@ -120,12 +120,14 @@ export class ReplicationWatch {
     const streak = this.#streakOf(follower);
     const limitMs = BLOCKED_AFTER * this.#context.raft.electionTimeoutMs();
     // The last failure must be recent, because a slow RPC or a snapshot may be under way since.
-    return streak !== null && streak.lastAt - streak.since >= limitMs && now - streak.lastAt < limitMs;
+    return streak?.hasLasted(limitMs) === true && streak.hasFailedWithin(limitMs, now);
   }
 
   #streakOf({ id, matchIndex }: Follower): FailureStreak | null {
-    const streak = this.#links.get(id)?.failureStreak;
-    return streak?.term === this.#context.raft.term && streak.matchIndex === matchIndex ? streak : null;
+    const streak = this.#failures.get(id);
+    return streak?.subject.term === this.#context.raft.term && streak.subject.matchIndex === matchIndex
+      ? streak
+      : null;
   }
 
   #hasResponded({ contactMs }: Follower, withinTimeouts: number): boolean {
