@@ -98,3 +98,20 @@ describe("a follower whose large RPCs fail", { tags: "long" }, () => {
     expect([leader, ...followers].map(isHealthy)).toEqual([false, true, true]);
   });
 });
+
+test("a follower recovers from an outage of a proxy whose body limit is below its probe's size", {
+  tags: "long",
+}, async () => {
+  const world = await cluster();
+  const [node] = world.followers as [Machine];
+  let isDown = true;
+  world.fate = ({ from, body }) => {
+    if (from === node && isDown) return { reply: { status: 502, body: "" } };
+    return body.length > 40_000 ? { reply: { status: 413, body: "" } } : "arrives";
+  };
+  node.execute(`SET large=${"x".repeat(50_000)}`, { timeoutMs: 500 });
+  await keepWriting(world, [node], 6);
+  expect(isHealthy(node)).toBe(false);
+  isDown = false;
+  await world.until(() => isHealthy(node), 5000);
+});
