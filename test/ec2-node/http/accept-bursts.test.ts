@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { connect } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { createCa } from "../../../cli/certs/issue.ts";
 import { AcceptBursts } from "../../../ec2-node/http/accept-bursts.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
@@ -16,6 +16,10 @@ import { until } from "../../support/until.ts";
 import { writeSet } from "../tls/support.ts";
 
 const QUEUED = 40;
+
+/** The clock moves only with the tests' turns, so that a slow machine does not end a hold. */
+let now = 0;
+beforeEach(() => void vi.spyOn(performance, "now").mockImplementation(() => now));
 
 interface Setup {
   readonly hasFastPath?: boolean;
@@ -88,17 +92,15 @@ describe.skipIf(process.platform !== "linux")("while connections are queued", ()
 describe("the limits of holding", () => {
   function start() {
     const served: HttpRequest[] = [];
-    const serving = {
-      handler: async (one: HttpRequest) => {
-        served.push(one);
-        return new Response();
-      },
-    };
-    const bursts = new AcceptBursts(serving);
-    const send = () => void serving.handler(new Request("http://a/v1/kv/k"));
-    const accept = async (turns: number) => {
+    const bursts = new AcceptBursts(async (one) => {
+      served.push(one);
+      return new Response();
+    });
+    const send = () => void bursts.handle(new Request("http://a/v1/kv/k"));
+    const accept = async (turns: number, turnMs = 1) => {
       for (let turn = 0; turn < turns; turn++) {
         bursts.noteConnection();
+        now += turnMs;
         await nextTurn();
       }
     };
@@ -119,6 +121,14 @@ describe("the limits of holding", () => {
     await accept(30);
     expect(served).toHaveLength(0);
     await accept(40);
+    expect(served).toHaveLength(1);
+  });
+
+  test("in a busy program, a request is held for only a few turns", async () => {
+    const { served, send, accept } = start();
+    await accept(3, 25);
+    send();
+    await accept(3, 25);
     expect(served).toHaveLength(1);
   });
 
