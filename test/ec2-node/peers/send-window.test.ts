@@ -1,8 +1,14 @@
 import { expect, test } from "vitest";
 import { SendWindow } from "../../../ec2-node/peers/send-window.ts";
 import { Scheduler } from "../../../sim/cluster/scheduler.ts";
+import { Random } from "../../../sim/random.ts";
+import { seeds } from "../../support/seed.ts";
 
 const PACKET_BYTES = 1448;
+/** The shortest default election timeout, less one heartbeat interval. */
+const MAX_QUEUE_MS = 450;
+/** The smallest window would take 73 round trips for 300 kB. */
+const MAX_ROUND_TRIPS = 25;
 const MEGABYTE = Buffer.alloc(1_000_000);
 
 /** Simulates a network link with an unbounded send queue, in virtual time. The peer acknowledges every packet. */
@@ -15,6 +21,8 @@ class Link {
   /** The share of the time in which the sender waits for input. */
   idleShare = 1;
   writes = 0;
+  /** Returns a further delay of one packet. TCP keeps the order, so later packets wait for it. */
+  extraMs = () => 0;
   #freeAt = 0;
 
   constructor(bytesPerMs: number, roundTripMs: number) {
@@ -23,11 +31,12 @@ class Link {
   }
 
   /** Opens a stream. The returned function sends frames, and resolves with the time that they took to arrive. */
-  stream(): (...frames: Buffer[]) => Promise<number> {
+  stream(isSteady = false): (...frames: Buffer[]) => Promise<number> {
     const { scheduler } = this;
     let sent = 0;
     let arrived = 0;
     let arrivedAt = 0;
+    let lastAt = 0;
     const write = ({ length }: Buffer) => {
       this.writes++;
       for (let left = length; left > 0; left -= PACKET_BYTES) {
@@ -36,7 +45,8 @@ class Link {
         const offset = sent;
         this.#freeAt = Math.max(this.#freeAt, scheduler.now) + bytes / this.bytesPerMs;
         this.maxQueueMs = Math.max(this.maxQueueMs, this.#freeAt - scheduler.now);
-        scheduler.at(this.#freeAt + this.roundTripMs, () => {
+        lastAt = Math.max(lastAt, this.#freeAt + this.roundTripMs + this.extraMs());
+        scheduler.at(lastAt, () => {
           arrived = offset;
           arrivedAt = scheduler.now;
           window.confirm(offset, "receipt");
@@ -47,6 +57,12 @@ class Link {
       now: () => scheduler.now,
       idle: () => scheduler.now * this.idleShare,
     });
+    // Under a steady load of small RPCs, the stream is never empty.
+    const sendSmall = () => {
+      window.add(Buffer.alloc(100));
+      scheduler.after(Math.max(5, this.roundTripMs / 2), sendSmall);
+    };
+    if (isSteady) sendSmall();
     return async (...frames) => {
       const startedAt = scheduler.now;
       const end = frames.map((frame) => window.add(frame)).at(-1)!;
@@ -118,4 +134,39 @@ test("the send window does not mistake delay from a busy sender for network cong
   const sending = send(MEGABYTE);
   link.roundTripMs = 100;
   expect(await sending).toBeLessThan(1200);
+});
+
+test("on paths that change, with jitter and loss, a large frame neither crawls nor holds up heartbeats", {
+  tags: "long",
+}, async () => {
+  const failures: object[] = [];
+  for (const seed of seeds(60)) {
+    const random = new Random(seed, "path");
+    const between = (low: number, high: number) => low * (high / low) ** (random.int(0, 1000) / 1000);
+    const link = new Link(125 * between(1, 1000), between(1, 300));
+    const [jitterMs, loss] = [random.pick([0, 5, 20]), random.pick([0, 0.001, 0.01])];
+    link.extraMs = () => random.int(0, jitterMs) + (random.chance(loss) ? link.roundTripMs : 0);
+    const send = link.stream(true);
+    const frame = MEGABYTE.subarray(0, 300_000);
+    for (let round = 0; round < 4; round++) {
+      const tookMs = await send(frame);
+      const { bytesPerMs, roundTripMs, maxQueueMs } = link;
+      const roundTrips = (tookMs - (1.3 * frame.length) / bytesPerMs) / (roundTripMs + jitterMs + 10);
+      if (roundTrips > MAX_ROUND_TRIPS || maxQueueMs > MAX_QUEUE_MS)
+        failures.push({ seed, round, bytesPerMs, roundTripMs, jitterMs, loss, roundTrips, maxQueueMs });
+      link.roundTripMs = random.chance(0.5) ? between(1, 300) : Math.min(300, 1.5 * roundTripMs);
+    }
+  }
+  expect(failures).toEqual([]);
+});
+
+test.each([2, 4])("%i streams that share 2 Mbit/s do not raise each other's queue", async (count) => {
+  const link = new Link(250, 2);
+  const streams = Array.from({ length: count }, () => link.stream(true));
+  await Promise.all(
+    streams.map(async (send) => {
+      for (let frames = 0; frames < 6; frames++) await send(MEGABYTE.subarray(0, 100_000));
+    }),
+  );
+  expect(link.maxQueueMs).toBeLessThan(MAX_QUEUE_MS);
 });
