@@ -64,8 +64,8 @@ export class GrpcConnection {
   #receivedBytes = 0;
   #failure: Error | null = null;
 
-  constructor(port: number) {
-    this.#socket = connect({ host: "127.0.0.1", port, noDelay: true });
+  constructor(port: number, host = "127.0.0.1") {
+    this.#socket = connect({ host, port, noDelay: true });
     this.#socket.on("data", (bytes: Buffer) => this.#read(bytes));
     this.#socket.on("error", (error) => this.#fail(error));
     this.#socket.on("close", () => this.#fail(new Error("a connection was closed")));
