@@ -10,6 +10,11 @@ type Follower = RaftView["peers"][number];
 type FailureStreak = Streak<{ readonly term: Term; readonly matchIndex: LogIndex }>;
 
 // These periods are in minimum election timeouts.
+/**
+ * How long a majority must report that it cannot call the leader. A report already follows two failed probes, this time covers a
+ * third, and a default lock outlasts only 6.7 s without a renewal.
+ */
+const REPORTED_FOR = 3;
 /** A follower that is silent for this long is down or partitioned, which ends its streak. */
 const DOWN_AFTER = 4;
 /** The pause between two transfers. It outlasts a transfer whose target does not campaign. */
@@ -77,7 +82,7 @@ export class ReplicationWatch {
     const { term, configuration } = raft;
     this.#reports.set(peer, this.#reportsOf(peer, now)?.extend(now) ?? new Streak(term, now));
     if (now < this.#retryAt) return;
-    const limitMs = BLOCKED_AFTER * raft.electionTimeoutMs();
+    const limitMs = REPORTED_FOR * raft.electionTimeoutMs();
     const ids = members(configuration)
       .map(({ id }) => id)
       .filter((id) => this.#reportsOf(id, now)?.hasLasted(limitMs));

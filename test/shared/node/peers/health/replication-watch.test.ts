@@ -132,8 +132,9 @@ describe("a leader that cannot be called", { tags: "long" }, () => {
     const world = await cluster();
     const ids = world.followers.map(({ id }) => id).sort();
     const leader = closePort(world, world.followers, fate);
-    await expectNoTransfer(world, leader, 6000);
-    await expectSuccessor(world, leader, 3000);
+    await expectNoTransfer(world, leader, 2500);
+    // A default lock outlasts 6.7 s without a renewal.
+    await expectSuccessor(world, leader, 2500);
     const message = expect.stringContaining(`cannot be called by ${ids.join(", ")}:`);
     expect(leader.eventsOf("notice")).toMatchObject([{ message }]);
     await expectNoTransfer(world, world.leader);
@@ -150,7 +151,7 @@ describe("a leader that cannot be called", { tags: "long" }, () => {
     await expectNoTransfer(world, closePort(world, world.followers.slice(0, ids.length >> 1)), 12_000);
   });
 
-  test.each([0, 4000])("stays if, after %i ms, its followers can call no other voter either", async (ms) => {
+  test.each([0, 2000])("stays if, after %i ms, its followers can call no other voter either", async (ms) => {
     const world = await cluster();
     const leader = closePort(world);
     await world.run(ms);
@@ -186,10 +187,33 @@ describe("a leader that cannot be called", { tags: "long" }, () => {
     const world = await cluster();
     for (let round = 0; round < 3; round++) {
       const leader = closePort(world, world.followers, BROKEN);
-      await world.run(5000);
+      await world.run(2000);
       world.heal();
       await expectNoTransfer(world, leader, 1200);
     }
+  });
+
+  test("stays during a rolling restart in which each follower is slow to reach it", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    for (const node of [...world.followers, ...world.followers]) {
+      node.crash();
+      closePort(world, [node]);
+      await node.start();
+      await expectNoTransfer(world, leader, 6000);
+    }
+  });
+
+  test("stays if it is so overloaded that only every third probe is answered in time", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    const probes = new Map<Machine, number>();
+    world.fate = ({ from }, to) => {
+      if (to !== leader) return "arrives";
+      probes.set(from, (probes.get(from) ?? 0) + 1);
+      return { afterMs: probes.get(from)! % 3 === 0 ? 900 : 3000 };
+    };
+    await expectNoTransfer(world, leader, 20_000);
   });
 
   test("stays if one of two reporting followers has crashed", async () => {
