@@ -148,8 +148,10 @@ test("on paths that change, with jitter and loss, a large frame neither crawls n
     link.extraMs = () => random.int(0, jitterMs) + (random.chance(loss) ? link.roundTripMs : 0);
     const send = link.stream(true);
     const frame = MEGABYTE.subarray(0, 300_000);
-    for (let round = 0; round < 4; round++) {
-      const tookMs = await send(frame);
+    for (let round = 0, oldPathMs = 0; round < 4; round++) {
+      // TCP first delivers what is still on the old path.
+      const tookMs = (await send(frame)) - oldPathMs;
+      oldPathMs = link.roundTripMs;
       const { bytesPerMs, roundTripMs, maxQueueMs } = link;
       const roundTrips = (tookMs - (1.3 * frame.length) / bytesPerMs) / (roundTripMs + jitterMs + 10);
       if (roundTrips > MAX_ROUND_TRIPS || maxQueueMs > MAX_QUEUE_MS)
@@ -168,5 +170,30 @@ test.each([2, 4])("%i streams that share 2 Mbit/s do not raise each other's queu
       for (let frames = 0; frames < 6; frames++) await send(MEGABYTE.subarray(0, 100_000));
     }),
   );
+  expect(link.maxQueueMs).toBeLessThan(MAX_QUEUE_MS);
+});
+
+test.each([
+  [10, 150, 1],
+  [150, 300, 1],
+  [1, 300, 0.5],
+])(
+  "a loaded stream recovers after its round trip has grown from %i to %i ms, at an idle share of %d",
+  async (beforeMs, afterMs, idleShare) => {
+    const link = Object.assign(new Link(12_500, beforeMs), { idleShare });
+    const send = link.stream(true);
+    await send(MEGABYTE);
+    link.roundTripMs = afterMs;
+    for (let frames = 0; frames < 10; frames++)
+      expect(await send(MEGABYTE.subarray(0, 300_000))).toBeLessThan(15 * afterMs);
+  },
+);
+
+test("a fall of the bandwidth to a fifth does not hold up heartbeats", async () => {
+  const link = new Link(1250, 10);
+  const send = link.stream();
+  await send(MEGABYTE);
+  link.bytesPerMs = 250;
+  await send(MEGABYTE);
   expect(link.maxQueueMs).toBeLessThan(MAX_QUEUE_MS);
 });
