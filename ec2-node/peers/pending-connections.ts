@@ -6,8 +6,6 @@ export const READY_CONNECTIONS = 2;
 const MAX_PAUSE_MS = 3_000;
 /** How long a late response shows that a peer is slow. */
 const SLOW_FOR_MS = 60_000;
-/** A peer whose host accepts connections gets this long to answer one. Its port is open, so it is probably just overloaded. */
-const OVERLOAD_MS = 5_500;
 
 export interface PendingConnection {
   /** By `performance.now()`. */
@@ -99,12 +97,6 @@ export class PendingConnections {
     const wasLate =
       last !== null && last.waitedMs >= timeoutMs && performance.now() - last.answeredAt < SLOW_FOR_MS;
     return !wasLate && (this.#hasTimedOut || (this.silentMs ?? 0) >= MAX_PAUSE_MS);
-  }
-
-  /** See `Transport.acceptsSlowly`. */
-  acceptsSlowly(timeoutMs: number): boolean {
-    const { silentMs } = this;
-    return silentMs !== null && (silentMs < OVERLOAD_MS || !this.isSilent(timeoutMs));
   }
 
   /** Resolves at the next `wake`, or at the time `until`. */

@@ -204,14 +204,3 @@ describe.each([
     expect(await rpc).toMatchObject({ failure: "broken" });
   });
 });
-
-test("a peer with an open port counts as slow to accept for 5.5 s, even after a timeout", () => {
-  const clock = vi.spyOn(performance, "now").mockReturnValue(0);
-  const pending = new PendingConnections();
-  pending.recordTimeout();
-  const connection = pending.add(TIMEOUT_MS);
-  expect(pending.acceptsSlowly(TIMEOUT_MS)).toBe(false);
-  connection.isAccepted = true;
-  const at = (ms: number) => clock.mockReturnValue(ms) && pending.acceptsSlowly(TIMEOUT_MS);
-  expect([at(5_400), at(5_600)]).toEqual([true, false]);
-});

@@ -11,10 +11,10 @@ type FailureStreak = Streak<{ readonly term: Term; readonly matchIndex: LogIndex
 
 // These periods are in minimum election timeouts.
 /**
- * How long a majority must report that it cannot call the leader. A report already follows two failed probes, this time covers a
- * third, and a default lock outlasts only 6.7 s without a renewal.
+ * How long a majority must report that it cannot call the leader. A report already follows two failed probes, this time covers two
+ * more, and a default lock outlasts only 6.7 s without a renewal.
  */
-const REPORTED_FOR = 3;
+const REPORTED_FOR = 4;
 /** A follower that is silent for this long is down or partitioned, which ends its streak. */
 const DOWN_AFTER = 4;
 /** The pause between two transfers. It outlasts a transfer whose target does not campaign. */

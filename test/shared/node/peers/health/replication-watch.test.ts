@@ -132,7 +132,7 @@ describe("a leader that cannot be called", { tags: "long" }, () => {
     const world = await cluster();
     const ids = world.followers.map(({ id }) => id).sort();
     const leader = closePort(world, world.followers, fate);
-    await expectNoTransfer(world, leader, 2500);
+    await expectNoTransfer(world, leader, 3000);
     // A default lock outlasts 6.7 s without a renewal.
     await expectSuccessor(world, leader, 2500);
     const message = expect.stringContaining(`cannot be called by ${ids.join(", ")}:`);
@@ -187,7 +187,7 @@ describe("a leader that cannot be called", { tags: "long" }, () => {
     const world = await cluster();
     for (let round = 0; round < 3; round++) {
       const leader = closePort(world, world.followers, BROKEN);
-      await world.run(2000);
+      await world.run(2900);
       world.heal();
       await expectNoTransfer(world, leader, 1200);
     }
