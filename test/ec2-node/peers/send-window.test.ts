@@ -150,7 +150,7 @@ test("on paths that change, with jitter and loss, a large frame neither crawls n
     const frame = MEGABYTE.subarray(0, 300_000);
     for (let round = 0, oldPathMs = 0; round < 4; round++) {
       // TCP first delivers what is still on the old path.
-      const tookMs = (await send(frame)) - oldPathMs;
+      const tookMs = (await send(frame)) - Math.max(0, oldPathMs - link.roundTripMs);
       oldPathMs = link.roundTripMs;
       const { bytesPerMs, roundTripMs, maxQueueMs } = link;
       const roundTrips = (tookMs - (1.3 * frame.length) / bytesPerMs) / (roundTripMs + jitterMs + 10);
