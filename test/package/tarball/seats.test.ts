@@ -178,8 +178,7 @@ describe("the `defineObject` guide", () => {
   let folder: string;
 
   beforeAll(() => {
-    const [forCopies] = blocksOf("docs/guides/objects.md", "jsonc");
-    folder = guideProject("objects", files, settings.replace("{", `{${forCopies}`));
+    folder = guideProject("objects", files, blocksOf("docs/guides/objects.md", "jsonc")[0]!);
     const config = readFileSync(join(project, "vitest.config.ts"), "utf8");
     writeFileSync(join(folder, "vitest.config.ts"), config.replace("wrangler.toml", "wrangler.jsonc"));
   });
