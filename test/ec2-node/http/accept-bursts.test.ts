@@ -132,6 +132,18 @@ describe("the limits of holding", () => {
     expect(served).toHaveLength(1);
   });
 
+  test("only a queue that outlasts a hold is reported, and only for 2 s", async () => {
+    const { bursts, accept } = start();
+    await accept(40);
+    expect(bursts.hasQueue()).toBe(false);
+    await accept(20);
+    now += 1900;
+    await nextTurn();
+    expect(bursts.hasQueue()).toBe(true);
+    now += 100;
+    expect(bursts.hasQueue()).toBe(false);
+  });
+
   test("closing releases held requests, and holds no more", async () => {
     const { served, bursts, send, accept } = start();
     await accept(3);

@@ -79,6 +79,11 @@ export class ReplicationWatch {
   recordReport(peer: NodeId, now: number): void {
     const { raft } = this.#context;
     if (raft.role !== "Leader" || raft.configuration === null) return;
+    // A full accept queue drops handshakes, which looks like a firewall to a follower.
+    if (this.#context.options.host.hasAcceptQueue?.()) {
+      this.#reports.clear();
+      return;
+    }
     const { term, configuration } = raft;
     this.#reports.set(peer, this.#reportsOf(peer, now)?.extend(now) ?? new Streak(term, now));
     if (now < this.#retryAt) return;

@@ -165,6 +165,16 @@ describe("a leader that cannot be called", { tags: "long" }, () => {
     await expectNoTransfer(world, closePort(world), 12_000);
   });
 
+  test("stays while its accept queue overflows, which its followers cannot tell from a firewall", async () => {
+    const world = await cluster();
+    const leader = closePort(world);
+    leader.hasAcceptQueue = true;
+    await expectNoTransfer(world, leader, 12_000);
+    leader.hasAcceptQueue = false;
+    await expectNoTransfer(world, leader, 1500);
+    await expectSuccessor(world, leader, 2500);
+  });
+
   test("stays if its slow accepts are recognized only after the first reports", async () => {
     const world = await cluster();
     const leader = closePort(world);
