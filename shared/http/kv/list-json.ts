@@ -1,4 +1,5 @@
 import type { StoredKey } from "../../store/keys/stored-key.ts";
+import { toBase64 } from "../../util/base64.ts";
 import { putBase64 } from "../../util/put-base64.ts";
 import { PIECE_LENGTH } from "../json-array.ts";
 import { jsonText } from "../reply.ts";
@@ -6,7 +7,7 @@ import { rowText } from "./kv-reply.ts";
 
 const FIRST_CAPACITY = 1024;
 /** A longer value is encoded by the runtime, whose speed then outweighs the cost of a string. */
-const MAX_VALUE_BY_HAND = 1024;
+const MAX_VALUE_BY_HAND = 384;
 /** More than a row needs besides its key and value. */
 const ROW_OVERHEAD_BYTES = 256;
 const QUOTE = 0x22;
@@ -55,19 +56,17 @@ export class ListJson {
   /** Appends the bytes of `rowText(row, hasNull)`. */
   row(row: StoredKey, hasNull: boolean): void {
     const { value, exactFlags, session, expiresAt } = row;
-    if (
-      value.length === 0 ||
-      value.length > MAX_VALUE_BY_HAND ||
-      (exactFlags ?? session ?? expiresAt) !== undefined
-    ) {
+    if (value.length === 0 || (exactFlags ?? session ?? expiresAt) !== undefined) {
       this.#text(rowText(row, hasNull));
       return;
     }
     this.ascii('{"Key":');
     this.name(row.key);
-    this.#reserve(2 * value.length + ROW_OVERHEAD_BYTES);
+    this.#reserve(Math.ceil((4 * value.length) / 3) + ROW_OVERHEAD_BYTES);
     const bytes = this.#bytes;
-    let at = putBase64(this.#view, putAscii(bytes, this.length, ',"Value":"'), value);
+    let at = putAscii(bytes, this.length, ',"Value":"');
+    if (value.length <= MAX_VALUE_BY_HAND) at = putBase64(this.#view, at, value);
+    else at += encoder.encodeInto(toBase64(value), bytes.subarray(at)).written;
     at = putNumber(bytes, putAscii(bytes, at, '","Flags":'), row.flags);
     at = putNumber(bytes, putAscii(bytes, at, ',"CreateIndex":'), row.createRevision);
     at = putNumber(bytes, putAscii(bytes, at, ',"ModifyIndex":'), row.modifyRevision);
