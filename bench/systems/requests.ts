@@ -17,6 +17,10 @@ export interface Workload {
   readonly keys?: number;
   /** Defaults to `VALUE_BYTES`. */
   readonly valueBytes?: number;
+  /** If set, there is one request for each of these key numbers, instead of a walk through all keys. */
+  readonly sample?: readonly number[];
+  /** If true, every second request is a read. */
+  readonly isMixed?: boolean;
 }
 
 export interface Scenario {
@@ -60,14 +64,15 @@ export function zooKeeperCallsOf(workload: Workload): Buffer[] {
 }
 
 function spelled<Request>(workload: Workload, spell: Spelling<Request>): Request[] {
-  const { isRead, putsPerWrite, keys = KEY_COUNT, valueBytes = VALUE_BYTES } = workload;
+  const { isRead, isMixed, sample, putsPerWrite, keys = KEY_COUNT, valueBytes = VALUE_BYTES } = workload;
   // Generate two different values for each key. Clients cycle through these requests, so with one value a repeated put would
   // leave its key unchanged.
-  const count = Math.ceil((2 * keys) / putsPerWrite);
+  const count = sample?.length ?? Math.ceil((2 * keys) / putsPerWrite);
+  const keyAt = (position: number): string => keyOf(sample?.[position] ?? position % keys);
   return Array.from({ length: count }, (_, position) => {
-    if (isRead) return spell.read(keyOf(position % keys));
+    if (isRead || (isMixed && position % 2 === 0)) return spell.read(keyAt(position));
     const puts = Array.from({ length: putsPerWrite }, (_, at) => ({
-      key: keyOf((position * putsPerWrite + at) % keys),
+      key: keyAt(position * putsPerWrite + at),
       value: randomText(valueBytes),
     }));
     return putsPerWrite === 1 ? spell.put(puts[0]!) : spell.batch(puts);

@@ -8,6 +8,8 @@ export interface Registry {
   putAll(keys: readonly string[], value: string, ttlMs?: number): Promise<void>;
   /** Resolves when the watch is established. `onChange` is called for each later change below the prefix. */
   follow(prefix: string, onChange: () => void): Promise<void>;
+  /** Resolves when a watch of the key is established. It stays open as long as this process. */
+  watch(key: string): Promise<unknown>;
   /** Resolves with the first or the last keys below the prefix. Their values are read too. */
   page(prefix: string, limit: number, reverse: boolean): Promise<string[]>;
   /** Stores a key that lives as long as this process. */
@@ -40,6 +42,11 @@ function raftLiteRegistry(client: Client): Registry {
         while (!(await changes.next()).done) onChange();
       })();
     },
+    async watch(key) {
+      const states = client.watch(key);
+      await states.next();
+      void states.next();
+    },
     async page(prefix, limit, reverse) {
       const keys: string[] = [];
       for await (const { key } of client.scan(prefix, { limit, reverse })) keys.push(key);
@@ -66,6 +73,7 @@ async function etcdRegistry(urls: readonly string[]): Promise<Registry> {
     async follow(prefix, onChange) {
       (await client.watch().prefix(prefix).create()).on("data", onChange);
     },
+    watch: (key) => client.watch().key(key).create(),
     async page(prefix, limit, reverse) {
       const range = client.getAll().prefix(prefix).limit(limit);
       const { kvs } = await (reverse ? range.sort("Key", "Descend") : range).exec();
