@@ -9,6 +9,7 @@ import { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { warn } from "../shared/text/warn.ts";
+import { NODE_STORE_LIMITS } from "./defaults.ts";
 import { systemClock } from "./host.ts";
 import type { NodeSettings, RunningNode } from "./run-node.ts";
 import { runNode } from "./run-node.ts";
@@ -82,7 +83,8 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
 ): Promise<HostedNode<Machine>> {
   const settings = readStartNodeOptions(options);
   // The cast is safe: `Machine` defaults to `KeyValueStore` exactly when no state machine is given.
-  const stateMachine = options.stateMachine ?? (new KeyValueStore() as StateMachine as Machine);
+  const stateMachine =
+    options.stateMachine ?? (new KeyValueStore(NODE_STORE_LIMITS) as StateMachine as Machine);
   const { log, onEvent, fetch, alarm } = options;
   const lines =
     log &&

@@ -18,7 +18,10 @@ export function putIfChanged(
 ): void {
   const sum = sumOfValue(body, offset, length);
   const mayBeSame =
-    record.mayHold(length, sum) && !isAbsent(record) && record.flags === flags && hasExtra(record, extra);
+    record.mayHold(length, sum, space.values) &&
+    !isAbsent(record) &&
+    record.flags === flags &&
+    hasExtra(record, extra);
   const isSame =
     mayBeSame &&
     compareBytes(space.values.of(record.snapshot()), body.subarray(offset, offset + length)) === 0;

@@ -49,6 +49,8 @@ export interface KeySpaceLimits {
   readonly trimmedBytes?: number;
   /** The size of the cache of values (entry-values.ts). Default: 8 MiB. */
   readonly cachedBytes?: number;
+  /** @internal The memory for reading single values of large batches (batch-values.ts). Default: 0, so batches are read whole. */
+  readonly batchCacheBytes?: number;
   /** When the node becomes quiet, the store evicts its key records if it has more than this many. Default: 128. */
   readonly quietRecords?: number;
   /**

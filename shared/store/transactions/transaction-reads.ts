@@ -116,7 +116,7 @@ export class TransactionReads {
    */
   mayChangeNothing(position: number, record: KeyRecord): boolean {
     const { value, flags } = this.#steps[position]!;
-    return record.flags === flags && record.mayHold(value.length, this.sums[position]!);
+    return record.flags === flags && record.mayHold(value.length, this.sums[position]!, this.#space.values);
   }
 
   #keepSingle(): void {
