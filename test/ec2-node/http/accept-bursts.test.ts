@@ -132,9 +132,11 @@ describe("the limits of holding", () => {
     expect(served).toHaveLength(1);
   });
 
-  test("only a queue that outlasts a hold is reported, and only for 2 s", async () => {
+  test("only a long queue is reported, and only for 2 s", async () => {
     const { bursts, accept } = start();
-    await accept(40);
+    await accept(90, 60);
+    await nextTurn();
+    await accept(90);
     expect(bursts.hasQueue()).toBe(false);
     await accept(20);
     now += 1900;
