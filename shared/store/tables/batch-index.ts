@@ -24,6 +24,10 @@ const FIELDS = 3;
  */
 export class BatchIndex {
   readonly entryBytes: number;
+  /** The number of this batch's last fetch, among the fetches from all batches. */
+  lastFetch = 0;
+  /** How many fetches from this batch have followed each other closely. */
+  closeFetches = 0;
   readonly #revision: number;
   readonly #schema: number;
   /** Sorted by OFFSET, which is in the original body. START is in the stored body, which may be trimmed. */

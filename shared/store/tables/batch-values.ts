@@ -7,8 +7,12 @@ import { GenerationalCache } from "./generational-cache.ts";
 
 /** An entry is always read whole unless it has this many bytes besides the wanted value. */
 const MIN_OTHER_BYTES = 8 << 10;
-/** After this many consecutive fetches from one batch, its other values will probably follow, so it is read whole. */
-const MAX_FETCHES_IN_A_ROW = 3;
+/** Two fetches from a batch are close if they are at most this many fetches apart, which allows for several readers. */
+const CLOSE_DISTANCE = 16;
+/** After this many close fetches, the batch's other values will probably follow, so it is read whole. */
+const MAX_CLOSE_FETCHES = 3;
+/** An index costs as much as two reads of its batch. Once indexes are evicted, only one miss in this many builds one. */
+const MISSES_PER_INDEX = 11;
 
 /** Reads single values of large batches, and caches them apart from their batches. */
 export class BatchValues {
@@ -17,8 +21,8 @@ export class BatchValues {
   /** Indexes by revision. They have their own cache, because a scan of many values must not evict them. */
   readonly #indexes: GenerationalCache<number, BatchIndex>;
   readonly #values: GenerationalCache<string, Uint8Array>;
-  #lastRevision = 0;
-  #fetchesInARow = 0;
+  #fetches = 0;
+  #misses = 0;
 
   /** `onFetch` gets the size of the whole entry, because SQLite loads all of it to return a part. */
   constructor(sql: SqlStorage, maxBytes: number, onFetch: (entryBytes: number) => void) {
@@ -32,8 +36,9 @@ export class BatchValues {
   index(state: KeyState, body: EntryBody): void {
     if (body.bytes.length - state.valueLength < MIN_OTHER_BYTES) return;
     const revision = valueEntry(state);
-    if (!this.#indexes.get(revision)?.describes(body))
-      this.#indexes.set(revision, new BatchIndex(revision, body));
+    const known = this.#indexes.get(revision);
+    if (known === undefined && this.#indexes.hasEvicted && ++this.#misses % MISSES_PER_INDEX !== 0) return;
+    if (!known?.describes(body)) this.#indexes.set(revision, new BatchIndex(revision, body));
   }
 
   isIndexed(revision: number): boolean {
@@ -53,9 +58,12 @@ export class BatchValues {
     const place = `${revision} ${state.valueOffset}`;
     const cached = this.#values.get(place);
     if (cached !== undefined) return cached;
-    this.#fetchesInARow = revision === this.#lastRevision ? this.#fetchesInARow + 1 : 1;
-    this.#lastRevision = revision;
-    if (this.#fetchesInARow > MAX_FETCHES_IN_A_ROW) return null;
+    index.closeFetches = ++this.#fetches - index.lastFetch <= CLOSE_DISTANCE ? index.closeFetches + 1 : 1;
+    index.lastFetch = this.#fetches;
+    if (index.closeFetches > MAX_CLOSE_FETCHES) {
+      index.closeFetches = 0;
+      return null;
+    }
     this.#onFetch(index.entryBytes);
     const value = index.read(this.#sql, state);
     if (value !== null) this.#values.set(place, value);

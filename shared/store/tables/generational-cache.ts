@@ -3,6 +3,7 @@ const OVERHEAD_BYTES = 256;
 
 /** A cache with two generations of half its size each. An item that is not used for a whole generation is evicted. */
 export class GenerationalCache<Key, Item> {
+  hasEvicted = false;
   readonly #generationBytes: number;
   readonly #sizeOf: (item: Item) => number;
   #young = new Map<Key, Item>();
@@ -32,6 +33,7 @@ export class GenerationalCache<Key, Item> {
   set(key: Key, item: Item): void {
     const bytes = this.#sizeOf(item) + OVERHEAD_BYTES;
     if (this.#youngBytes + bytes > this.#generationBytes) {
+      this.hasEvicted ||= this.#old.size > 0;
       this.#old = this.#young;
       this.#young = new Map();
       this.#youngBytes = 0;
@@ -41,6 +43,7 @@ export class GenerationalCache<Key, Item> {
   }
 
   clear(): void {
+    this.hasEvicted = false;
     this.#young.clear();
     this.#old.clear();
     this.#youngBytes = 0;

@@ -49,7 +49,12 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
   "store/memory/expiry-index": { DUE_KEYS: [1, 3] },
   "store/memory/key-cache": { CHANGES_PER_STEP: [1], LONG_ROUND_KEYS: [2, 6] },
   "store/memory/key-index": { FIRST_SLOTS: [4] },
-  "store/tables/batch-values": { MIN_OTHER_BYTES: [0, 0, 60], MAX_FETCHES_IN_A_ROW: [1, 1000] },
+  "store/tables/batch-values": {
+    MIN_OTHER_BYTES: [0, 0, 60],
+    CLOSE_DISTANCE: [0, 1],
+    MAX_CLOSE_FETCHES: [1, 1000],
+    MISSES_PER_INDEX: [1, 2],
+  },
   "store/tables/change-log": { MAX_REMOVED: [1, 2] },
   "store/tables/change-segment": { SEGMENT_BYTES: [1, 30, 100] },
   "store/tables/entry-values": {

@@ -44,6 +44,14 @@ test("the table appears with its first row, and a key that goes before the flush
   expect(cost(bench, () => bench.flush()).written).toBe(1);
 });
 
+test("nextAt reads few rows beyond those of deleted keys", () => {
+  const bench = expiryBench();
+  fill(bench, 100, "gone/");
+  fill(bench, 1000);
+  bench.operations(Array.from({ length: 100 }, (_, n) => del(`gone/${n}`)));
+  expect(cost(bench, () => expect(hookOf(bench).nextAt).toBe(MOMENT)).read).toBeLessThan(200);
+});
+
 test("plain puts and nextAt neither read nor write the index", () => {
   const bench = expiryBench();
   fill(bench, 10);

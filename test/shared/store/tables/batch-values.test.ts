@@ -1,7 +1,9 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
 import { crc32c } from "../../../../shared/storage/crc32c.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../../../shared/store/commands/transaction.ts";
+import { BatchIndex } from "../../../../shared/store/tables/batch-index.ts";
+import { GenerationalCache } from "../../../../shared/store/tables/generational-cache.ts";
 import { countReads } from "../lists/support.ts";
 import { Bench, del, put, utf8 } from "../support.ts";
 
@@ -36,8 +38,8 @@ describe.each([
   ["batches", operate],
   ["transactions", transact],
 ])("in a store of %s that exceeds the cache", (_, write) => {
-  function filled(value = valueFor): Bench {
-    const bench = new Bench({ cachedBytes: 0, batchCacheBytes: 1 << 20 }).atLevel(LEVEL_WITH_TRIMMING);
+  function filled(value = valueFor, batchCacheBytes = 1 << 20): Bench {
+    const bench = new Bench({ cachedBytes: 0, batchCacheBytes }).atLevel(LEVEL_WITH_TRIMMING);
     for (let batch = 0; batch < BATCHES; batch++)
       write(
         bench,
@@ -60,11 +62,23 @@ describe.each([
     }
   });
 
-  test("gets of consecutive keys soon read their batch whole", () => {
+  test("two readers of consecutive keys soon read their batches whole", () => {
     const { store, storage } = filled();
     const read = countReads(storage.sql);
-    for (const at of KEYS) expect(store.get(keyOf(0, at))!.value).toEqual(valueFor(keyOf(0, at)));
-    expect(read.statements).toBeLessThan(5);
+    for (const key of KEYS.flatMap((at) => [keyOf(0, at), keyOf(1, at)]))
+      expect(store.get(key)!.value).toEqual(valueFor(key));
+    expect(read.statements).toBeLessThan(9);
+  });
+
+  test("few indexes are built if they do not fit their cache", () => {
+    const { store } = filled(valueFor, 1);
+    const sets = vi.spyOn(GenerationalCache.prototype, "set");
+    for (const at of KEYS) store.get(keyOf(at % BATCHES, at));
+    const built = new Set(
+      sets.mock.calls.map(([, item]) => item).filter((item) => item instanceof BatchIndex),
+    );
+    expect(built.size).toBeGreaterThan(2);
+    expect(built.size).toBeLessThan(10);
   });
 
   test("a put of another value reads nothing, and a put of the same value keeps the key's index", () => {
