@@ -31,6 +31,19 @@ test.each([
   expect(guards).toEqual(keys.map(() => 0));
 });
 
+test("an import writes log entries of at most 100 kB", async () => {
+  const counts: number[] = [];
+  const caller = callerOf(async (request) => {
+    if (new URL(request.url).pathname === "/v1/txn") return Response.json({ Results: [], Errors: null });
+    const { ops } = (await request.json()) as { ops: object[] };
+    counts.push(ops.length);
+    return Response.json({ ok: true, results: ops.map(() => ({ ok: true, ModifyIndex: 5 })) });
+  });
+  const puts = [...Array(20).keys()].map((at) => ({ key: `${at}`, value: new Uint8Array(1e4), flags: 0n }));
+  await importKeys(caller, puts, () => undefined);
+  expect(counts).toEqual([9, 9, 2]);
+});
+
 /** Deletes a prefix, and returns the methods of the requests and the text on stderr. */
 async function deleted(isTerminal: boolean, list: () => Promise<Response>) {
   const { isTTY } = process.stderr;
