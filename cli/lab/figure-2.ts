@@ -107,7 +107,11 @@ export const FIGURE_2 = {
     scenario: "two-candidates",
     needs: "candidate yielded",
   },
-  "stands-again": { text: "A candidate starts a new election after a split vote." },
+  "stands-again": {
+    text: "A candidate starts a new election after a split vote.",
+    scenario: "partitioned-follower",
+    needs: "election repeated",
+  },
   announces: { text: "A new leader sends its first heartbeat at once." },
   "sends-heartbeats": { text: "An idle leader sends heartbeats often enough to prevent elections." },
   "takes-command": {

@@ -18,6 +18,7 @@ export type LabEvidence =
   | "second vote refused"
   | "shorter log refused"
   | "election lost alone"
+  | "election repeated"
   | "leader deposed"
   | "write stranded"
   | "commit withheld"

@@ -56,6 +56,10 @@ async function* cutFollowerOff(cluster: LabCluster, hasStood: Map<string, boolea
     const stands = await passesTerm(cluster, id, term, limitMs);
     if (stands) await observer.watchFor(COUNTED_WITHIN_MS);
     checkNotLeading(cluster, id, cutMs);
+    if (showsTerm && stands) {
+      await awaitNextElection(cluster, id, (term ?? 0) + 1);
+      checkNotLeading(cluster, id, cutMs);
+    }
     const alone = observer.last.get(id)!;
     hasStood.set(id, stands || hasStood.get(id) === true || alone.term !== leader.term);
     if (showsTerm && stands && alone.role !== "Leader") findings.evidence.add("election lost alone");
@@ -94,6 +98,27 @@ async function* cutFollowerOff(cluster: LabCluster, hasStood: Map<string, boolea
     }
     throw error;
   }
+}
+
+/** Waits until a cut-off node that has lost the election of `term` starts another. With pre-vote it rightly never does. */
+async function awaitNextElection(cluster: LabCluster, id: string, term: number): Promise<void> {
+  const { observer, findings } = cluster;
+  const hasPreVote = findings.hasPreVote || observer.traffic.ofType("pre-vote").length > 0;
+  if (hasPreVote || hasSeen(cluster, "election repeated") || observer.last.get(id)!.role === "Leader") return;
+  const limitMs = decisionMs(cluster);
+  if (await passesTerm(cluster, id, term, limitMs)) {
+    findings.evidence.add("election repeated");
+    return;
+  }
+  const cause = {
+    text: "After a split vote, such candidates would wait for each other forever.",
+    hint: "The election timer must also run while a node is a candidate. At each timeout, raise the term and request votes again.",
+  };
+  throw new LabViolation(
+    "elects-leader",
+    `${id} lost the election${inTerm(term)}, and started no other within ${seconds(limitMs)}`,
+    { node: id, cause },
+  );
 }
 
 function checkNotLeading(cluster: LabCluster, id: string, cutMs: number): void {
