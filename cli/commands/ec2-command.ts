@@ -59,7 +59,11 @@ export function ec2Command(): Command {
       readInstanceProfile,
     )
     .option("--auth", "require a token from clients; only for a new cluster")
-    .option("--backup-to <url>", "back up now and every hour to s3://BUCKET/PREFIX", readBackupTo)
+    .option(
+      "--backup-to <url>",
+      "back up now and every hour to s3://BUCKET/PREFIX, or stop with none",
+      readBackupTo,
+    )
     .option(
       "--wait <seconds>",
       "how long to wait for a leader and all nodes; 0 skips the wait",

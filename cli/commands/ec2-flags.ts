@@ -1,5 +1,6 @@
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { NO_BACKUPS } from "../ec2/names.ts";
 
 /** Parsers for the flags of `raft-lite ec2`. Each throws a usage error for an invalid value. */
 
@@ -44,9 +45,10 @@ const MAX_PREFIX_LENGTH = 512;
  * meaning in a shell or an IAM policy.
  */
 export function readBackupTo(text: string): string {
+  if (text.toLowerCase() === NO_BACKUPS) return NO_BACKUPS;
   const refuse = (problem: string) => usageError(`--backup-to: ${JSON.stringify(text)} ${problem}`);
   const [, bucket, path = ""] = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(\/.*)?$/.exec(text) ?? [];
-  if (bucket === undefined) throw refuse("is not an S3 URL, such as s3://my-bucket/backups");
+  if (bucket === undefined) throw refuse("is not an S3 URL, such as s3://my-bucket/backups, or none");
   if (/^raft-lite-.+-\d{12}-[a-z]+(-[a-z]+)+-\d+$/.test(bucket))
     throw refuse("is in a cluster's own bucket, which `ec2 destroy` empties: use another bucket");
   const prefix = path.replace(/\/$/, "");

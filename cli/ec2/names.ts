@@ -64,6 +64,8 @@ export const TOKEN_FILE = "/run/raft-lite/tokens";
 
 /** The file that names the S3 folder for bundle/backup. An instance without it takes no backups. */
 export const BACKUP_TO_FILE = "/etc/raft-lite/backup-to";
+/** The value of `--backup-to` that turns backups off. It is never stored. */
+export const NO_BACKUPS = "none";
 
 /**
  * While this marker file exists, the instance's node may replace the old member that has the same id. The file is in the

@@ -63,6 +63,7 @@ export async function runOnNode(
   id: NodeName,
   what: string,
   lines: readonly string[],
+  waitMs?: number,
 ): Promise<string> {
   const instance = instanceOf(cluster, id);
   if (instance?.state !== "running") {
@@ -71,7 +72,7 @@ export async function runOnNode(
       `${id} has no running instance: run \`${context.commandLine("up")}\``,
     );
   }
-  const script = { what, lines: ["set -e", ...lines], withinSeconds: SCRIPT_WITHIN_SECONDS };
+  const script = { what, lines: ["set -e", ...lines], withinSeconds: SCRIPT_WITHIN_SECONDS, waitMs };
   const { status, stdout, stderr } = await runRemotely(context.account, instance.id, script);
   if (status === "Success") return stdout;
   const said = printable(stderr.trim().replaceAll(/\s*\n\s*/g, "; ") || "it said nothing");

@@ -3,6 +3,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
 import type { BundleName, ClusterRecord, DeployedCluster, FoundResources, PlacedNode } from "./model.ts";
 import type { Ec2Line, NodeName } from "./names.ts";
+import { NO_BACKUPS } from "./names.ts";
 import { findNetwork, requireOffered, zonesOffering } from "./network.ts";
 import { placeNodes } from "./placement.ts";
 import { instanceOf, volumeOf } from "./plan.ts";
@@ -63,10 +64,11 @@ export function withTokensAndBackups(
   if (requested.auth && isRunning && !record.hasTokens && !keepsTokens)
     throw refuse(`runs without tokens, and --auth cannot change that: ${howToTurnOnAuth(commandLine)}`);
   const hasTokens = record.hasTokens || keepsTokens || requested.auth;
-  const backupTo = requested.backupTo ?? record.backupTo;
-  if (!hasTokens && backupTo === undefined) return record;
+  const { backupTo: current, ...withoutBackups } = record;
+  const backupTo = requested.backupTo === NO_BACKUPS ? undefined : (requested.backupTo ?? current);
+  if (!hasTokens && backupTo === undefined) return { ...withoutBackups, format: 1 };
   const wanted: ClusterRecord = {
-    ...record,
+    ...(backupTo === undefined ? withoutBackups : record),
     format: 2,
     ...(hasTokens && { hasTokens }),
     ...(backupTo !== undefined && { backupTo }),

@@ -18,7 +18,11 @@ const HEADING = "node,zone,instance,state,address,role,term,commit,lag,version,u
 export function status(options: CommonOptions, tools: Tools): Promise<number> {
   return DeployContext.run(options, tools, async (context) => {
     const cluster = await context.existing();
-    const health = await showHealth(context, cluster);
+    const folder = backupFolder(options.name, cluster.record);
+    const [health, backup] = await Promise.all([
+      showHealth(context, cluster),
+      folder === undefined ? undefined : backupStatus(context, cluster, folder),
+    ]);
     const { nodes, view, isUnreachable } = health;
     const now = tools.wallTime();
     const rows = nodes.map((node) => describe(node, cluster, now));
@@ -40,8 +44,6 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
       );
     }
     context.remindOfRenewal(cluster);
-    const folder = backupFolder(options.name, cluster.record);
-    const backup = folder === undefined ? undefined : await backupStatus(context, cluster, folder);
     if (backup?.lastGood) context.say(`Last good backup: ${backup.lastGood.time}, ${backup.lastGood.url}`);
     for (const warning of backup?.warnings ?? []) context.say(`warning: ${warning}`);
     context.say(view.summary);

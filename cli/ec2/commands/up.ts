@@ -2,14 +2,15 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { firstWriteLines } from "../../support/shell-text.ts";
 import { withAdvice } from "../advice.ts";
 import { CHANGED_MEANWHILE } from "../apply/identity.ts";
-import { startBackups } from "../backups.ts";
+import { startBackups, stopBackups } from "../backups.ts";
 import { isOpenToAll, overlap } from "../client-cidr.ts";
 import type { CommonOptions } from "../deploy-context.ts";
 import { DeployContext } from "../deploy-context.ts";
 import { discover } from "../discover.ts";
+import { missing, showHealth } from "../health.ts";
 import { markFounded, withMoreNodes } from "../members.ts";
 import type { BundleName, ClusterRecord, DeployedCluster, FoundResources } from "../model.ts";
-import { backupFolder } from "../names.ts";
+import { backupFolder, NO_BACKUPS } from "../names.ts";
 import { nodesInPublicSubnets, vpcCidrs } from "../network.ts";
 import { isNewcomer, planUp, refuseLostData } from "../plan.ts";
 import { instancePolicy } from "../policies.ts";
@@ -89,15 +90,17 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   const cluster: DeployedCluster = { ...found, record };
   if (record.isPrivate) await warnIfVpcIsShutOut(context, cluster, clientCidrs ?? []);
   else if (keepsClients) await warnIfCallerIsShutOut(context, cluster);
+  const stopsBackups = options.requested.backupTo === NO_BACKUPS && found.record !== null && !options.dryRun;
   if (plan.steps.length === 0) {
     for (const line of nodeLines(cluster)) context.say(line);
-    const backup = options.dryRun ? undefined : await backUp(context, options, cluster);
+    if (stopsBackups) await stopBackups(context, cluster);
+    const backup = options.dryRun ? undefined : await backUp(context, options, cluster, record.backupTo);
     context.document({
       ...summary(context, { steps: [], notes: [] }),
       nodes: describeNodes(cluster),
       backup,
     });
-    if (backup === undefined) context.say("nothing to do");
+    if (backup === undefined && !stopsBackups) context.say("nothing to do");
     return 0;
   }
   const attempt = { record, clientCidr: given?.join(",") };
@@ -116,14 +119,15 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   const again = [
     "up",
     record.hasTokens && "--auth",
-    record.backupTo !== undefined && `--backup-to ${record.backupTo}`,
+    (record.backupTo !== undefined || stopsBackups) && `--backup-to ${record.backupTo ?? NO_BACKUPS}`,
     given !== null && `--client-cidr ${attempt.clientCidr}`,
   ]
     .filter(Boolean)
     .join(" ");
   const advice = `\`${context.commandLine(again)}\` goes on from there, \`${context.commandLine("destroy")}\` takes it away.`;
   await withAdvice(account, attempt, () => executePlan(context, plan, found, record, options.wait, advice));
-  return finish(context, options, plan, await discover(account));
+  if (stopsBackups) await stopBackups(context, cluster);
+  return finish(context, options, plan, await discover(account), found.record?.backupTo);
 }
 
 /** Executes the plan. Joining nodes start one at a time: each must be a member before the next one starts. */
@@ -245,10 +249,12 @@ async function backUp(
   context: DeployContext,
   { requested }: UpOptions,
   cluster: DeployedCluster,
+  before: string | undefined,
 ): Promise<string | undefined> {
   const folder = backupFolder(context.account.cluster, cluster.record);
   if (folder === undefined) return undefined;
-  return (await startBackups(context, cluster, folder, requested.backupTo !== undefined)) ?? undefined;
+  const request = { folder, isRequested: requested.backupTo !== undefined, before };
+  return (await startBackups(context, cluster, request)) ?? undefined;
 }
 
 async function finish(
@@ -256,6 +262,7 @@ async function finish(
   options: UpOptions,
   plan: DeployPlan,
   found: FoundResources,
+  backupToBefore: string | undefined,
 ): Promise<number> {
   const { record } = found;
   if (record === null) {
@@ -267,7 +274,13 @@ async function finish(
   const cluster: DeployedCluster = { ...found, record };
   const ids = record.nodes.map(({ id }) => id).filter((id) => !plan.lost.includes(id));
   for (const line of nodeLines(cluster)) context.say(line);
-  const ready = await awaitHealth(context, cluster, ids, options.wait);
+  // A cluster that has lost a node needs its backups most, so a change of the bucket alone does not wait for that node.
+  const isOnlyBackups =
+    options.requested.backupTo !== undefined &&
+    plan.steps.every(({ kind }) => /^write-(record|role-policy)$/.test(kind));
+  const health = isOnlyBackups ? await showHealth(context, cluster) : null;
+  const isDegraded = health !== null && !health.isUnreachable && missing(health, ids) !== "";
+  const ready = isDegraded ? null : await awaitHealth(context, cluster, ids, options.wait);
   const nodes = describeNodes(cluster);
   context.say("");
   if (record.hasTls) context.say(`${context.commandLine("ca")} > ca.pem`);
@@ -284,7 +297,7 @@ async function finish(
   const isStarting = ready === null && plan.steps.some(({ kind }) => /^(run|start)-instance$/.test(kind));
   if (isStarting && record.backupTo !== undefined)
     context.say(`No backup was taken: run \`${context.commandLine("up")}\` again when the nodes are ready.`);
-  const backup = isStarting ? undefined : await backUp(context, options, cluster);
+  const backup = isStarting ? undefined : await backUp(context, options, cluster, backupToBefore);
   context.document({ ...summary(context, plan), ready, nodes, backup });
   for (const node of plan.lost) refuseLostData(node, found, (words) => context.commandLine(words));
   return 0;

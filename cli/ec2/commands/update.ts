@@ -31,6 +31,8 @@ const INSTALL_WITHIN_SECONDS = 300;
  * may still be starting.
  */
 const OTHERS_WITHIN_MS = 30_000;
+/** The releases whose bundle has no backup script. */
+const WITHOUT_BACKUPS = /^0\.[0-8]\./;
 
 /** `raft-lite ec2 update`: installs this version on one node at a time, the leader last. Stops at the first failure. */
 export function update(options: UpdateOptions, tools: Tools): Promise<number> {
@@ -55,6 +57,10 @@ export function update(options: UpdateOptions, tools: Tools): Promise<number> {
         `${order.length > 1 ? "; the leader hands over before it stops" : ""}:`,
     );
     context.show(steps);
+    if (record.backupTo !== undefined && WITHOUT_BACKUPS.test(wanted.bundle.version))
+      context.say(
+        `warning: ${wanted.bundle.version} cannot take backups, so those to ${record.backupTo} stop until the next \`${context.commandLine("update")}\``,
+      );
     const question = `Update ${order.length} of ${record.nodes.length} nodes?`;
     if (!(await context.mayGoOn(question, options.yes))) return 1;
     await context.apply(found, steps, `\`${context.commandLine("update")}\` goes on from there.`);

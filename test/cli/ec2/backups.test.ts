@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { readBackupTo } from "../../../cli/commands/ec2-flags.ts";
 import { bundleOf } from "./support/deployment.ts";
 import { isAllowed } from "./support/iam-evaluator.ts";
@@ -88,4 +88,87 @@ test("with --wait 0, a new cluster's first backup is left to the next `up`", asy
   expect((await d.up({ requested, wait: 0 })).stdout).toContain("No backup was taken");
   d.cloud.world.clock.pass(120_000);
   expect((await d.up()).stdout).toContain("Backup: s3://safe/raft/");
+});
+
+test.each([false, true])(
+  "--backup-to none turns backups off until they are requested again (tokens: %s)",
+  async (auth) => {
+    const d = onCloud();
+    await d.up({ requested: { ...requested, auth } });
+    const off = { requested: { backupTo: readBackupTo("none") } };
+    expect((await d.up({ ...off, dryRun: true })).stdout).not.toContain("Backups are off");
+    for (const run of [await d.up(off), await d.up(off)])
+      expect(run).toMatchObject({ code: 0, stdout: expect.stringContaining("Backups are off") });
+    expect(d.cloud.iam.policiesOf(instanceOf(d, "A").profile!).join()).not.toContain("safe");
+    expect((await d.status()).stdout).not.toContain("backup");
+    expect((await d.up()).stdout).toContain("nothing to do");
+    const scripts = vi.spyOn(d.nodes.backups, "execute");
+    await d.up({ requested });
+    expect(scripts.mock.calls.filter(([, , line]) => line.includes("--schedule"))).toHaveLength(3);
+    expect(d.nodes.backups.taken).toHaveLength(2);
+  },
+);
+
+test("after failed first backups, the error names the last bucket that worked", async () => {
+  const d = await running();
+  d.nodes.backups.isDenied = true;
+  expect((await d.up({ requested })).error?.message).toMatch(/up --backup-to none.*` turns backups off/);
+  d.nodes.backups.isDenied = false;
+  await d.up();
+  d.nodes.backups.isDenied = true;
+  expect((await d.up({ requested })).error?.message).not.toContain("stopped");
+  for (const backupTo of ["s3://saef", "s3://saef", "s3://sfae"])
+    expect((await d.up({ requested: { backupTo } })).error?.message).toMatch(
+      /Backups to s3:\/\/safe\/raft have stopped: `.* up --backup-to s3:\/\/safe\/raft[ `]/,
+    );
+});
+
+test.each([
+  ["A", false],
+  ["C", false],
+  ["C", true],
+] as const)(
+  "a hung instance of %s holds up neither `status` nor backups (private: %s)",
+  async (id, isPrivate) => {
+    const d = onCloud();
+    await d.up({ requested: { ...requested, isPrivate } });
+    const { commands } = d.cloud.ssm;
+    const { execute } = commands;
+    d.nodes.broken.add(id);
+    commands.execute = (instance, lines) =>
+      instance === instanceOf(d, id) ? new Promise(() => {}) : execute(instance, lines);
+    const startedAt = d.cloud.world.now;
+    expect((await d.status()).stdout).toContain(`cannot read the backup state of ${id}`);
+    expect(d.cloud.world.now - startedAt).toBeLessThan(30_000);
+    for (const backupTo of ["s3://safe/raft", "s3://other"]) {
+      const stdout = expect.stringMatching(`skipped the backups on ${id}[^]*Backup: ${backupTo}/`);
+      expect(await d.up({ requested: { backupTo } })).toMatchObject({ code: 0, stdout });
+    }
+    const stdout = expect.stringContaining(`${id} may still try`);
+    expect(await d.up({ requested: { backupTo: "none" } })).toMatchObject({ code: 0, stdout });
+  },
+);
+
+test("without a quorum, a failed backup is not blamed on the bucket", async () => {
+  const d = onCloud();
+  await d.up({ requested });
+  d.nodes.broken.add("B").add("C");
+  d.nodes.backups.isDenied = true;
+  const { error } = await d.up({ requested });
+  expect(error?.message).toContain("quorum");
+  expect(error?.message).not.toContain("bucket");
+});
+
+test.each([
+  ["0.8.0", true],
+  ["0.9.0", false],
+  ["0.10.0", false],
+])("a rollback to %s warns that backups stop: %s", async (version, warns) => {
+  const d = onCloud();
+  d.bundle = { ...bundleOf("old"), version };
+  await d.up();
+  d.bundle = bundleOf("new");
+  await d.update();
+  await d.up({ requested });
+  expect((await d.update({ rollback: true })).stdout.includes("cannot take backups")).toBe(warns);
 });

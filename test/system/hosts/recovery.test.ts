@@ -1,7 +1,7 @@
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { Sandbox } from "../../support/process/sandbox.ts";
+import { CHECKOUT, Sandbox } from "../../support/process/sandbox.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { OPERATOR, Region } from "./support/region.ts";
 
@@ -122,31 +122,53 @@ describe.skipIf(whyNoHosts() !== null)("tokens and backups on EC2", { timeout: L
       .toContain("cannot read /run/raft-lite/tokens");
   });
 
-  test("after destroy --delete-data, a new cluster gets every key back from the backup", async () => {
-    await cli("ec2 destroy --delete-data --yes");
-    expect([...region.model.ssm.parameters.keys()]).toEqual([]);
+  test("the manual's restore brings every key into a new cluster, with five Elastic IPs, and keeps the old volumes", async () => {
+    region.model.ec2.catalogue.maxElasticIps = 5;
     const before = stored();
-    expect(await up()).not.toContain(folder);
-    expect(stored()).toEqual(before);
-    writeFileSync(file("keys.json"), (await cli(`kv export  --from ${inS3(lastGood.url)}`)).stdout);
-    await kv(`import ${file("keys.json")} --only-missing`);
+    const volumes = () =>
+      [...region.model.ec2.volumes.all.values()].filter(({ state }) => state === "available");
+    copyFileSync(inS3(lastGood.url), file("backup.gz"));
+    const block = readFileSync(join(CHECKOUT, "docs/operating/ec2.md"), "utf8")
+      .split("### Restore")[1]!
+      .split("```")[1]!;
+    let output = "";
+    for (const [, words, target] of block.matchAll(/^raft-lite (.*?)(?: > (\S+))?(?: +#.*)?$/gm)) {
+      const line = words!
+        .replace(/backup\.gz|keys\.json|ca\.pem|token$/g, file)
+        .replace("https://ADDRESS:8000", url)
+        .replace("BUCKET/PREFIX", "safe/raft")
+        .replace("ec2 destroy", "$& --yes")
+        .replace("ec2 up", `$& --yes --json --client-cidr ${OPERATOR}`);
+      output = (await cli(line)).stdout;
+      if (target) writeFileSync(file(target), output);
+      if (line.startsWith("ec2 up")) url = JSON.parse(output).nodes[0].url;
+    }
+    copyFileSync(file("ca.pem"), file("ca"));
     expect((await kv("export ")).stdout).toBe(exported);
+    expect((await cli(`kv export --from ${inS3(JSON.parse(output).backup)}`)).stdout).toBe(exported);
+    expect(volumes()).toHaveLength(3);
+
+    await cli("ec2 destroy --delete-data --yes");
+    expect([...region.model.ssm.parameters.keys()].filter((name) => !name.includes("/new/"))).toEqual([]);
+    expect(stored()).toEqual(before);
   });
 
-  test("up schedules the backups of a running cluster", async () => {
+  test("up stops and schedules the backups of a running cluster", async () => {
     const host = await region.hostOf("B");
-    await host.insist("systemctl", "disable", "--now", "raft-lite-backup.timer");
-    const { backup } = await json(`ec2 up --yes --client-cidr ${OPERATOR} --backup-to s3://other`);
+    expect((await cli("ec2 up --name new --yes --backup-to none")).stdout).not.toContain("warning");
+    await expect(host.insist("systemctl", "is-active", "raft-lite-backup.timer")).rejects.toThrow();
+    expect(() => host.read("/etc/raft-lite/backup-to")).toThrow();
+    const { backup } = await json(`ec2 up --name new --yes --client-cidr ${OPERATOR} --backup-to s3://other`);
     expect(backup).toContain(`${host.read("/etc/raft-lite/backup-to").trim()}/hour-`);
-    expect(backup).toMatch(/^s3:\/\/other\/raft-lite-/);
+    expect(backup).toMatch(/^s3:\/\/other\/new-/);
     expect(await host.insist("systemctl", "is-active", "raft-lite-backup.timer")).toBe("active\n");
   });
 
   test("status authenticates on the instances if their addresses are private", async () => {
-    const record = region.model.ssm.parameters.get("/raft-lite/raft-lite/cluster")!;
+    const record = region.model.ssm.parameters.get("/raft-lite/new/cluster")!;
     record.value = record.value.replace('"isPrivate":false', '"isPrivate":true');
     await region.operator.run("ip", "route", "add", "unreachable", "172.31.0.0/16");
-    expect(await json("ec2 status")).toMatchObject({ quorum: true });
+    expect(await json("ec2 status --name new")).toMatchObject({ quorum: true });
     expect(region.scripts.join()).toContain("curl --header @-");
   });
 });

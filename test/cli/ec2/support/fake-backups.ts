@@ -32,6 +32,10 @@ export class FakeBackups {
       this.#folders.set(instance.id, line.split(" ")[1]!);
       return success("");
     }
+    if (line.includes("systemctl disable")) {
+      this.#folders.set(instance.id, "");
+      return success("");
+    }
     const url = `${folder}/hour-00.backup.gz`;
     const seconds = Math.floor(this.#cloud.world.now / 1000);
     const mayUpload = this.#cloud.iam
