@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { ownerNote } from "../../ec2-node/disk/file-owner.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { credentialWarnings } from "../../shared/http/access/credential-warnings.ts";
 import { parseSecrets, withoutBlanks } from "../../shared/http/access/credentials.ts";
@@ -46,9 +47,13 @@ export function readCredentialFile(flag: string, file: string): string {
     bytes = readFileSync(file);
   } catch (error) {
     const reason = (error as NodeJS.ErrnoException).code ?? "unknown error";
-    throw new RaftLiteError("secret-unreadable", `${flag}: cannot read ${file} (${reason})`, {
-      cause: error,
-    });
+    throw new RaftLiteError(
+      "secret-unreadable",
+      `${flag}: cannot read ${file} (${reason})${ownerNote(error, file)}`,
+      {
+        cause: error,
+      },
+    );
   }
   return withoutLineEnd(`${flag} ${file}`, decodeCredentials(`${flag} ${file}`, bytes));
 }

@@ -3,6 +3,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { decodeText } from "../../shared/util/decode-text.ts";
+import { ownerNote } from "../disk/file-owner.ts";
 
 export interface PemFile {
   /** The flag and the path, for messages. */
@@ -22,7 +23,10 @@ export function readPem(flag: string, path: string): PemFile {
   try {
     bytes = readFileSync(path);
   } catch (error) {
-    throw badFile({ name }, `cannot be read (${(error as NodeJS.ErrnoException).code})`);
+    throw badFile(
+      { name },
+      `cannot be read (${(error as NodeJS.ErrnoException).code})${ownerNote(error, path)}`,
+    );
   }
   if (bytes.length === 0) throw badFile({ name }, "is empty");
   const text = (decodeText(bytes) ?? "").replace(/^[ \t]+/gm, "");
