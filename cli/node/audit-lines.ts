@@ -29,22 +29,33 @@ const OP_OF_VERB: Partial<Record<Verb, string>> = {
 };
 
 export function completedLine(source: AuditSource, action: AuditedAction, value: unknown): string {
-  if (!("bytes" in action)) return line(source, "applied", [{ ...action, ok: true }]);
+  if (!("bytes" in action)) return line(source, { outcome: "applied" }, [{ ...action, ok: true }]);
   const { index, result } = value as CommandOutcome;
-  if (isRefusal(result)) return line(source, "none", opsOf(action), index, result.refused);
-  return line(source, "applied", opsOf(action, result), index);
+  if (isRefusal(result)) return line(source, { outcome: "none", index, code: result.refused }, opsOf(action));
+  return line(source, { outcome: "applied", index }, opsOf(action, result));
 }
 
 export function failedLine(source: AuditSource, action: AuditedAction, error: unknown): string {
   const { code, status, details } = publicError(error);
+  if (code === "result-lost") return replayedLine(source, action, undefined, code);
   const isNone = status < 500 || details.outcome === "none";
   const outcome = details.applied === true && !isNone ? "applied" : isNone ? "none" : "unknown";
-  return line(source, outcome, opsOf(action), undefined, code);
+  return line(source, { outcome, code }, opsOf(action));
 }
 
-function line(source: AuditSource, outcome: string, ops: object[], index?: number, code?: string): string {
+/** The line of a request that only repeated an idempotency key. `index` is that of the first request. */
+export function replayedLine(
+  source: AuditSource,
+  action: AuditedAction,
+  index?: number,
+  code?: string,
+): string {
+  return line(source, { outcome: "none", replayed: true, index, code }, opsOf(action));
+}
+
+function line(source: AuditSource, result: object, ops: object[]): string {
   const { node, token, from } = source;
-  return `${jsonText({ time: new Date().toISOString(), node, token, from, outcome, index, code, ops })}\n`;
+  return `${jsonText({ time: new Date().toISOString(), node, token, from, ...result, ops })}\n`;
 }
 
 /** Without a `result`, the operations have no `ok`. */

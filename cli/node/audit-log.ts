@@ -5,14 +5,16 @@ import { resolve } from "node:path";
 import type { Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { makeDataDirectory } from "../../ec2-node/disk/data-directory.ts";
+import { ownerNote } from "../../ec2-node/disk/file-owner.ts";
 import type { NodeAudit } from "../../ec2-node/http/audited-routes.ts";
 import type { NodeSettings } from "../../ec2-node/run-node.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { AuditedAction } from "../../shared/http/context.ts";
+import type { CommandOutcome } from "../../shared/node/api.ts";
 import type { Metric } from "../../shared/node/observe/metrics.ts";
 import { counter } from "../../shared/node/observe/metrics.ts";
 import { warn } from "../../shared/text/warn.ts";
-import { completedLine, failedLine } from "./audit-lines.ts";
+import { completedLine, failedLine, replayedLine } from "./audit-lines.ts";
 
 /** Lines are collected for this long, so that many share one write. */
 const COLLECT_MS = 100;
@@ -36,6 +38,8 @@ export class AuditLog implements NodeAudit {
   /** Whether a failed write has left a part of a line in the file. */
   #isTorn = false;
   #dropped = 0;
+  /** The index of the last command that was logged as new. */
+  #lastIndex = 0;
 
   private constructor(node: string, path: string, stdout: Writable, file: FileHandle | null) {
     this.#node = node;
@@ -53,7 +57,7 @@ export class AuditLog implements NodeAudit {
     } catch (error) {
       throw new RaftLiteError(
         "bad-audit-log",
-        `--audit-log: cannot open the file: ${(error as Error).message}`,
+        `--audit-log: cannot open the file: ${(error as Error).message}${ownerNote(error, path, constants.W_OK)}`,
       );
     }
   }
@@ -71,10 +75,22 @@ export class AuditLog implements NodeAudit {
     }
   }
 
-  record(token: string, from: string, action: AuditedAction, outcome: Promise<unknown>): void {
+  record(
+    token: string,
+    from: string,
+    action: AuditedAction,
+    outcome: Promise<unknown>,
+    appliedIndex: number,
+  ): void {
     const source = { node: this.#node, token, from };
     outcome.then(
-      (value) => this.#add(completedLine(source, action, value)),
+      (value) => {
+        const index = "bytes" in action ? (value as CommandOutcome).index : null;
+        // A retry gets the index of the first attempt. That was applied before the retry arrived, or is answered with it.
+        const isReplay = index !== null && (index <= appliedIndex || index === this.#lastIndex);
+        if (!isReplay) this.#lastIndex = index ?? this.#lastIndex;
+        this.#add(isReplay ? replayedLine(source, action, index) : completedLine(source, action, value));
+      },
       (error: unknown) => this.#add(failedLine(source, action, error)),
     );
   }

@@ -5,7 +5,14 @@ import { nodeHttpHost } from "./http-host.ts";
 
 /** An audit log. Its methods must not throw. */
 export interface NodeAudit {
-  record(token: string, from: string, action: AuditedAction, outcome: Promise<unknown>): void;
+  /** `appliedIndex` is the node's applied index when the action began. */
+  record(
+    token: string,
+    from: string,
+    action: AuditedAction,
+    outcome: Promise<unknown>,
+    appliedIndex: number,
+  ): void;
   metrics(): readonly Metric[];
 }
 
@@ -15,7 +22,7 @@ interface Auditing {
 }
 
 /** Connects the routes to an audit log. A caller's address is read when its request begins, because a closed socket has none. */
-export function auditing(log: NodeAudit | undefined): Auditing {
+export function auditing(log: NodeAudit | undefined, appliedIndex: () => number): Auditing {
   if (log === undefined) return { instrument: (route) => route, audit: undefined };
   return {
     instrument: (route) => ({
@@ -26,6 +33,6 @@ export function auditing(log: NodeAudit | undefined): Auditing {
       },
     }),
     audit: ({ access, from = "" }: RoutedRequest & { from?: string }, action, outcome) =>
-      log.record(access.rights.name, from, action, outcome),
+      log.record(access.rights.name, from, action, outcome, appliedIndex()),
   };
 }

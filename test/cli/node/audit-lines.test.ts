@@ -10,7 +10,7 @@ test.each([
   ["timeout", 503, { outcome: "unknown" }, "unknown"],
   ["no-leader", 503, { outcome: "none" }, "none"],
   ["overloaded", 429, {}, "none"],
-  ["result-lost", 500, { applied: true }, "applied"],
+  ["result-lost", 500, { applied: true }, "none"],
 ] as const)(
   "a write that fails with %s is logged with its outcome, and without the message",
   (code, status, details, outcome) => {
@@ -20,6 +20,7 @@ test.each([
       time: expect.any(String),
       outcome,
       code,
+      ...(code === "result-lost" && { replayed: true }),
       ops: [{ op: "put", key: "x" }],
     });
   },

@@ -9,9 +9,12 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
+import { userInfo } from "node:os";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { createClient } from "../../../exports/client-node.ts";
+import { blocksOf } from "../../package/tarball/blocks-of.ts";
+import { findTool } from "../../support/process/find-tool.ts";
 import { call } from "../../support/process/http.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -182,3 +185,67 @@ describe.runIf(process.platform === "linux")("on Linux", () => {
     expect(await node.ended()).toEqual({ code: 0, signal: null });
   });
 });
+
+test("a replayed idempotency key is not logged as a second change, even after a restart", async ({
+  sandbox,
+}) => {
+  const first = await audited(sandbox);
+  let request: Request | undefined;
+  const replay = (url: string) => fetch(new Request(request!.url.replace(first.url, url), request!.clone()));
+  const twice = async (sent: Request) => {
+    if (sent.method === "GET") return fetch(sent);
+    request = sent;
+    return (await Promise.all([replay(first.url), replay(first.url)]))[0];
+  };
+  await createClient({ nodes: [first.url], token: TOKEN, fetch: twice, timeoutMs: 50_000 }).put("k", VALUE);
+  await first.client.put("k", "later");
+  await replay(first.url);
+  await until("the lines are written", () => first.lines().length === 4);
+  await first.node.kill();
+  const { url, lines } = await audited(sandbox);
+  await replay(url);
+  const { index } = lines()[0];
+  const [applied, replayed] = [{ outcome: "applied" }, { outcome: "none", replayed: true, index }];
+  await expect.poll(lines, POLLING).toMatchObject([applied, replayed, applied, replayed, replayed]);
+});
+
+const MANUAL = "docs/operating/security.md";
+
+test.skipIf(findTool("jq") === null)("the manual's search continues after a torn line", ({ sandbox }) => {
+  const line = blocksOf(MANUAL, "json").find((block) => block.includes("delete-prefix"))!;
+  const torn = line.slice(0, 60);
+  writeFileSync(join(sandbox.directory, "A.log"), `${line}${torn}\n${line}${torn}`);
+  writeFileSync(join(sandbox.directory, "B.log"), line + line.replace("app/", "other/"));
+  const search = blocksOf(MANUAL, "sh").find((block) => block.includes("--arg k"))!;
+  expect(execFileSync("sh", ["-c", search], { cwd: sandbox.directory, encoding: "utf8" })).toBe(
+    line.repeat(3),
+  );
+});
+
+test.skipIf(!existsSync("/usr/sbin/logrotate"))(
+  "the manual's logrotate stanza loses no line",
+  async ({ sandbox }) => {
+    const { node, client, path } = await audited(sandbox);
+    const { uid, gid } = userInfo();
+    const stanza = blocksOf(MANUAL, "logrotate")[0]!
+      .replace("/var/lib/raft-lite", sandbox.directory)
+      .replace("su raft-lite raft-lite", `su ${uid} ${gid}`)
+      .replace("systemctl reload raft-lite", `kill -HUP ${readFileSync(join(path, "../raft.pid"), "utf8")}`);
+    writeFileSync(join(sandbox.directory, "stanza"), stanza, { mode: 0o644 });
+    const run = (line: string) =>
+      execFileSync("sh", ["-c", line], { cwd: sandbox.directory, encoding: "utf8" });
+    for (const key of "abc") {
+      await client.put(key, VALUE);
+      run("/usr/sbin/logrotate --force --state state stanza");
+      await until("the node has reopened the file", () => existsSync(path));
+    }
+    node.signal("SIGTERM");
+    await node.ended();
+    expect(existsSync(`${path}.3.gz`)).toBe(true);
+    expect(
+      run("gzip -dcf data/audit.log*")
+        .match(/(?<="key":")./g)!
+        .sort(),
+    ).toEqual([..."abc"]);
+  },
+);
