@@ -3,6 +3,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { startNode } from "../../../ec2-node/start-node.ts";
 import { Client } from "../../../shared/client/client.ts";
 import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
@@ -66,7 +67,7 @@ async function sessionsOf(node: string): Promise<string[]> {
 
 describe.skipIf(PYTHON === null).concurrent("the guide's Python examples", { timeout: 150_000 }, () => {
   test("swap a value once, and watch it change, disappear and return", async () => {
-    const program = await python(SWAP + WATCH);
+    const program = await python(SWAP + WATCH.replace(/^ +break .*/m, ""));
     await program.line("blue");
     await client.put("color", "grün");
     await program.line("grün");
@@ -75,6 +76,35 @@ describe.skipIf(PYTHON === null).concurrent("the guide's Python examples", { tim
     await client.put("color", "red");
     await program.line("red");
     expect(program.lines).toEqual(["true", "false", "blue", "grün", "None", "red"]);
+  });
+
+  test.skipIf(IS_WINDOWS)("run as one file with a token, and release the lock on SIGTERM", async () => {
+    const token = "a".repeat(32);
+    const node = await startNode({
+      id: "A",
+      host: "127.0.0.1",
+      port: 0,
+      dataDir: sandbox.folder("token"),
+      token,
+    });
+    sandbox.atEnd(() => node[Symbol.asyncDispose]());
+    const code = withNodes(HELPER, [node.url]) + SWAP + WATCH + LOCK;
+    const program = sandbox.run("python", PYTHON!, ["-uc", code], {
+      env: { ...process.env, RAFT_TOKEN: token },
+    });
+    await program.line(WORKING);
+    program.signal("SIGTERM");
+    expect(await program.ended()).toMatchObject({ code: 143 });
+    expect(await new Client({ nodes: [node.url], token }).get("locks/report")).toMatchObject({
+      session: null,
+    });
+  });
+
+  test("a short TTL works, and an invalid one raises an error", async () => {
+    await worksBeyondTtl(await python(LOCK.replace('"locks/report"', '"short", ttl=5')));
+    const program = await python(LOCK.replace('"locks/report"', '"long", ttl=10**6'));
+    await program.ended();
+    expect(program.stderr).toMatch(/RuntimeError: .*TTL/);
   });
 
   test("a waiter takes over from a crashed holder, although a node is dead and its own session has ended", async () => {
@@ -167,7 +197,7 @@ describe.skipIf(PYTHON === null).concurrent("the guide's Python examples", { tim
 
 test.skipIf(IS_WINDOWS || findTool("curl") === null).concurrent("the guide's shell commands", async () => {
   const [commands] = blocksOf(GUIDE, "sh");
-  const script = withNodes(commands!, [url]).replace(/^raft-lite/m, `"${PINNED_NODE}" "${PROGRAM}"`);
+  const script = withNodes(commands!, [url]).replace(/^npx raft-lite/m, `"${PINNED_NODE}" "${PROGRAM}"`);
   const shell = sandbox.run("shell", "sh", ["-ec", script]);
   expect(await shell.ended(), shell.transcript()).toMatchObject({ code: 0 });
   expect(shell.stdout).toMatch(/^created\n\{.*"Key":"owner".*\}\n\d+\n$/);
