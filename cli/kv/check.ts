@@ -13,6 +13,15 @@ import { CANNOT_COMPARE, identifyMembers } from "./check-members.ts";
 import { Output } from "./output.ts";
 
 const MAX_REPORTED = 100;
+/** The fields of an entry, by their names in the HTTP API. */
+const FIELDS = {
+  Value: "value",
+  Flags: "exactFlags",
+  CreateIndex: "createIndex",
+  Session: "session",
+  LockIndex: "lockIndex",
+  ExpiresAt: "expiresAt",
+} as const;
 
 /** One member's entry for a key, or undefined if the key is absent there. */
 type Row = Entry | undefined;
@@ -62,7 +71,7 @@ export async function compareMembers(caller: Caller, prefix: string): Promise<Co
     const confirmed = await confirm(members, holders, (member) => rowAt(member, key));
     if (confirmed === null) continue;
     const indexes = members.map(({ id }, at) => `${id}=${confirmed[at]?.modifyIndex ?? "absent"}`);
-    differences.push(`${printable(key)}\t${printable(indexes.join(" "))}`);
+    differences.push(`${printable(key)}\t${printable(indexes.join(" "))}${fieldNote(confirmed)}`);
     if (differences.length > MAX_REPORTED) break;
   }
   await identifyMembers(caller, prefix, members);
@@ -130,6 +139,17 @@ function isBetween(row: Row, before: Entry, after: Entry): boolean {
   if (row?.createIndex !== before.createIndex) return false;
   const isInside = before.modifyIndex < row.modifyIndex && row.modifyIndex < after.modifyIndex;
   return isInside || isSame(row, before) || isSame(row, after);
+}
+
+/** Names the fields that differ between rows with the same ModifyIndex, which would otherwise look alike. */
+function fieldNote(rows: readonly Row[]): string {
+  const present = rows.filter((row) => row !== undefined);
+  const differs = (field: keyof Entry): boolean =>
+    present.some((a) =>
+      present.some((b) => a.modifyIndex === b.modifyIndex && !isDeepStrictEqual(a[field], b[field])),
+    );
+  const names = Object.entries(FIELDS).flatMap(([name, field]) => (differs(field) ? name : []));
+  return names.length === 0 ? "" : `\tdiffers in ${names.join(", ")}`;
 }
 
 function isSame(a: Row, b: Row): boolean {

@@ -61,7 +61,7 @@ test.each([
 ])("rows with the same ModifyIndex differ in %o", async (change) => {
   const base = { ...row("k"), Flags: "18446744073709551615" };
   expect(await differences({ A: { rows: [base] }, B: { rows: [{ ...base, ...change }] } })).toEqual([
-    "k\tA=5 B=5",
+    `k\tA=5 B=5\tdiffers in ${Object.keys(change)}`,
   ]);
 });
 

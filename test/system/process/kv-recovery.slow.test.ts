@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +8,9 @@ import { startNode } from "../../../ec2-node/start-node.ts";
 import { Client } from "../../../shared/client/client.ts";
 import type { Frame } from "../../../shared/node/snapshots/frames.ts";
 import { FrameWriter, SnapshotFrameReader } from "../../../shared/node/snapshots/frames.ts";
+import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
+import { findTool } from "../../support/process/find-tool.ts";
 import { BIN, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
@@ -54,22 +57,35 @@ function rewritten(backup: Uint8Array, change: (frame: Frame) => Frame): Buffer 
   return Buffer.concat([...new SnapshotFrameReader().read(backup)].map((one) => writer.write(change(one))));
 }
 
-test("`kv export --from` prints what `kv export` printed at the time of the backup, without locks", async () => {
+test("`kv export --from` prints what `kv export` printed at the time of the backup, without locks and registrations", async () => {
   await using _plain = await client.lock("then/lock");
-  await using overwritten = await client.lock("then/overwritten");
+  await using _overwritten = await client.lock("then/overwritten");
   await client.put("then/overwritten", "v");
-  await client.txn([{ verb: "lock", key: "then/held", value: "data", session: overwritten.session }]);
+  const { ID: session } = (await (await fetch(`${url}/v1/session/create`, { method: "PUT" })).json()) as {
+    ID: string;
+  };
+  await client.txn([{ verb: "lock", key: "then/held", value: "data", session }]);
+  const instance = await client.register("then/instance", "10.0.0.7");
   await client.put("then/ü", randomBytes(100), { flags: 2n ** 64n - 1n });
   await client.put("then/brief", "v", { expireInMs: 3000 });
   const backup = await backUp("then.backup");
+  await instance.release();
   const { stdout } = await kv("export");
   const keys = JSON.parse(stdout).map(({ key }: { key: string }) => key);
   expect(keys).toEqual(["then/brief", "then/held", "then/ü"]);
   await until("the key has expired", async () => (await client.get("then/brief")) === null);
 
   save("then.gz", gzipSync(backup));
-  expect(await exportOffline("--from then.backup")).toEqual({ code: 0, stdout, stderr: "" });
-  expect(await exportOffline("then/ --from then.gz")).toEqual({ code: 0, stdout, stderr: "" });
+  expect(await exportOffline("--from then.backup")).toEqual({
+    code: 0,
+    stdout,
+    stderr: expect.stringMatching(/^5 keys omitted/),
+  });
+  expect(await exportOffline("then/ --from then.gz")).toEqual({
+    code: 0,
+    stdout,
+    stderr: expect.stringMatching(/^3 keys omitted/),
+  });
   expect((await exportOffline("other/ --from then.gz")).stdout).toBe("[]\n");
   expect(readFileSync(join(sandbox.directory, "then.backup")).equals(backup)).toBe(true);
 
@@ -162,3 +178,26 @@ test("`kv delete --dry-run` lists the keys, deletes nothing, and has the exit co
   expect(await kv("delete dry/a --cas 1 --dry-run")).toMatchObject({ code: 3, stdout: "" });
   expect(await client.keys("dry")).toHaveLength(3);
 });
+
+test.skipIf(findTool("jq") === null)(
+  "etcd's JSON gets a warning, and imports after the guide's jq line",
+  async () => {
+    const base64 = (text: string) => Buffer.from(text).toString("base64");
+    const kvs = [
+      { key: base64("/etcd/größe"), value: "/wA=" },
+      { key: base64("/etcd/empty") },
+      { key: base64("/etcd/leased"), value: "MQ==", lease: 7587 },
+    ].map((row) => ({ ...row, create_revision: 2, mod_revision: 2, version: 1 }));
+    const input = JSON.stringify({ header: { revision: 2 }, kvs, count: 3 });
+    const stderr = expect.stringContaining("etcd's JSON");
+    expect(await kv("import -", input)).toMatchObject({ code: 1, stderr });
+    expect(await kv("import -", JSON.stringify([kvs[0]]))).toMatchObject({ code: 0, stderr });
+    const [line] = /jq .*/.exec(blocksOf("docs/start/from-etcd-or-consul.md", "sh")[0]!)!;
+    execFileSync("sh", ["-c", line], { input, cwd: sandbox.directory });
+    expect(await kv("import keys.json")).toMatchObject({ code: 0, stderr: "2 keys imported\n" });
+    expect((await client.list("/etcd/")).map(({ key, value }) => [key, ...value])).toEqual([
+      ["/etcd/empty"],
+      ["/etcd/größe", 255, 0],
+    ]);
+  },
+);
