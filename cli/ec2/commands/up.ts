@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { firstWriteLines } from "../../support/shell-text.ts";
 import { withAdvice } from "../advice.ts";
 import { CHANGED_MEANWHILE } from "../apply/identity.ts";
-import { startBackups, stopBackups } from "../backups.ts";
+import { startBackups, stopBackups, withWayBack } from "../backups.ts";
 import { isOpenToAll, overlap } from "../client-cidr.ts";
 import type { CommonOptions } from "../deploy-context.ts";
 import { DeployContext } from "../deploy-context.ts";
@@ -280,7 +280,11 @@ async function finish(
     plan.steps.every(({ kind }) => /^write-(record|role-policy)$/.test(kind));
   const health = isOnlyBackups ? await showHealth(context, cluster) : null;
   const isDegraded = health !== null && !health.isUnreachable && missing(health, ids) !== "";
-  const ready = isDegraded ? null : await awaitHealth(context, cluster, ids, options.wait);
+  const explain = (error: unknown): never => {
+    const hasMoved = backupToBefore !== undefined && backupToBefore !== record.backupTo;
+    throw hasMoved ? withWayBack(context, cluster, error, backupToBefore) : error;
+  };
+  const ready = isDegraded ? null : await awaitHealth(context, cluster, ids, options.wait).catch(explain);
   const nodes = describeNodes(cluster);
   context.say("");
   if (record.hasTls) context.say(`${context.commandLine("ca")} > ca.pem`);

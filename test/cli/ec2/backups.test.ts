@@ -172,3 +172,22 @@ test.each([
   await d.up({ requested });
   expect((await d.update({ rollback: true })).stdout.includes("cannot take backups")).toBe(warns);
 });
+
+test("if `up` times out after a change of the bucket, it says that backups have stopped", async () => {
+  const d = onCloud();
+  await d.up({ requested });
+  d.nodes.broken.add("C");
+  const { error } = await d.up({ requested: { backupTo: "s3://other" }, clientCidr: "192.0.2.0/24" });
+  expect(error?.message).toContain("Backups to s3://safe/raft have stopped");
+});
+
+test("a failed return to an earlier bucket says that backups have stopped, despite a node's old success there", async () => {
+  const d = onCloud();
+  const { stdout } = await d.up({ requested });
+  expect(stdout).toContain("Backup: ");
+  d.nodes.broken.add("A");
+  d.cloud.world.clock.pass(60_000);
+  await d.up({ requested: { backupTo: "s3://other" } });
+  d.nodes.backups.isDenied = true;
+  expect((await d.up({ requested })).error?.message).toContain("Backups to s3://other have stopped");
+});
