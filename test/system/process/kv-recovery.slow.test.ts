@@ -57,7 +57,7 @@ function rewritten(backup: Uint8Array, change: (frame: Frame) => Frame): Buffer 
   return Buffer.concat([...new SnapshotFrameReader().read(backup)].map((one) => writer.write(change(one))));
 }
 
-test("`kv export --from` prints what `kv export` printed at the time of the backup, without locks and registrations", async () => {
+test("`kv export --from` prints the backup's keys as `kv export` does, without locks and registrations", async () => {
   await using _plain = await client.lock("then/lock");
   await using _overwritten = await client.lock("then/overwritten");
   await client.put("then/overwritten", "v");

@@ -44,8 +44,9 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     ["without", []],
     ["with", PRE_VOTE],
   ] as const)("passes a program that only elects, %s pre-vote", async ([, edits], { sandbox }) => {
-    const { summary } = await judge(sandbox, [ONLY_ELECTS, ...edits], ELECTIONS);
+    const { summary, notes } = await judge(sandbox, [ONLY_ELECTS, ...edits], ELECTIONS);
     expect(summary).toBe("4 of 4 scenarios held.");
+    expect(notes.join()).toContain("sent no writes");
   });
 
   test.for([
