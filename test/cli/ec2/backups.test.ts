@@ -131,7 +131,7 @@ test.each([
   "a hung instance of %s holds up neither `status` nor backups (private: %s)",
   async (id, isPrivate) => {
     const d = onCloud();
-    await d.up({ requested: { ...requested, isPrivate } });
+    await d.up({ requested: { ...requested, private: isPrivate } });
     const { commands } = d.cloud.ssm;
     const { execute } = commands;
     d.nodes.broken.add(id);
