@@ -37,8 +37,12 @@ export class Cloud {
 
   /** Uploads a bundle. Pass `sha256` to store it under a checksum that does not match its bytes. */
   upload(bytes: Uint8Array, sha256: string = createHash("sha256").update(bytes).digest("hex")): BundleSource {
-    this.#write(join("s3", this.#bucket, bundleKey(sha256)), bytes);
+    this.putObject(this.#bucket, bundleKey(sha256), bytes);
     return { bucket: this.#bucket, sha256 };
+  }
+
+  putObject(bucket: string, key: string, bytes: Uint8Array): void {
+    this.#write(join("s3", bucket, key), bytes);
   }
 
   setParameter(name: string, value: string): void {

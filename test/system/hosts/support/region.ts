@@ -127,8 +127,8 @@ export class Region {
     for (const instance of ec2.instances.all.values()) {
       const host = this.#hosts.get(instance.id);
       if (host === undefined && instance.state === "running") {
-        for (const { objects } of s3.buckets.values())
-          for (const { body } of objects.values()) this.files.upload(body);
+        for (const { name, objects } of s3.buckets.values())
+          for (const [key, { body }] of objects) this.files.putObject(name, key, body);
         this.#hosts.set(instance.id, this.#launch(instance));
       } else if (host !== undefined && instance.state !== "running") {
         this.#hosts.delete(instance.id);
