@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { runProgram } from "./support/program.ts";
+import { runProgram } from "./support/arguments/program.ts";
 
 /** The subcommands, in the order in which the help lists them. */
 const COMMANDS = new Map<string, () => Promise<Command>>([

@@ -6,8 +6,8 @@ import { createInterface } from "node:readline";
 import { finished } from "node:stream/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { firstWriteLines, quoted, removalLine } from "../cli/support/shell-text.ts";
-import { terminalLine } from "../cli/support/terminal-line.ts";
+import { firstWriteLines, quoted, removalLine } from "../cli/support/terminal/shell-text.ts";
+import { terminalLine } from "../cli/support/terminal/terminal-line.ts";
 import { takeState } from "./dev-state.ts";
 
 /**

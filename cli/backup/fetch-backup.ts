@@ -2,8 +2,8 @@ import { readAll } from "../../ec2-node/http/read-all.ts";
 import { sendRequest } from "../../ec2-node/tls/send-request.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
-import { unreachable } from "../support/http-json.ts";
-import { trustedCa } from "../support/trusted-ca.ts";
+import { unreachable } from "../support/cluster/http-json.ts";
+import { trustedCa } from "../support/cluster/trusted-ca.ts";
 
 /** The idle timeout of the download. It is long, because the node may first have to find its leader. */
 const SILENCE_MS = 60_000;

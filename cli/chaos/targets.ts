@@ -2,11 +2,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { ChaosState } from "../../shared/protocol/chaos.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
-import type { JsonReply, JsonRequest } from "../support/http-json.ts";
-import { firstReached } from "../support/http-json.ts";
-import { readStatus } from "../support/node-report.ts";
-import { isGivenServer, relayAt } from "../support/relay.ts";
-import { failure } from "../support/reply-text.ts";
+import type { JsonReply, JsonRequest } from "../support/cluster/http-json.ts";
+import { firstReached } from "../support/cluster/http-json.ts";
+import { readStatus } from "../support/cluster/node-report.ts";
+import { isGivenServer, relayAt } from "../support/cluster/relay.ts";
+import { failure } from "../support/cluster/reply-text.ts";
 
 export type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonReply>;
 

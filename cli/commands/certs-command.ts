@@ -5,8 +5,8 @@ import { APPLE_MAX_DAYS } from "../../ec2-node/tls/settings.ts";
 import { listItems } from "../../shared/config/lists.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { print } from "../support/output.ts";
-import { quoted } from "../support/shell-text.ts";
+import { print } from "../support/terminal/output.ts";
+import { quoted } from "../support/terminal/shell-text.ts";
 
 /** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
 export function certsCommand(): Command {

@@ -17,14 +17,14 @@ import {
   untilListening,
   withState,
 } from "../chaos/targets.ts";
-import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
-import { firstReached, requestJson } from "../support/http-json.ts";
-import { print } from "../support/output.ts";
-import { isGivenServer } from "../support/relay.ts";
-import { failure } from "../support/reply-text.ts";
-import { commandLine } from "../support/shell-text.ts";
-import { readNodeUrl } from "../support/trusted-ca.ts";
-import { withoutQuotes } from "../support/typed-words.ts";
+import { withoutQuotes } from "../support/arguments/typed-words.ts";
+import { callingCommand, givenToken, givenUrls } from "../support/cluster/cluster-flags.ts";
+import { firstReached, requestJson } from "../support/cluster/http-json.ts";
+import { isGivenServer } from "../support/cluster/relay.ts";
+import { failure } from "../support/cluster/reply-text.ts";
+import { readNodeUrl } from "../support/cluster/trusted-ca.ts";
+import { print } from "../support/terminal/output.ts";
+import { commandLine } from "../support/terminal/shell-text.ts";
 
 const TIMEOUT_MS = 5000;
 /** The default lists all nodes of `npm start`, because the first node may have been stopped. */

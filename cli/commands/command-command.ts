@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { callingCommand, clusterUrls, givenToken } from "../support/cluster-flags.ts";
-import { sendCommand } from "../support/send-command.ts";
-import { withoutQuotes } from "../support/typed-words.ts";
+import { withoutQuotes } from "../support/arguments/typed-words.ts";
+import { callingCommand, clusterUrls, givenToken } from "../support/cluster/cluster-flags.ts";
+import { sendCommand } from "../support/cluster/send-command.ts";
 
 /** `raft-lite command "SET x=5"`: sends one command to any node of a cluster. */
 export function commandCommand(): Command {

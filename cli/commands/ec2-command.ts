@@ -3,7 +3,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import { DEFAULT_CLUSTER_NAME, readClusterName } from "../ec2/names.ts";
 import type { Tools } from "../ec2/tools.ts";
 import type { RequestedCluster } from "../ec2/wanted.ts";
-import { onStopSignals } from "../support/stop-signals.ts";
+import { onStopSignals } from "../support/process/stop-signals.ts";
 import {
   readBackupTo,
   readDataGb,

@@ -5,13 +5,13 @@ import { localAddress } from "../../ec2-node/options/self.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
-import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
-import type { JsonRequest } from "../support/http-json.ts";
-import { HEALTH_TIMEOUT_MS, requestJson } from "../support/http-json.ts";
-import { print } from "../support/output.ts";
-import { failure } from "../support/reply-text.ts";
-import { readNodeUrl } from "../support/trusted-ca.ts";
-import { variableText } from "../support/variables.ts";
+import { variableText } from "../support/arguments/variables.ts";
+import { callingCommand, givenToken, givenUrls } from "../support/cluster/cluster-flags.ts";
+import type { JsonRequest } from "../support/cluster/http-json.ts";
+import { HEALTH_TIMEOUT_MS, requestJson } from "../support/cluster/http-json.ts";
+import { failure } from "../support/cluster/reply-text.ts";
+import { readNodeUrl } from "../support/cluster/trusted-ca.ts";
+import { print } from "../support/terminal/output.ts";
 
 interface Target extends Pick<JsonRequest, "token" | "acceptsAnyCertificate"> {
   readonly url: string;

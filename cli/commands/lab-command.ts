@@ -5,8 +5,8 @@ import { EXAMPLE_TEMPLATE } from "../lab/harness/template.ts";
 import { EXIT_CODES } from "../lab/report/result.ts";
 import type { LabOptions } from "../lab/run-lab.ts";
 import { dropVariables } from "../node/node-variables.ts";
-import { print } from "../support/output.ts";
-import { isSupervised, onSupervisorGone } from "../support/supervision.ts";
+import { isSupervised, onSupervisorGone } from "../support/process/supervision.ts";
+import { print } from "../support/terminal/output.ts";
 import { nodeCommand } from "./node-command.ts";
 
 interface LabFlags extends Omit<LabOptions, "waitTimeoutMs"> {

@@ -2,12 +2,12 @@ import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
-import { callingCommand, clusterUrls, givenToken } from "../support/cluster-flags.ts";
-import { chooseNode, chosenFirst, firstReached } from "../support/http-json.ts";
-import { membersAt, requestMembers } from "../support/member-requests.ts";
-import { print } from "../support/output.ts";
-import { commandLine } from "../support/shell-text.ts";
-import { textTable } from "../support/text-table.ts";
+import { callingCommand, clusterUrls, givenToken } from "../support/cluster/cluster-flags.ts";
+import { chooseNode, chosenFirst, firstReached } from "../support/cluster/http-json.ts";
+import { membersAt, requestMembers } from "../support/cluster/member-requests.ts";
+import { print } from "../support/terminal/output.ts";
+import { commandLine } from "../support/terminal/shell-text.ts";
+import { textTable } from "../support/terminal/text-table.ts";
 
 /** The timeout allows for a leadership transfer, which precedes the removal of a leader. */
 const REMOVE_TIMEOUT_MS = 30_000;

@@ -6,9 +6,9 @@ import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { openInputPipe } from "../backup/pipes.ts";
 import { exactLine } from "../node/node-line.ts";
-import { print } from "../support/output.ts";
-import { quoted, whereItRuns } from "../support/shell-text.ts";
-import { onStopSignals } from "../support/stop-signals.ts";
+import { onStopSignals } from "../support/process/stop-signals.ts";
+import { print } from "../support/terminal/output.ts";
+import { quoted, whereItRuns } from "../support/terminal/shell-text.ts";
 import { nodeCommand } from "./node-command.ts";
 
 const LAST_PORT = 65535;

@@ -1,12 +1,12 @@
 import type { Command } from "commander";
 import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
-import { callingCommand, givenToken, givenUrls } from "../support/cluster-flags.ts";
-import { assessCluster, assessDisks, clusterTable, statusVerdict } from "../support/cluster-view.ts";
-import { withOtherMembers } from "../support/discover-cluster.ts";
-import type { NodeReport } from "../support/node-report.ts";
-import { reportOf } from "../support/node-report.ts";
-import { print } from "../support/output.ts";
-import { readNodeUrl } from "../support/trusted-ca.ts";
+import { callingCommand, givenToken, givenUrls } from "../support/cluster/cluster-flags.ts";
+import { assessCluster, assessDisks, clusterTable, statusVerdict } from "../support/cluster/cluster-view.ts";
+import { withOtherMembers } from "../support/cluster/discover-cluster.ts";
+import type { NodeReport } from "../support/cluster/node-report.ts";
+import { reportOf } from "../support/cluster/node-report.ts";
+import { readNodeUrl } from "../support/cluster/trusted-ca.ts";
+import { print } from "../support/terminal/output.ts";
 
 const TIMEOUT_MS = 2000;
 

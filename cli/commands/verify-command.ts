@@ -1,7 +1,7 @@
 import { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { print } from "../support/output.ts";
+import { print } from "../support/terminal/output.ts";
 import { checkRecordings } from "../verify/check-recordings.ts";
 import { verdictText } from "../verify/verdict-text.ts";
 

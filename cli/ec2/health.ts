@@ -1,9 +1,9 @@
 import { advisesReplacing } from "../../shared/protocol/released-texts.ts";
 import { parseJson } from "../../shared/util/json.ts";
-import type { ClusterView } from "../support/cluster-view.ts";
-import { assessCluster, lagOf } from "../support/cluster-view.ts";
-import type { NodeReport, ReportedStatus } from "../support/node-report.ts";
-import { readStatus } from "../support/node-report.ts";
+import type { ClusterView } from "../support/cluster/cluster-view.ts";
+import { assessCluster, lagOf } from "../support/cluster/cluster-view.ts";
+import type { NodeReport, ReportedStatus } from "../support/cluster/node-report.ts";
+import { readStatus } from "../support/cluster/node-report.ts";
 import type { DeployContext } from "./deploy-context.ts";
 import type { DeployedCluster } from "./model.ts";
 import type { NodeName } from "./names.ts";

@@ -1,6 +1,6 @@
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { commandLine } from "../support/shell-text.ts";
+import { commandLine } from "../support/terminal/shell-text.ts";
 
 /**
  * The tag with the cluster's name, on each of its resources. Resources are found by their tags, so there is no local state

@@ -1,6 +1,6 @@
 import { EC2 } from "@aws-sdk/client-ec2";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { editDistance } from "../support/edit-distance.ts";
+import { editDistance } from "../support/arguments/edit-distance.ts";
 
 /**
  * To be called when a region's endpoints were not found. Throws `region-unknown` if AWS does not have the region, and

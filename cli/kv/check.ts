@@ -6,7 +6,7 @@ import { scanPages } from "../../shared/client/calls/scan.ts";
 import type { Caller } from "../../shared/client/transport/perform.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
 import { printable } from "../../shared/text/printable.ts";
-import { endUnmet, print } from "../support/output.ts";
+import { endUnmet, print } from "../support/terminal/output.ts";
 import { isDotKey } from "./calls.ts";
 import type { Member } from "./check-members.ts";
 import { CANNOT_COMPARE, identifyMembers } from "./check-members.ts";

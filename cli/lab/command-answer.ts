@@ -1,5 +1,5 @@
 import { fieldsOf } from "../../shared/util/json.ts";
-import type { JsonReply } from "../support/http-json.ts";
+import type { JsonReply } from "../support/cluster/http-json.ts";
 import { messageText } from "./exchange.ts";
 
 export interface CommandAnswer {

@@ -1,6 +1,6 @@
 import { fieldsOf } from "../../shared/util/json.ts";
-import type { JsonReply } from "../support/http-json.ts";
-import { replyOrReason } from "../support/http-json.ts";
+import type { JsonReply } from "../support/cluster/http-json.ts";
+import { replyOrReason } from "../support/cluster/http-json.ts";
 import type { CommandAnswer } from "./command-answer.ts";
 import { readAnswer } from "./command-answer.ts";
 

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { fieldsOf } from "../../shared/util/json.ts";
-import type { JsonReply } from "../support/http-json.ts";
-import { replyOrReason } from "../support/http-json.ts";
+import type { JsonReply } from "../support/cluster/http-json.ts";
+import { replyOrReason } from "../support/cluster/http-json.ts";
 import type { Exchange } from "./exchange.ts";
 import { messageText } from "./exchange.ts";
 import type { HarnessEvents } from "./harness/harness.ts";

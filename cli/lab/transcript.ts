@@ -1,4 +1,4 @@
-import { quoted } from "../support/shell-text.ts";
+import { quoted } from "../support/terminal/shell-text.ts";
 import type { SentCommand } from "./command-sender.ts";
 
 /** A shell command with which a student can repeat an action of the lab, or a shell comment. */

@@ -1,4 +1,4 @@
-import { ProcessTree } from "../support/process-tree.ts";
+import { ProcessTree } from "../support/process/process-tree.ts";
 import type { KillOrder } from "./lock-watchdog.ts";
 
 /** The process that `startWatchdog` starts. */

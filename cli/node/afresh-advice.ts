@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { hostOf, isLoopback } from "../../ec2-node/restored/joiners.ts";
-import { removalLine } from "../support/shell-text.ts";
+import { removalLine } from "../support/terminal/shell-text.ts";
 import type { ProcessSettings } from "./process-settings.ts";
 
 type AdviceSettings = Pick<ProcessSettings, "dataDirectory" | "joins" | "secret" | "token" | "tlsSettings">;

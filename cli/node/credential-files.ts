@@ -1,8 +1,8 @@
 import { credentialWarnings } from "../../shared/http/access/credential-warnings.ts";
 import { checkSuccessor, parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
 import { warn } from "../../shared/text/warn.ts";
-import { errorLine } from "../support/output.ts";
-import { readCredentialFile } from "../support/secrets.ts";
+import { readCredentialFile } from "../support/arguments/secrets.ts";
+import { errorLine } from "../support/terminal/output.ts";
 
 /** Credential files are polled, because a file watch misses a replacement through a symbolic link, as in Kubernetes. */
 const READ_EVERY_MS = 1000;

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { NodeTrace } from "../../shared/node/observe/events.ts";
 import { namesNonMember } from "../../shared/protocol/released-texts.ts";
-import { removalLine } from "../support/shell-text.ts";
+import { removalLine } from "../support/terminal/shell-text.ts";
 import { nodeLine } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";
 

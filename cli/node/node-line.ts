@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { commandLine } from "../support/shell-text.ts";
+import { commandLine } from "../support/terminal/shell-text.ts";
 
 /** Values of flags, by their long names. true: a flag without a value. null: the flag is omitted. */
 export type Changes = Readonly<Record<string, string | number | true | null>>;

@@ -3,9 +3,9 @@ import { Command } from "commander";
 import { parseTimings } from "../../shared/config/timings.ts";
 import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
-import { warnOfMisspeltVariables } from "../support/misspelt-variables.ts";
-import { commandLine } from "../support/shell-text.ts";
-import { variableText } from "../support/variables.ts";
+import { warnOfMisspeltVariables } from "../support/arguments/misspelt-variables.ts";
+import { variableText } from "../support/arguments/variables.ts";
+import { commandLine } from "../support/terminal/shell-text.ts";
 import type { NodeFlags } from "./process-settings.ts";
 
 /** Flags that keep unauthorized callers out. */

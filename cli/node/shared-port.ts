@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import { localHost } from "../../ec2-node/options/self.ts";
-import { listenError } from "../support/free-ports.ts";
+import { listenError } from "../support/process/free-ports.ts";
 
 /** Limits the delay of a start. Except on loopback, Windows takes 2 s to refuse a connection. */
 const CONNECTS_WITHIN_MS = 500;

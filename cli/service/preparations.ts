@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
-import { quoted } from "../support/shell-text.ts";
+import { quoted } from "../support/terminal/shell-text.ts";
 import type { Service } from "./unit.ts";
 import { boundPaths, isHidden, isWithin, realPath, TEMPORARY } from "./unit.ts";
 

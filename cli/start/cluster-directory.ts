@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { pathProblem } from "../../ec2-node/disk/file-names.ts";
 import { makeDirectory } from "../../ec2-node/disk/make-directory.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { removalLine } from "../support/shell-text.ts";
+import { removalLine } from "../support/terminal/shell-text.ts";
 import type { StartLine } from "./start-line.ts";
 
 /**

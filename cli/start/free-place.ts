@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { holderOf } from "../../ec2-node/disk/data-directory.ts";
 import { lockDirectory } from "../../ec2-node/disk/directory-lock.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { listenError } from "../support/free-ports.ts";
+import { listenError } from "../support/process/free-ports.ts";
 import type { StartLine } from "./start-line.ts";
 import type { StartOptions } from "./start-options.ts";
 

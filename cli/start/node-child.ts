@@ -3,8 +3,8 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import type { ChaosRequest, SupervisorMessage } from "../chaos/messages.ts";
-import { endOf } from "../support/process-tree.ts";
-import { supervisedEnvironment } from "../support/supervision.ts";
+import { endOf } from "../support/process/process-tree.ts";
+import { supervisedEnvironment } from "../support/process/supervision.ts";
 import type { LocalNode } from "./start-options.ts";
 
 /** A node in a process of its own. It stops cleanly after `release`, and when this process dies. */

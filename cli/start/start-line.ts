@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { Changes } from "../node/node-line.ts";
 import { changedFlags } from "../node/node-line.ts";
-import { commandLine, isNpmStart, quoted, shellDirectory } from "../support/shell-text.ts";
+import { commandLine, isNpmStart, quoted, shellDirectory } from "../support/terminal/shell-text.ts";
 
 /** Reconstructs how the user ran `start`: directly, or through `npm start`, which forwards only the flags after `--`. */
 

@@ -1,8 +1,8 @@
 import { OUTPUT_BUFFER_BYTES } from "../../ec2-node/defaults.ts";
-import { LineOutput } from "../support/line-output.ts";
-import { firstWriteLines, quoted, removalLine } from "../support/shell-text.ts";
-import { openStdout } from "../support/stdout.ts";
-import { onStopSignals } from "../support/stop-signals.ts";
+import { onStopSignals } from "../support/process/stop-signals.ts";
+import { LineOutput } from "../support/terminal/line-output.ts";
+import { firstWriteLines, quoted, removalLine } from "../support/terminal/shell-text.ts";
+import { openStdout } from "../support/terminal/stdout.ts";
 import { claimClusterDirectory } from "./cluster-directory.ts";
 import { awaitFreePlace } from "./free-place.ts";
 import { LocalCluster } from "./local-cluster.ts";

@@ -1,9 +1,9 @@
 import { printable } from "../../shared/text/printable.ts";
-import { clusterTable } from "../support/cluster-view.ts";
-import type { LineOutput } from "../support/line-output.ts";
-import { reportOf } from "../support/node-report.ts";
-import type { Stdout } from "../support/stdout.ts";
-import { terminalLine } from "../support/terminal-line.ts";
+import { clusterTable } from "../support/cluster/cluster-view.ts";
+import { reportOf } from "../support/cluster/node-report.ts";
+import type { LineOutput } from "../support/terminal/line-output.ts";
+import type { Stdout } from "../support/terminal/stdout.ts";
+import { terminalLine } from "../support/terminal/terminal-line.ts";
 import { LiveView } from "./live-view.ts";
 import type { LocalNode } from "./start-options.ts";
 

@@ -1,7 +1,7 @@
 import { shortStore } from "../../shared/recording/segment-name.ts";
 import type { ClusterSummary, Finding, RecordingSummary, Verdict } from "../../shared/recording/verdict.ts";
 import { printable } from "../../shared/text/printable.ts";
-import { textTable } from "../support/text-table.ts";
+import { textTable } from "../support/terminal/text-table.ts";
 
 /** The length limit for printing a record. No record that a node writes is this long. */
 const MAX_RECORD_LENGTH = 4000;

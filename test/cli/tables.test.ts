@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
-import { assessCluster, clusterTable } from "../../cli/support/cluster-view.ts";
-import type { NodeReport } from "../../cli/support/node-report.ts";
-import { readStatus } from "../../cli/support/node-report.ts";
-import { failure, resultText } from "../../cli/support/reply-text.ts";
-import { textTable } from "../../cli/support/text-table.ts";
+import { assessCluster, clusterTable } from "../../cli/support/cluster/cluster-view.ts";
+import type { NodeReport } from "../../cli/support/cluster/node-report.ts";
+import { readStatus } from "../../cli/support/cluster/node-report.ts";
+import { failure, resultText } from "../../cli/support/cluster/reply-text.ts";
+import { textTable } from "../../cli/support/terminal/text-table.ts";
 
 const addresses: Record<string, string> = {
   A: "http://127.0.0.1:8000",

@@ -35,7 +35,7 @@ describe("allowed imports", () => {
     ["cli/main.ts", value("commander")],
     ["cli/main.ts", value("../ec2-node/run-node.ts")],
     ["cli/ec2/clients.ts", value("@aws-sdk/client-ec2")],
-    ["cli/ec2/clients.ts", value("../support/text-table.ts")],
+    ["cli/ec2/clients.ts", value("../support/terminal/text-table.ts")],
     ["cli/commands/ec2-flags.ts", value("../ec2/names.ts")],
     ["worker/main.ts", value("../shared/http/handler.ts")],
     ["worker/main.ts", value("cloudflare:workers")],
@@ -57,8 +57,8 @@ describe("forbidden imports", () => {
     // The library must not depend on command-line code.
     [
       "ec2-node/run-node.ts",
-      type("../cli/support/program.ts"),
-      "ec2-node may not import cli/support/program.ts",
+      type("../cli/support/arguments/program.ts"),
+      "ec2-node may not import cli/support/arguments/program.ts",
     ],
     ["ec2-node/run-node.ts", value("commander"), "ec2-node may not import commander"],
     ["exports/node-host.ts", value("../cli/main.ts"), "exports may not import cli/main.ts"],

@@ -4,7 +4,7 @@ import { nodeCommand } from "../../commands/node-command.ts";
 import { restoreCommand } from "../../commands/restore-command.ts";
 import { statusCommand } from "../../commands/status-command.ts";
 import { verifyCommand } from "../../commands/verify-command.ts";
-import { runProgram } from "../../support/program.ts";
+import { runProgram } from "../../support/arguments/program.ts";
 import { thisInstance } from "./this-instance.ts";
 
 /** The `raft-lite` program on EC2 instances. It has only the subcommands that run, inspect, back up and restore a node. */

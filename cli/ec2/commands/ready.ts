@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/text/printable.ts";
-import { textTable } from "../../support/text-table.ts";
+import { textTable } from "../../support/terminal/text-table.ts";
 import type { Account } from "../account.ts";
 import type { DeployContext } from "../deploy-context.ts";
 import { askCluster, badVolumeText, missing, urlOf } from "../health.ts";

@@ -1,4 +1,4 @@
-import { textTable } from "../../support/text-table.ts";
+import { textTable } from "../../support/terminal/text-table.ts";
 import { backupStatus } from "../backups.ts";
 import type { CommonOptions } from "../deploy-context.ts";
 import { DeployContext } from "../deploy-context.ts";

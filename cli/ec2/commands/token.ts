@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { credentialWarnings } from "../../../shared/http/access/credential-warnings.ts";
 import { checkSuccessor } from "../../../shared/http/access/credentials.ts";
-import { readCredentialFile } from "../../support/secrets.ts";
+import { readCredentialFile } from "../../support/arguments/secrets.ts";
 import { createEncrypted } from "../apply/identity.ts";
 import { distributeTokens } from "../apply/tokens.ts";
 import type { CommonOptions } from "../deploy-context.ts";

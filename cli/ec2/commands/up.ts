@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { firstWriteLines } from "../../support/shell-text.ts";
+import { firstWriteLines } from "../../support/terminal/shell-text.ts";
 import { withAdvice } from "../advice.ts";
 import { CHANGED_MEANWHILE } from "../apply/identity.ts";
 import { startBackups, stopBackups, withWayBack } from "../backups.ts";

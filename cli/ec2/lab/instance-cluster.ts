@@ -8,7 +8,7 @@ import type { LabInstance } from "../../lab/report/result.ts";
 import { LabViolation } from "../../lab/rules.ts";
 import type { Sample } from "../../lab/status.ts";
 import { entryText, rolesText, seconds } from "../../lab/words.ts";
-import { replyOrReason, requestJson } from "../../support/http-json.ts";
+import { replyOrReason, requestJson } from "../../support/cluster/http-json.ts";
 import type { Ec2Line } from "../names.ts";
 import type { LabPair } from "./keys.ts";
 import { harmlessPairs, REQUEST_TIMEOUT_MS } from "./keys.ts";

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { isAbsolute } from "node:path";
 import { usageError } from "../../../shared/config/usage-error.ts";
-import { quoted, quotedForWindows } from "../../support/shell-text.ts";
+import { quoted, quotedForWindows } from "../../support/terminal/shell-text.ts";
 import { EXAMPLE_TEMPLATE } from "../harness/template.ts";
 
 const PLACEHOLDER = /(?<!\$)\{submission\}/g;

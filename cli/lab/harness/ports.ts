@@ -4,7 +4,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
-import { listenError } from "../../support/free-ports.ts";
+import { listenError } from "../../support/process/free-ports.ts";
 
 /** Consecutive ports that are reserved for this process until `release`. */
 export interface ReservedPorts {

@@ -2,8 +2,8 @@ import type { ChildProcess, SpawnOptions, StdioOptions } from "node:child_proces
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
-import { endOf, ProcessTree } from "../../support/process-tree.ts";
-import { killWindowsTree } from "../../support/windows-processes.ts";
+import { endOf, ProcessTree } from "../../support/process/process-tree.ts";
+import { killWindowsTree } from "../../support/process/windows-processes.ts";
 
 export const HAS_SIGNALS: boolean = process.platform !== "win32";
 

@@ -1,5 +1,5 @@
 import { usageError } from "../../../shared/config/usage-error.ts";
-import { quoted } from "../../support/shell-text.ts";
+import { quoted } from "../../support/terminal/shell-text.ts";
 
 /** The values for a node's command line. */
 export interface NodePlace {

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import type { NodeHealth } from "../../../cli/ec2/health.ts";
 import { othersBehind } from "../../../cli/ec2/health.ts";
-import { assessCluster } from "../../../cli/support/cluster-view.ts";
-import { readStatus } from "../../../cli/support/node-report.ts";
+import { assessCluster } from "../../../cli/support/cluster/cluster-view.ts";
+import { readStatus } from "../../../cli/support/cluster/node-report.ts";
 
 function node(id: string, raft: object): NodeHealth {
   const status = readStatus({ node: id, state: "Follower", term: 1, commitIndex: 0, log: [], raft });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { ec2Command } from "../../../cli/commands/ec2-command.ts";
 import { REPLACED_TAG } from "../../../cli/ec2/names.ts";
-import { commandLine } from "../../../cli/support/shell-text.ts";
+import { commandLine } from "../../../cli/support/terminal/shell-text.ts";
 import type { Deployment } from "./support/deployment.ts";
 import { bundleOf } from "./support/deployment.ts";
 import { instanceOf, launchOf, onCloud, running } from "./support/on-cloud.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NodeFlags } from "../../../cli/node/process-settings.ts";
 import { readProcessSettings } from "../../../cli/node/process-settings.ts";
-import { errorLine } from "../../../cli/support/output.ts";
+import { errorLine } from "../../../cli/support/terminal/output.ts";
 import { isUsageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 

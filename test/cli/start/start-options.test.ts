@@ -9,7 +9,7 @@ import { awaitFreePlace } from "../../../cli/start/free-place.ts";
 import type { StartLine } from "../../../cli/start/start-line.ts";
 import type { StartFlags } from "../../../cli/start/start-options.ts";
 import { readStartOptions } from "../../../cli/start/start-options.ts";
-import { quoted } from "../../../cli/support/shell-text.ts";
+import { quoted } from "../../../cli/support/terminal/shell-text.ts";
 import { makeDirectory } from "../../../ec2-node/disk/make-directory.ts";
 import { parsePeers } from "../../../ec2-node/options/peers.ts";
 import { isUsageError } from "../../../shared/config/usage-error.ts";

@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { startScreen } from "../../../cli/start/start-screen.ts";
-import { LineOutput } from "../../../cli/support/line-output.ts";
-import { reportOf } from "../../../cli/support/node-report.ts";
-import type { Stdout } from "../../../cli/support/stdout.ts";
+import { reportOf } from "../../../cli/support/cluster/node-report.ts";
+import { LineOutput } from "../../../cli/support/terminal/line-output.ts";
+import type { Stdout } from "../../../cli/support/terminal/stdout.ts";
 
-vi.mock("../../../cli/support/node-report.ts");
+vi.mock("../../../cli/support/cluster/node-report.ts");
 
 const TOKENS = /\p{Cc}\[(\d+)A|\p{Cc}\[\??\d*[a-zA-Z]|\n|\r|\P{Cc}+/gu;
 

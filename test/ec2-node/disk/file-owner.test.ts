@@ -13,7 +13,7 @@ test.skipIf(process.getuid?.() !== 0).for([
   ["data/raft.sqlite", 0o644, ...STORAGE],
   ["data/raft.sqlite", 0o600, ...STORAGE],
   ["data/raft.sqlite-wal", 0o644, ...STORAGE],
-  ["secret", 0o600, "cli/support/secrets.ts", "readCredentialFile('--secret-file', 'secret')"],
+  ["secret", 0o600, "cli/support/arguments/secrets.ts", "readCredentialFile('--secret-file', 'secret')"],
   ["key", 0o600, "ec2-node/tls/pem-files.ts", "readPem('--tls-key', 'key')"],
   ["log", 0o644, "cli/node/audit-log.ts", "AuditLog.open('log', { dataDirectory: 'data' })"],
 ] as const)("the error for root's %s names its owner (%#)", { tags: "long" }, ([name, mode, module, call]) =>

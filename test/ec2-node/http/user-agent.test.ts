@@ -5,7 +5,7 @@ import { buffer } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { fetchBackup } from "../../../cli/backup/fetch-backup.ts";
 import { createCa } from "../../../cli/certs/issue.ts";
-import { requestJson } from "../../../cli/support/http-json.ts";
+import { requestJson } from "../../../cli/support/cluster/http-json.ts";
 import { poolTransport } from "../../../ec2-node/client/pool-transport.ts";
 import { openStream } from "../../../ec2-node/peers/peer-stream.ts";
 import { HttpTransport, parseTarget } from "../../../ec2-node/peers/transport.ts";

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { joinPeerWords } from "../../../cli/support/typed-words.ts";
+import { joinPeerWords } from "../../../cli/support/arguments/typed-words.ts";
 import { parsePeers } from "../../../ec2-node/options/peers.ts";
 import { isUsageError } from "../../../shared/config/usage-error.ts";
 

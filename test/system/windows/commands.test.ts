@@ -1,7 +1,7 @@
 import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect } from "vitest";
-import { quotedForWindows, removalLine } from "../../../cli/support/shell-text.ts";
+import { quotedForWindows, removalLine } from "../../../cli/support/terminal/shell-text.ts";
 import { probe } from "../../../ec2-node/peers/probe.ts";
 import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import { call, post } from "../../support/process/http.ts";

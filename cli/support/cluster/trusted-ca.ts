@@ -1,4 +1,4 @@
-import { readUrl } from "../../ec2-node/options/checks.ts";
+import { readUrl } from "../../../ec2-node/options/checks.ts";
 
 /** The trusted CA certificates. Module-level state is enough, because a process runs one command against one cluster. */
 let trusted: string[] | undefined;

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import { fetchTrusting } from "../../ec2-node/tls/fetch-trusting.ts";
-import type { ClientOptions } from "../../shared/client/client.ts";
+import { fetchTrusting } from "../../../ec2-node/tls/fetch-trusting.ts";
+import type { ClientOptions } from "../../../shared/client/client.ts";
 import { clusterUrls, givenToken } from "./cluster-flags.ts";
 import { trustedCa } from "./trusted-ca.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { wineProcessTree } from "../../../cli/support/wine-process-tree.ts";
+import { wineProcessTree } from "../../../../cli/support/process/wine-process-tree.ts";
 
 /** Processes 48 and 68 have outlived their parents, whose ids were then reused. */
 const LISTING = [

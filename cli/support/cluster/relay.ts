@@ -1,4 +1,4 @@
-import { fieldsOf } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../../shared/util/json.ts";
 import type { JsonRequest } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
 

@@ -1,10 +1,15 @@
 import { writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { expect, vi } from "vitest";
-import { certsCommand } from "../../../cli/commands/certs-command.ts";
-import { firstWriteLines, quoted, quotedForWindows, removalLine } from "../../../cli/support/shell-text.ts";
-import { batchLine } from "../../../cli/support/windows-processes.ts";
-import { test } from "../../support/process/sandbox-test.ts";
+import { certsCommand } from "../../../../cli/commands/certs-command.ts";
+import { batchLine } from "../../../../cli/support/process/windows-processes.ts";
+import {
+  firstWriteLines,
+  quoted,
+  quotedForWindows,
+  removalLine,
+} from "../../../../cli/support/terminal/shell-text.ts";
+import { test } from "../../../support/process/sandbox-test.ts";
 
 test.for([
   ["a,b", '"a,b"'],

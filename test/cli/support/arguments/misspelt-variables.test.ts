@@ -2,12 +2,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
 import { expect, vi } from "vitest";
-import { kvCommand } from "../../../cli/commands/kv-command.ts";
-import { nodeCommand } from "../../../cli/commands/node-command.ts";
-import { serviceCommand } from "../../../cli/commands/service-command.ts";
-import { warnOfMisspeltVariables } from "../../../cli/support/misspelt-variables.ts";
-import { CHECKOUT } from "../../support/process/sandbox.ts";
-import { test } from "../../support/process/sandbox-test.ts";
+import { kvCommand } from "../../../../cli/commands/kv-command.ts";
+import { nodeCommand } from "../../../../cli/commands/node-command.ts";
+import { serviceCommand } from "../../../../cli/commands/service-command.ts";
+import { warnOfMisspeltVariables } from "../../../../cli/support/arguments/misspelt-variables.ts";
+import { CHECKOUT } from "../../../support/process/sandbox.ts";
+import { test } from "../../../support/process/sandbox-test.ts";
 
 function warnings(variables: Record<string, string>, ...commands: Command[]): string[] {
   for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);

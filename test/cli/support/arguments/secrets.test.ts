@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
-import { followCredentials, readCredentials } from "../../../cli/node/credential-files.ts";
-import { readToken } from "../../../cli/support/secrets.ts";
-import { parseSecrets, parseTokens } from "../../../shared/http/access/credentials.ts";
+import { followCredentials, readCredentials } from "../../../../cli/node/credential-files.ts";
+import { readToken } from "../../../../cli/support/arguments/secrets.ts";
+import { parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
 
 let directory: string;
 beforeAll(() => {

@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
-import { ownerNote } from "../../ec2-node/disk/file-owner.ts";
-import { RaftLiteError } from "../../shared/errors.ts";
-import { credentialWarnings } from "../../shared/http/access/credential-warnings.ts";
-import { parseSecrets, withoutBlanks } from "../../shared/http/access/credentials.ts";
-import { warn } from "../../shared/text/warn.ts";
-import { decodeText } from "../../shared/util/decode-text.ts";
+import { ownerNote } from "../../../ec2-node/disk/file-owner.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { credentialWarnings } from "../../../shared/http/access/credential-warnings.ts";
+import { parseSecrets, withoutBlanks } from "../../../shared/http/access/credentials.ts";
+import { warn } from "../../../shared/text/warn.ts";
+import { decodeText } from "../../../shared/util/decode-text.ts";
 
 /**
  * Validates and returns RAFT_SECRET, or null if it is unset. An empty value is rejected, because the user evidently wanted a

@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 
-const OUTPUT = new URL("../../../cli/support/output.ts", import.meta.url).href;
+const OUTPUT = new URL("../../../../cli/support/terminal/output.ts", import.meta.url).href;
 
 test("the error for a missing dependency names the package and the install command", () => {
   // In a process of its own, because vitest would resolve the import itself.

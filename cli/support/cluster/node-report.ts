@@ -1,11 +1,11 @@
-import { TLS_REQUIRED } from "../../ec2-node/tls/tls-problem.ts";
-import { RaftLiteError } from "../../shared/errors.ts";
-import type { DiskStatus } from "../../shared/text/disk-notice.ts";
-import { printable } from "../../shared/text/printable.ts";
-import { fieldsOf } from "../../shared/util/json.ts";
+import { TLS_REQUIRED } from "../../../ec2-node/tls/tls-problem.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import type { DiskStatus } from "../../../shared/text/disk-notice.ts";
+import { printable } from "../../../shared/text/printable.ts";
+import { fieldsOf } from "../../../shared/util/json.ts";
+import { tokenAdvice } from "../arguments/secrets.ts";
 import type { JsonReply } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
-import { tokenAdvice } from "./secrets.ts";
 
 /** The part of a node's /status that the command line uses. */
 export interface ReportedStatus {

@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from "vitest";
-import { assessCluster } from "../../../cli/support/cluster-view.ts";
-import { withOtherMembers } from "../../../cli/support/discover-cluster.ts";
-import { reportOf } from "../../../cli/support/node-report.ts";
-import { listen } from "../../../ec2-node/http/server.ts";
+import { assessCluster } from "../../../../cli/support/cluster/cluster-view.ts";
+import { withOtherMembers } from "../../../../cli/support/cluster/discover-cluster.ts";
+import { reportOf } from "../../../../cli/support/cluster/node-report.ts";
+import { listen } from "../../../../ec2-node/http/server.ts";
 
 /**
  * Discovers a cluster whose leader A is reached through a tunnel. For the CLI, the addresses of B and C lead to an unrelated

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { quotedForWindows } from "../../../cli/support/shell-text.ts";
-import { withHyphens, withoutQuotes } from "../../../cli/support/typed-words.ts";
+import { withHyphens, withoutQuotes } from "../../../../cli/support/arguments/typed-words.ts";
+import { quotedForWindows } from "../../../../cli/support/terminal/shell-text.ts";
 
 /** Command lines as they arrive after being pasted from a PDF or a text document, or passed through cmd.exe. */
 

@@ -1,4 +1,4 @@
-import { fieldsOf } from "../../shared/util/json.ts";
+import { fieldsOf } from "../../../shared/util/json.ts";
 import { replyOrReason, requestJson } from "./http-json.ts";
 import type { NodeReport, ReportedStatus } from "./node-report.ts";
 import { readHealth, readStatus, reportOf } from "./node-report.ts";

@@ -1,7 +1,7 @@
-import { RaftLiteError } from "../../shared/errors.ts";
-import { warnsOfExecution } from "../../shared/protocol/released-texts.ts";
-import { printable } from "../../shared/text/printable.ts";
-import { fieldsOf } from "../../shared/util/json.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { warnsOfExecution } from "../../../shared/protocol/released-texts.ts";
+import { printable } from "../../../shared/text/printable.ts";
+import { fieldsOf } from "../../../shared/util/json.ts";
 import type { JsonReply } from "./http-json.ts";
 
 export const PERHAPS_DONE = " (it may have been carried out, or still be)";

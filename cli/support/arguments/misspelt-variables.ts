@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import { bareName } from "../../shared/protocol/stray-guard.ts";
-import { warn } from "../../shared/text/warn.ts";
+import { bareName } from "../../../shared/protocol/stray-guard.ts";
+import { warn } from "../../../shared/text/warn.ts";
 import { editDistance } from "./edit-distance.ts";
 import { variableText } from "./variables.ts";
 

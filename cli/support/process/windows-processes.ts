@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { statSync } from "node:fs";
 import { delimiter, extname, resolve } from "node:path";
 import { finished } from "node:stream/promises";
-import { quotedForWindows } from "./shell-text.ts";
+import { quotedForWindows } from "../terminal/shell-text.ts";
 import { wineProcessTree } from "./wine-process-tree.ts";
 
 /** Process helpers for Windows, which has no process groups or signals, and runs batch files only through cmd.exe. */

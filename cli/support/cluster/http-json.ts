@@ -1,9 +1,9 @@
-import { readAll } from "../../ec2-node/http/read-all.ts";
-import { sendRequest } from "../../ec2-node/tls/send-request.ts";
-import { tlsProblem } from "../../ec2-node/tls/tls-problem.ts";
-import { Deadline } from "../../shared/client/deadline.ts";
-import { RaftLiteError } from "../../shared/errors.ts";
-import { parseJson } from "../../shared/util/json.ts";
+import { readAll } from "../../../ec2-node/http/read-all.ts";
+import { sendRequest } from "../../../ec2-node/tls/send-request.ts";
+import { tlsProblem } from "../../../ec2-node/tls/tls-problem.ts";
+import { Deadline } from "../../../shared/client/deadline.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { parseJson } from "../../../shared/util/json.ts";
 import { trustedCa } from "./trusted-ca.ts";
 
 export interface JsonRequest {

@@ -1,9 +1,9 @@
-import { namesCause } from "../../shared/protocol/released-texts.ts";
-import type { DiskNotice } from "../../shared/text/disk-notice.ts";
-import { diskNotice } from "../../shared/text/disk-notice.ts";
-import { printable } from "../../shared/text/printable.ts";
+import { namesCause } from "../../../shared/protocol/released-texts.ts";
+import type { DiskNotice } from "../../../shared/text/disk-notice.ts";
+import { diskNotice } from "../../../shared/text/disk-notice.ts";
+import { printable } from "../../../shared/text/printable.ts";
+import { textTable } from "../terminal/text-table.ts";
 import type { NodeReport, ReportedStatus } from "./node-report.ts";
-import { textTable } from "./text-table.ts";
 
 export interface ClusterView {
   /** The leader of the newest term among those that answered. */

@@ -1,10 +1,10 @@
 import { Command, Option } from "commander";
-import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
-import { certificatesOf, readPem } from "../../ec2-node/tls/pem-files.ts";
-import { listItems } from "../../shared/config/lists.ts";
-import { usageError } from "../../shared/config/usage-error.ts";
-import { durationMs } from "../../shared/http/duration.ts";
-import { readToken, TOKEN_FLAG } from "./secrets.ts";
+import { DEFAULT_PORT, LOCAL_HOST } from "../../../ec2-node/defaults.ts";
+import { certificatesOf, readPem } from "../../../ec2-node/tls/pem-files.ts";
+import { listItems } from "../../../shared/config/lists.ts";
+import { usageError } from "../../../shared/config/usage-error.ts";
+import { durationMs } from "../../../shared/http/duration.ts";
+import { readToken, TOKEN_FLAG } from "../arguments/secrets.ts";
 import { readNodeUrl, trustCa } from "./trusted-ca.ts";
 
 /** The address of the first node of `raft-lite start`. */

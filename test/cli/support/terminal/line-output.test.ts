@@ -1,6 +1,6 @@
 import { PassThrough, Writable } from "node:stream";
 import { expect, test } from "vitest";
-import { LineOutput } from "../../../cli/support/line-output.ts";
+import { LineOutput } from "../../../../cli/support/terminal/line-output.ts";
 
 const notice = (lines: number) => `${lines} lines dropped`;
 

@@ -3,8 +3,8 @@ import type { RequestListener } from "node:http";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { sendCommand } from "../../../cli/support/send-command.ts";
-import { RaftLiteError } from "../../../shared/errors.ts";
+import { sendCommand } from "../../../../cli/support/cluster/send-command.ts";
+import { RaftLiteError } from "../../../../shared/errors.ts";
 import {
   callExpiredError,
   callIdReusedError,
@@ -12,9 +12,9 @@ import {
   noLeaderError,
   olderMembersError,
   storageFullError,
-} from "../../../shared/node/requests/refusals.ts";
-import { splitTimeout } from "../../../shared/protocol/call-id.ts";
-import { problemText } from "../../../shared/protocol/problem-text.ts";
+} from "../../../../shared/node/requests/refusals.ts";
+import { splitTimeout } from "../../../../shared/protocol/call-id.ts";
+import { problemText } from "../../../../shared/protocol/problem-text.ts";
 
 const RESULT = { ok: true, index: 0, term: 3, leader: "A", result: "OK" };
 const breaks: RequestListener = (request) => void request.socket.destroy();

@@ -1,5 +1,5 @@
-import { RaftLiteError } from "../../shared/errors.ts";
-import { printable } from "../../shared/text/printable.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { printable } from "../../../shared/text/printable.ts";
 
 const ABSENT_OR_REFUSED = 3;
 

@@ -1,4 +1,4 @@
-import { printable } from "../../shared/text/printable.ts";
+import { printable } from "../../../shared/text/printable.ts";
 
 /** Rows as lines with aligned columns, two spaces between them, safe for a terminal. */
 export function textTable(rows: readonly (readonly string[])[]): string[] {
