@@ -1,8 +1,8 @@
 import { Command, Option } from "commander";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { EXIT_CODES } from "../lab/cluster/result.ts";
 import { EXAMPLE_TEMPLATE } from "../lab/harness/template.ts";
-import { EXIT_CODES } from "../lab/report/result.ts";
 import type { LabOptions } from "../lab/run-lab.ts";
 import { dropVariables } from "../node/node-variables.ts";
 import { isSupervised, onSupervisorGone } from "../support/process/supervision.ts";

@@ -1,8 +1,8 @@
 import { usageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
+import type { LabInstance, LabResult } from "../../lab/cluster/result.ts";
+import { EXIT_CODES } from "../../lab/cluster/result.ts";
 import { checkReportDirectory, clearRecordings, reportFiles, writeReport } from "../../lab/report/files.ts";
-import type { LabInstance, LabResult } from "../../lab/report/result.ts";
-import { EXIT_CODES } from "../../lab/report/result.ts";
 import { closingLines, reportLine, scenarioLines } from "../../lab/report/terminal.ts";
 import type { CommonOptions } from "../deploy-context.ts";
 import { DeployContext } from "../deploy-context.ts";

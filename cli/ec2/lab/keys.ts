@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { fieldsOf } from "../../../shared/util/json.ts";
-import { messageText } from "../../lab/exchange.ts";
+import { messageText } from "../../lab/evidence/exchange.ts";
 import { requestJson } from "../../support/cluster/http-json.ts";
 
 export interface LabPair {

@@ -1,6 +1,6 @@
 import { printable } from "../../../shared/text/printable.ts";
-import type { RolePhase } from "../../lab/journal.ts";
-import { shortened } from "../../lab/words.ts";
+import type { RolePhase } from "../../lab/evidence/journal.ts";
+import { shortened } from "../../lab/evidence/words.ts";
 import { UNIT } from "../node-service.ts";
 
 /** Reads a node's log from its instance's journal. Times are by the instance's clock, in milliseconds since 1970. */

@@ -1,9 +1,9 @@
-import type { RolePhase } from "../../lab/journal.ts";
-import type { Failure, LabResult, ScenarioResult } from "../../lab/report/result.ts";
-import { LabViolation, LeftOut, RULES } from "../../lab/rules.ts";
-import { SCENARIO_NAMES, TITLES } from "../../lab/scenario-list.ts";
-import { nodeResult } from "../../lab/scenario-result.ts";
-import { summaryOf, uncheckedRules, verdictOf } from "../../lab/verdict.ts";
+import type { Failure, LabResult, ScenarioResult } from "../../lab/cluster/result.ts";
+import type { RolePhase } from "../../lab/evidence/journal.ts";
+import { LabViolation, LeftOut, RULES } from "../../lab/evidence/rules.ts";
+import { SCENARIO_NAMES, TITLES } from "../../lab/evidence/scenario-list.ts";
+import { summaryOf, uncheckedRules, verdictOf } from "../../lab/report/verdict.ts";
+import { nodeResult } from "../../lab/scenarios/scenario-result.ts";
 import type { InstanceCluster } from "./instance-cluster.ts";
 import type { LabPair } from "./keys.ts";
 import type { InstanceLogLine } from "./node-log.ts";

@@ -1,9 +1,9 @@
-import { LabViolation, LeftOut } from "../../lab/rules.ts";
-import type { Scenario } from "../../lab/scenario.ts";
+import { LabViolation, LeftOut } from "../../lab/evidence/rules.ts";
+import type { Sample } from "../../lab/evidence/status.ts";
+import { duration, inTerm, shortened } from "../../lab/evidence/words.ts";
 import { election, followerFailure, leaderFailure, reads, replication } from "../../lab/scenarios/crashes.ts";
 import { candidacy, electionText } from "../../lab/scenarios/election-story.ts";
-import type { Sample } from "../../lab/status.ts";
-import { duration, inTerm, shortened } from "../../lab/words.ts";
+import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { AcknowledgedWrite, InstanceCluster } from "./instance-cluster.ts";
 import type { LabPair } from "./keys.ts";
 import type { InstanceLogLine } from "./node-log.ts";

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync
 import { join } from "node:path";
 import { makeDirectory } from "../../../ec2-node/disk/make-directory.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { LabResult } from "../report/result.ts";
+import type { LabResult } from "../cluster/result.ts";
 import { classCsv } from "./class-csv.ts";
 import { overviewHtml, unjudgedHtml } from "./class-pages.ts";
 import type { ClassResult, ClassRow } from "./class-result.ts";

@@ -1,5 +1,5 @@
-import { RULES } from "../rules.ts";
-import { escapeHtml } from "../words.ts";
+import { RULES } from "../evidence/rules.ts";
+import { escapeHtml } from "../evidence/words.ts";
 import { excelCsv } from "./class-csv.ts";
 import type { ClassResult, ClassRow } from "./class-result.ts";
 

@@ -1,5 +1,5 @@
-import type { LabResult } from "../report/result.ts";
-import type { RuleName } from "../rules.ts";
+import type { LabResult } from "../cluster/result.ts";
+import type { RuleName } from "../evidence/rules.ts";
 
 export interface Submission {
   /** The name of the submission's folder. */

@@ -6,11 +6,11 @@ import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { endOf, ProcessTree } from "../../support/process/process-tree.ts";
 import { supervisedEnvironment } from "../../support/process/supervision.ts";
+import type { LabResult } from "../cluster/result.ts";
+import { shortened } from "../evidence/words.ts";
+import { fitsLoad } from "../failures/load-doubt.ts";
+import { removeScratch } from "../harness/scratch.ts";
 import { HAS_SIGNALS } from "../harness/shell-run.ts";
-import { fitsLoad } from "../load-doubt.ts";
-import type { LabResult } from "../report/result.ts";
-import { removeScratch } from "../scratch.ts";
-import { shortened } from "../words.ts";
 
 export interface LabChildOptions {
   /** The arguments after `lab --json`. */

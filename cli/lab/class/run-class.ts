@@ -1,6 +1,6 @@
 import { availableParallelism } from "node:os";
 import { resolve } from "node:path";
-import type { LabResult } from "../report/result.ts";
+import type { LabResult } from "../cluster/result.ts";
 import { ClassFiles } from "./class-files.ts";
 import type { ClassResult, ClassRow, Submission } from "./class-result.ts";
 import { judgedRow, totalsOf, unjudgedRow } from "./class-result.ts";

@@ -1,11 +1,11 @@
-import type { LabCluster } from "../cluster.ts";
-import { isCommand } from "../entry.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import { isCommand } from "../evidence/entry.ts";
+import type { EndedRpc } from "../evidence/rpcs/traffic.ts";
+import type { Cause } from "../evidence/rules.ts";
+import type { Sample } from "../evidence/status.ts";
+import { entriesOf, indexOf, lacks, logEnd } from "../evidence/status.ts";
+import { entryText, logText, seconds } from "../evidence/words.ts";
 import { IDS } from "../harness/harness.ts";
-import type { EndedRpc } from "../rpcs/traffic.ts";
-import type { Cause } from "../rules.ts";
-import type { Sample } from "../status.ts";
-import { entriesOf, indexOf, lacks, logEnd } from "../status.ts";
-import { entryText, logText, seconds } from "../words.ts";
 import { causeOfError, isError } from "./handler-causes.ts";
 
 /**

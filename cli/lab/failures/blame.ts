@@ -1,7 +1,7 @@
-import type { ScenarioResult } from "../report/result.ts";
-import type { RuleName } from "../rules.ts";
-import type { Scenario } from "../scenario.ts";
-import { TITLES } from "../scenario-list.ts";
+import type { ScenarioResult } from "../cluster/result.ts";
+import type { RuleName } from "../evidence/rules.ts";
+import { TITLES } from "../evidence/scenario-list.ts";
+import type { Scenario } from "../scenarios/scenario.ts";
 
 /** How far a scenario had come when it ended. */
 export type ScenarioProgress = "preparing" | "playing" | "decided";

@@ -1,10 +1,10 @@
-import type { LabCluster } from "../cluster.ts";
-import type { Exchange } from "../exchange.ts";
-import type { Failure } from "../report/result.ts";
-import type { EndedRpc } from "../rpcs/traffic.ts";
-import type { Cause, LabViolation, RuleName } from "../rules.ts";
-import { RULES } from "../rules.ts";
-import type { Program } from "../scenario.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import type { Failure } from "../cluster/result.ts";
+import type { Exchange } from "../evidence/exchange.ts";
+import type { EndedRpc } from "../evidence/rpcs/traffic.ts";
+import type { Cause, LabViolation, RuleName } from "../evidence/rules.ts";
+import { RULES } from "../evidence/rules.ts";
+import type { Program } from "../scenarios/scenario.ts";
 import { causeOfFailedReplication, causeOfUnansweredWrite } from "./append-causes.ts";
 import { failingHandler } from "./handler-causes.ts";
 import { causeInOutput, guessedRequest } from "./side-causes.ts";

@@ -1,7 +1,7 @@
-import type { LabCluster } from "../cluster.ts";
-import type { EndedRpc } from "../rpcs/traffic.ts";
-import type { Cause } from "../rules.ts";
-import { printedError } from "./printed-errors.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import { printedError } from "../cluster/printed-errors.ts";
+import type { EndedRpc } from "../evidence/rpcs/traffic.ts";
+import type { Cause } from "../evidence/rules.ts";
 
 /** This many failed RPCs in a row indicate a bug. */
 const RPCS_IN_A_ROW = 4;

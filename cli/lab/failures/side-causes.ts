@@ -1,9 +1,9 @@
-import type { LabCluster } from "../cluster.ts";
-import { isCommand } from "../entry.ts";
-import type { Cause, LabViolation, RuleName } from "../rules.ts";
-import { indexOf } from "../status.ts";
-import { seconds } from "../words.ts";
-import { printedError } from "./printed-errors.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import { printedError } from "../cluster/printed-errors.ts";
+import { isCommand } from "../evidence/entry.ts";
+import type { Cause, LabViolation, RuleName } from "../evidence/rules.ts";
+import { indexOf } from "../evidence/status.ts";
+import { seconds } from "../evidence/words.ts";
 
 /**
  * Finds causes of a failure that the RPCs between nodes do not show: a wrongly guessed command format, or an error in a

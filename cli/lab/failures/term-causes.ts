@@ -1,6 +1,6 @@
-import type { LabCluster } from "../cluster.ts";
-import type { Cause } from "../rules.ts";
-import { inTerm, seconds } from "../words.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import type { Cause } from "../evidence/rules.ts";
+import { inTerm, seconds } from "../evidence/words.ts";
 
 /** Detects a leader that has seen a higher term and has not stepped down. */
 export function leaderThatStays({ observer: { traffic, last } }: LabCluster): Cause | undefined {

@@ -1,9 +1,9 @@
-import type { LabCluster } from "../cluster.ts";
-import type { EndedRpc } from "../rpcs/traffic.ts";
-import type { Cause } from "../rules.ts";
-import type { Sample } from "../status.ts";
-import { indexOf, logEnd } from "../status.ts";
-import { inTerm, seconds } from "../words.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import type { EndedRpc } from "../evidence/rpcs/traffic.ts";
+import type { Cause } from "../evidence/rules.ts";
+import type { Sample } from "../evidence/status.ts";
+import { indexOf, logEnd } from "../evidence/status.ts";
+import { inTerm, seconds } from "../evidence/words.ts";
 
 /**
  * A tolerance for detecting split votes. A node that rejects a RequestVote counts as a rival candidate if the lab sees its

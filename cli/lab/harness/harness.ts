@@ -1,4 +1,4 @@
-import type { HttpMessage } from "../rpcs/http-reader.ts";
+import type { HttpMessage } from "../evidence/rpcs/http-reader.ts";
 
 /** The three nodes of a lab. */
 export const IDS: readonly string[] = ["A", "B", "C"];

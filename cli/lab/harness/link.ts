@@ -3,8 +3,8 @@ import type { Server, Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
-import type { HttpMessage } from "../rpcs/http-reader.ts";
-import { HttpReader } from "../rpcs/http-reader.ts";
+import type { HttpMessage } from "../evidence/rpcs/http-reader.ts";
+import { HttpReader } from "../evidence/rpcs/http-reader.ts";
 import { rejectConnection } from "./reject-connection.ts";
 
 export interface LinkEvents {

@@ -1,10 +1,10 @@
 import { printable } from "../../../shared/text/printable.ts";
-import type { Exchange } from "../exchange.ts";
-import type { Line } from "../journal.ts";
-import { ASK_EVERY_MS } from "../observer.ts";
-import { logText, seconds } from "../words.ts";
+import { ASK_EVERY_MS } from "../cluster/observer.ts";
+import type { Failure, LabResult, ScenarioResult } from "../cluster/result.ts";
+import type { Exchange } from "../evidence/exchange.ts";
+import type { Line } from "../evidence/journal.ts";
+import { logText, seconds } from "../evidence/words.ts";
 import { logsPicture, timelinePicture } from "./pictures.ts";
-import type { Failure, LabResult, ScenarioResult } from "./result.ts";
 
 /** A part of the report, which becomes HTML and Markdown (formats.ts). All texts are plain. */
 export type ReportBlock =

@@ -2,9 +2,9 @@ import { appendFileSync, existsSync, renameSync, rmSync, statSync, writeFileSync
 import { join } from "node:path";
 import { makeDirectory } from "../../../ec2-node/disk/make-directory.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
+import type { LabResult } from "../cluster/result.ts";
 import { reportBlocks } from "./blocks.ts";
 import { toHtml, toMarkdown } from "./formats.ts";
-import type { LabResult } from "./result.ts";
 
 /** The folder beside the report for the flight recordings of Raft Lite's own processes. */
 export const RECORDINGS = "lab-recordings";

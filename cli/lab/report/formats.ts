@@ -1,5 +1,5 @@
 import { printable } from "../../../shared/text/printable.ts";
-import { escapeHtml } from "../words.ts";
+import { escapeHtml } from "../evidence/words.ts";
 import type { OverviewRow, ReportBlock } from "./blocks.ts";
 
 const OVERVIEW_HEAD = ["Scenario", "Result", "Why"];

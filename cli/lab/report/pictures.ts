@@ -1,7 +1,7 @@
+import type { NodeResult } from "../cluster/result.ts";
+import type { RolePhase } from "../evidence/journal.ts";
+import { escapeHtml, shortened } from "../evidence/words.ts";
 import { IDS } from "../harness/harness.ts";
-import type { RolePhase } from "../journal.ts";
-import { escapeHtml, shortened } from "../words.ts";
-import type { NodeResult } from "./result.ts";
 
 /** Each term has a colour, as on a node's web page. Leaders and committed entries are drawn as filled boxes. */
 const TERM_COLOURS = ["#12306b", "#2e6fb3", "#b0550f", "#54307c", "#5f6e17", "#b0245f", "#0b706c", "#5c3a1e"];

@@ -1,6 +1,6 @@
 import { join } from "node:path";
+import type { LabResult, ScenarioResult } from "../cluster/result.ts";
 import { exchangeLines, failureParts, headingOf, lineText, listsUnchecked, uncheckedLine } from "./blocks.ts";
-import type { LabResult, ScenarioResult } from "./result.ts";
 
 export function scenarioLines(scenario: ScenarioResult): string[] {
   const { sentences, failure } = scenario;

@@ -1,15 +1,15 @@
-import type { LabCluster } from "../cluster.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import { LabViolation, LeftOut } from "../evidence/rules.ts";
+import type { Sample } from "../evidence/status.ts";
+import { duration, inTerm, logText } from "../evidence/words.ts";
 import { IDS } from "../harness/harness.ts";
-import type { LabRound } from "../rounds.ts";
-import { hasSeen, keyIn, untilSeen } from "../rounds.ts";
-import { LabViolation, LeftOut } from "../rules.ts";
-import type { Program, Scenario } from "../scenario.ts";
-import { candidacies, DECIDED, electAgain, othersThan, requireSeenWrites } from "../scenario.ts";
-import type { Sample } from "../status.ts";
-import { duration, inTerm, logText } from "../words.ts";
 import { electedAt, electionStory } from "./election-story.ts";
 import { foundCluster } from "./first-election.ts";
 import { restart } from "./restarts.ts";
+import type { LabRound } from "./rounds.ts";
+import { hasSeen, keyIn, untilSeen } from "./rounds.ts";
+import type { Program, Scenario } from "./scenario.ts";
+import { candidacies, DECIDED, electAgain, othersThan, requireSeenWrites } from "./scenario.ts";
 
 /** The scenarios without network faults. Each continues with the cluster of the previous scenario. */
 

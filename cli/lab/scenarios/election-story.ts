@@ -1,7 +1,7 @@
-import type { LabCluster } from "../cluster.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import type { Sample } from "../evidence/status.ts";
+import { inTerm } from "../evidence/words.ts";
 import { IDS } from "../harness/harness.ts";
-import type { Sample } from "../status.ts";
-import { inTerm } from "../words.ts";
 
 /** How long to wait for a new leader's output about its election, which may arrive after /status already shows the new role. */
 const LINES_WITHIN_MS = 200;

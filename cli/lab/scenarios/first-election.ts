@@ -1,8 +1,8 @@
-import type { LabCluster } from "../cluster.ts";
-import { leaderOf } from "../convergence.ts";
-import { LabViolation, NoRpcs } from "../rules.ts";
-import type { Sample } from "../status.ts";
-import { seconds } from "../words.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import { leaderOf } from "../evidence/convergence.ts";
+import { LabViolation, NoRpcs } from "../evidence/rules.ts";
+import type { Sample } from "../evidence/status.ts";
+import { seconds } from "../evidence/words.ts";
 import { electedAt } from "./election-story.ts";
 
 /** The time allowed between a candidate's new term and its first RPC. */

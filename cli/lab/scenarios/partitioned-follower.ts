@@ -1,8 +1,10 @@
-import type { LabCluster } from "../cluster.ts";
-import type { LabRound } from "../rounds.ts";
-import { hasSeen, keyIn, untilSeen } from "../rounds.ts";
-import { LabViolation, LeftOut } from "../rules.ts";
-import type { Scenario } from "../scenario.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import { LabViolation, LeftOut } from "../evidence/rules.ts";
+import { inTerm, seconds } from "../evidence/words.ts";
+import { checkPartition, hasRefusedLeader } from "./partitions.ts";
+import type { LabRound } from "./rounds.ts";
+import { hasSeen, keyIn, untilSeen } from "./rounds.ts";
+import type { Scenario } from "./scenario.ts";
 import {
   decisionMs,
   followersOf,
@@ -12,9 +14,7 @@ import {
   readsVotes,
   requireSeenWrites,
   timeoutMs,
-} from "../scenario.ts";
-import { inTerm, seconds } from "../words.ts";
-import { checkPartition, hasRefusedLeader } from "./partitions.ts";
+} from "./scenario.ts";
 
 /** The time for a cut-off candidate to count its votes. It is short, because RPCs over a cut link are refused at once. */
 const COUNTED_WITHIN_MS = 400;

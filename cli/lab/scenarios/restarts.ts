@@ -1,12 +1,12 @@
-import type { LabCluster } from "../cluster.ts";
-import type { Exchange } from "../exchange.ts";
+import type { LabCluster } from "../cluster/cluster.ts";
+import type { Exchange } from "../evidence/exchange.ts";
+import { LabViolation } from "../evidence/rules.ts";
+import type { Sample } from "../evidence/status.ts";
+import { indexOf } from "../evidence/status.ts";
+import { inTerm, logText, seconds } from "../evidence/words.ts";
 import { IDS, WAYS } from "../harness/harness.ts";
-import { LabViolation } from "../rules.ts";
-import type { Program } from "../scenario.ts";
-import { timeoutMs } from "../scenario.ts";
-import type { Sample } from "../status.ts";
-import { indexOf } from "../status.ts";
-import { inTerm, logText, seconds } from "../words.ts";
+import type { Program } from "./scenario.ts";
+import { timeoutMs } from "./scenario.ts";
 
 /**
  * Restarts nodes, and records in `cluster.loss` whether one has lost its term or log. The nodes stay cut off during that

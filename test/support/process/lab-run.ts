@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { LabResult } from "../../../cli/lab/report/result.ts";
+import type { LabResult } from "../../../cli/lab/cluster/result.ts";
 import type { Sandbox } from "./sandbox.ts";
 
 /** `raft-lite lab --json`, with its exit code, its failure and its two reports. */

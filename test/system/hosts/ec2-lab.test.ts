@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from "vitest";
-import type { LabResult } from "../../../cli/lab/report/result.ts";
+import type { LabResult } from "../../../cli/lab/cluster/result.ts";
 import { forbidNewRoles, LAB_PROFILE } from "../../cli/ec2/support/accounts.ts";
 import { PINNED_NODE, Sandbox } from "../../support/process/sandbox.ts";
 import { until } from "../../support/until.ts";

@@ -1,8 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
-import type { PaperRule } from "../../../cli/lab/figure-2.ts";
-import { FIGURE_2 } from "../../../cli/lab/figure-2.ts";
+import type { PaperRule } from "../../../cli/lab/report/figure-2.ts";
+import { FIGURE_2 } from "../../../cli/lab/report/figure-2.ts";
 import { BROKEN_RULES, WHOLE_PAPER } from "../../cli/lab/students/broken-rules.ts";
 import {
   LOST_FIRST_REQUEST,

@@ -1,11 +1,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
-import { Clusters } from "../../../cli/lab/clusters.ts";
-import { LabFindings } from "../../../cli/lab/findings.ts";
+import { Clusters } from "../../../cli/lab/cluster/clusters.ts";
+import { LabFindings } from "../../../cli/lab/cluster/findings.ts";
+import { readScenarioList } from "../../../cli/lab/evidence/scenario-list.ts";
 import { Link } from "../../../cli/lab/harness/link.ts";
 import { runScenarios } from "../../../cli/lab/run-scenarios.ts";
-import { readScenarioList } from "../../../cli/lab/scenario-list.ts";
 import { labRun } from "../../support/process/lab-run.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";

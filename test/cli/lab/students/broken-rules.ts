@@ -1,4 +1,4 @@
-import type { FIGURE_2 } from "../../../../cli/lab/figure-2.ts";
+import type { FIGURE_2 } from "../../../../cli/lab/report/figure-2.ts";
 import type { Edit } from "./programs.ts";
 import { FAULTS } from "./programs.ts";
 

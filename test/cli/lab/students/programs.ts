@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import type { RuleName } from "../../../../cli/lab/rules.ts";
+import type { RuleName } from "../../../../cli/lab/evidence/rules.ts";
 
 /** Programs as students write them. Each is raft.py with some lines replaced, and a server: one file without switches. */
 

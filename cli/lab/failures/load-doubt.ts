@@ -1,0 +1,47 @@
+import type { LabFindings } from "../cluster/findings.ts";
+import { CODING_ERROR } from "../cluster/printed-errors.ts";
+import type { LabResult } from "../cluster/result.ts";
+import type { LabSymptom, RuleName } from "../evidence/rules.ts";
+
+/** A correct program can break these rules if it gets too little processor time. */
+export const TIMED_RULES: readonly RuleName[] = [
+  "starts",
+  "answers",
+  "elects-leader",
+  "serves",
+  "catches-up",
+];
+/** Matches the errors of a process that runs out of time, memory, threads or file descriptors. */
+const SHORTAGE =
+  /SIGKILL|exit code (124|137)|timed out|Timeout(Error|Exception)|ETIMEDOUT|MemoryError|(out of|allocate) memory|ENOMEM|EAGAIN|E[MN]FILE|temporarily unavailable|start new thread|cannot fork|too many open files/i;
+
+/** Whether an overloaded machine can cause this result of a lab. */
+export function mayComeFromLoad(
+  { verdict, scenarios }: LabResult,
+  { unseen, symptoms, hasGivenUpWrites }: LabFindings,
+): boolean {
+  if (verdict === "not judged") {
+    if (hasGivenUpWrites) return false;
+    if (unseen === null) return scenarios.every(({ result }) => result !== "held");
+    return fitsLoad(unseen.symptom, unseen.why, unseen.symptom === "silence");
+  }
+  return scenarios.some(
+    ({ failure }) =>
+      failure !== null &&
+      fitsLoad(
+        symptoms.get(failure),
+        `${failure.evidence}\n${failure.cause}`,
+        TIMED_RULES.includes(failure.code),
+      ),
+  );
+}
+
+/**
+ * Whether an overloaded machine can explain a failure. An exit qualifies if `text`, which quotes the program's output and
+ * exit status, shows a lack of resources. A wrong response or coding error never does. Other failures qualify if they depend
+ * on timing (`isTimed`).
+ */
+export function fitsLoad(symptom: LabSymptom | undefined, text: string, isTimed = false): boolean {
+  if (symptom === "wrong-answer" || CODING_ERROR.test(text)) return false;
+  return symptom === "exit" ? SHORTAGE.test(text) : isTimed;
+}

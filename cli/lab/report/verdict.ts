@@ -1,0 +1,55 @@
+import type { LabEvidence, LabFindings } from "../cluster/findings.ts";
+import type { LabResult, ScenarioResult } from "../cluster/result.ts";
+import type { PaperRule } from "./figure-2.ts";
+import { FIGURE_2 } from "./figure-2.ts";
+
+/**
+ * Returns the lab's overall verdict. `hasJudgedWrites` is true if a write was seen in the nodes' logs, or if no chosen
+ * scenario needs a write.
+ */
+export function verdictOf(
+  scenarios: readonly ScenarioResult[],
+  hasJudgedWrites: boolean,
+): LabResult["verdict"] {
+  if (scenarios.some(({ failure }) => failure !== null)) return "failed";
+  return hasJudgedWrites && scenarios.some(({ result }) => result === "held") ? "passed" : "not judged";
+}
+
+/** Returns the rules of the Raft paper's Figure 2 that these scenario results have not confirmed. */
+export function uncheckedRules(
+  scenarios: readonly Pick<ScenarioResult, "name" | "result">[],
+  evidence: ReadonlySet<LabEvidence>,
+): string[] {
+  const isChecked = ({ scenario, needs }: PaperRule): boolean =>
+    scenarios.some(({ name, result }) => name === scenario && result === "held") &&
+    (needs === undefined || evidence.has(needs));
+  return Object.values<PaperRule>(FIGURE_2)
+    .filter((rule) => !isChecked(rule))
+    .map(({ text }) => text);
+}
+
+export function summaryOf(
+  verdict: LabResult["verdict"],
+  scenarios: readonly ScenarioResult[],
+  { unseen, hasJudgedWrite }: LabFindings,
+): string {
+  if (unseen !== null) return `Not judged, because the lab never saw the program run Raft: ${unseen.why}`;
+  const count = (result: ScenarioResult["result"]) => scenarios.filter((one) => one.result === result).length;
+  const rest = (["left out", "not run"] as const).map((result) =>
+    count(result) > 0 ? `, ${count(result)} ${result}` : "",
+  );
+  const held = `${count("held")} of ${scenarios.length} scenarios held${rest.join("")}.`;
+  if (verdict === "not judged") {
+    const gap = hasJudgedWrite
+      ? 'the lab saw only the lengths of the logs. Show the entries as "log" in /status, with their commands as plain text'
+      : "the lab could not follow a write to the nodes";
+    const why = count("held") === 0 ? "no chosen scenario could be checked" : gap;
+    return `${held} Not judged: nothing failed, but ${why}.`;
+  }
+  const failed = scenarios.filter(({ failure }) => failure !== null);
+  const [first] = failed;
+  if (first === undefined) return held;
+  const codes = [...new Set(failed.map(({ failure }) => failure?.code))];
+  const faults = `${codes.length} ${codes.length === 1 ? "fault" : "faults"}: ${codes.join(", ")}.`;
+  return `${held} ${faults} "${first.title}" failed: ${first.failure?.evidence}`;
+}

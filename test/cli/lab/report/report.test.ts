@@ -1,0 +1,105 @@
+import { expect, test } from "vitest";
+import type { LabResult, ScenarioResult } from "../../../../cli/lab/cluster/result.ts";
+import { RULES } from "../../../../cli/lab/evidence/rules.ts";
+import { reportBlocks } from "../../../../cli/lab/report/blocks.ts";
+import { toHtml, toMarkdown } from "../../../../cli/lab/report/formats.ts";
+import { logsPicture, roundTicks, timelinePicture } from "../../../../cli/lab/report/pictures.ts";
+import { closingLines } from "../../../../cli/lab/report/terminal.ts";
+
+const held: ScenarioResult = {
+  number: 1,
+  name: "election",
+  title: "Normal election",
+  question: "",
+  result: "held",
+  sentences: [],
+  failure: null,
+  fromMs: 0,
+  toMs: 900,
+  nodes: [],
+  startLines: [],
+  steps: [],
+  lines: [{ id: "A", atMs: 0, text: "``` Became Leader" }],
+};
+const failure = {
+  code: "one-leader",
+  evidence: "two leaders",
+  cause: "B voted twice.",
+  exchanges: [{ atMs: 500, from: "C", to: "B", request: "POST /vote {}", reply: "HTTP 200 true" }],
+  ...RULES["one-leader"],
+} as const;
+const failed: LabResult = {
+  ok: false,
+  verdict: "failed",
+  name: "Zoë <3",
+  lastLines: [],
+  program: "x",
+  date: "",
+  summary: "",
+  notes: [],
+  unchecked: [],
+  leaders: [],
+  timeline: [],
+  scenarios: [held, { ...held, number: 2, title: "Two candidates", result: "failed", failure }],
+};
+const blocks = reportBlocks(failed);
+
+test("a passed run prints one line about its unchecked rules, and its report ends with them", () => {
+  const unchecked = ["First rule.", "Second rule."];
+  const passed: LabResult = {
+    ...failed,
+    ok: true,
+    verdict: "passed",
+    summary: "Held.",
+    unchecked,
+    scenarios: [held],
+  };
+  expect(closingLines(passed)).toEqual([expect.stringMatching(/2 rules .* unchecked\. The report/), "Held."]);
+  expect(toMarkdown(reportBlocks(passed))).toMatch(
+    /## Unchecked rules\n\n.*\n\n- First rule.\n- Second rule.\n$/,
+  );
+  expect(toHtml(reportBlocks(passed))).toMatch(/<li>Second rule.<\/li><\/ul>\n<\/html>\n$/);
+  expect(closingLines({ ...failed, unchecked }).join()).not.toContain("unchecked");
+});
+
+test("the lab report starts with the submission's name and the first failure", () => {
+  const [opening] = toHtml(blocks).split('<table class="overview">');
+  expect(opening).toMatch(
+    /<title>.*Zoë &lt;3.*<\/h1>.*Zoë &lt;3.*two leaders.*B voted twice.*votedFor.*C → B: POST \/vote/s,
+  );
+});
+
+test("node logs in the report are never collapsed, and cannot break out of their code block", () => {
+  expect(toHtml(blocks)).not.toContain("<details");
+  expect(toMarkdown(blocks)).toMatch(/\n````\n.*``` Became Leader\n````\n/);
+});
+
+test("in the table of scenarios, a failure stands out and links to its evidence", () => {
+  const html = toHtml(blocks);
+  const [, anchor] = /<tr class="failed"><td><a href="#([\w-]+)">.*one-leader: B voted twice/.exec(html)!;
+  expect(html.split(`id="${anchor}"`)[1]).toContain("two leaders");
+  expect(toMarkdown(blocks)).toMatch(
+    /\| \[2\. Two candidates\]\(#2-two-candidates-failed\) \| \*\*✗ failed\*\*.*\n## 2\. Two candidates: failed\n/s,
+  );
+});
+
+test.each([
+  [0, 900, [0, 100, 200, 300, 400, 500, 600, 700, 800]],
+  [3127, 15_480, [4000, 6000, 8000, 10_000, 12_000, 14_000]],
+  [7, 7, [7]],
+])("a time axis from %i to %i ms has its ticks at round numbers", (fromMs, toMs, ticks) => {
+  expect(roundTicks(fromMs, toMs)).toEqual(ticks);
+});
+
+test("the report's diagrams show term numbers, even in a narrow box", () => {
+  const phase = { id: "A", state: "Candidate", isCutOff: false } as const;
+  const timeline = [
+    { ...phase, atMs: 0, term: 7 },
+    { ...phase, atMs: 150, term: 8 },
+  ];
+  expect(timelinePicture(timeline, 0, 10_000)).toMatch(/>7<\/text>.*>Candidate, term 8<\/text>/);
+  const log = [{ index: 0, term: 3, cmd: "SET x=5", isCommitted: true }];
+  expect(logsPicture([{ id: "A", state: "Leader", term: 3, commitIndex: 0, log }])).toContain(
+    ">3 · x=5</text>",
+  );
+});

@@ -1,0 +1,28 @@
+import { expect, test } from "vitest";
+import type { LabCluster } from "../../../../cli/lab/cluster/cluster.ts";
+import type { Sample } from "../../../../cli/lab/evidence/status.ts";
+import { electionStory } from "../../../../cli/lab/scenarios/election-story.ts";
+import { logText } from "../../../../shared/node/observe/log-text.ts";
+
+test.each([
+  ["founding", "All nodes had answered and none had a cluster"],
+  ["peer-lost", "It found the old leader's port closed"],
+  ["transfer", "The old leader was stopping"],
+  ["timeout", "It heard no heartbeat for its election timeout"],
+] as const)(
+  "the lab report reads the election's cause (%s) from the winner's log lines",
+  async (cause, sentence) => {
+    const lines = [
+      cause === "timeout" ? "" : logText("A", { type: "candidacy-cause", cause, leader: null }),
+      logText("A", { type: "candidate", term: 1, cause }),
+      "[Node A] Became Leader (term 1)",
+    ];
+    const observer = {
+      traffic: { votesFor: () => [] },
+      journal: { printedBy: () => lines },
+      until: async (find: () => unknown) => find(),
+    };
+    const story = await electionStory({ observer } as unknown as LabCluster, { id: "A", term: 1 } as Sample);
+    expect(story).toContain(`A won the election in term 1. ${sentence}`);
+  },
+);
