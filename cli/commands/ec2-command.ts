@@ -1,8 +1,8 @@
 import { Command, Option } from "commander";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { DEFAULT_CLUSTER_NAME, readClusterName } from "../ec2/names.ts";
-import type { Tools } from "../ec2/tools.ts";
-import type { RequestedCluster } from "../ec2/wanted.ts";
+import type { Tools } from "../ec2/context/tools.ts";
+import { DEFAULT_CLUSTER_NAME, readClusterName } from "../ec2/plan/names.ts";
+import type { RequestedCluster } from "../ec2/preflight/wanted.ts";
 import { onStopSignals } from "../support/process/stop-signals.ts";
 import {
   readBackupTo,

@@ -1,6 +1,6 @@
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { NO_BACKUPS } from "../ec2/names.ts";
+import { NO_BACKUPS } from "../ec2/plan/names.ts";
 
 /** Parsers for the flags of `raft-lite ec2`. Each throws a usage error for an invalid value. */
 

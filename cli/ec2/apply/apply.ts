@@ -1,4 +1,4 @@
-import type { DeployStep, StepOf } from "../steps.ts";
+import type { DeployStep, StepOf } from "../plan/steps.ts";
 import { writeCertificate } from "./certificate.ts";
 import * as deletion from "./deletion.ts";
 import * as identity from "./identity.ts";

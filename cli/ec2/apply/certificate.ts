@@ -1,11 +1,11 @@
 import { APPLE_MAX_DAYS } from "../../../ec2-node/tls/settings.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { Issued } from "../../certs/issue.ts";
-import type { Account } from "../account.ts";
-import { findAddresses, findInstances, findIssued, NOT_FETCHED } from "../discover.ts";
-import { hostsOfNode, instanceOf, isCertified } from "../plan.ts";
-import { runRemotely } from "../remote.ts";
-import { FETCH_SECRET_LINE } from "../user-data.ts";
+import type { Account } from "../aws/account.ts";
+import { findAddresses, findInstances, findIssued, NOT_FETCHED } from "../aws/discover.ts";
+import { runRemotely } from "../aws/remote.ts";
+import { hostsOfNode, instanceOf, isCertified } from "../plan/plan.ts";
+import { FETCH_SECRET_LINE } from "../plan/user-data.ts";
 import { changedMeanwhile, createEncrypted } from "./identity.ts";
 import type { ApplyContext } from "./work.ts";
 

@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { awsCode } from "../explain.ts";
-import { poll } from "../pace.ts";
+import { awsCode } from "../aws/explain.ts";
+import { poll } from "../aws/pace.ts";
 import type { ApplyContext } from "./work.ts";
 
 /** How long AWS may take to list a newly created resource. */

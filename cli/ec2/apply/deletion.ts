@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { StepOf } from "../steps.ts";
+import type { StepOf } from "../plan/steps.ts";
 import type { ApplyContext } from "./work.ts";
 
 /**

@@ -1,13 +1,13 @@
 import { randomBytes } from "node:crypto";
 import type { InstanceProfile } from "@aws-sdk/client-iam";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { Account } from "../account.ts";
-import { findRecord, isOwn } from "../discover.ts";
-import { awsCode } from "../explain.ts";
-import { bundleKey, CLUSTER_TAG, nameTaken } from "../names.ts";
-import { instancePolicy, trustPolicy } from "../policies.ts";
-import type { StepOf } from "../steps.ts";
-import { bundleText } from "../steps.ts";
+import type { Account } from "../aws/account.ts";
+import { findRecord, isOwn } from "../aws/discover.ts";
+import { awsCode } from "../aws/explain.ts";
+import { instancePolicy, trustPolicy } from "../aws/policies.ts";
+import { bundleKey, CLUSTER_TAG, nameTaken } from "../plan/names.ts";
+import type { StepOf } from "../plan/steps.ts";
+import { bundleText } from "../plan/steps.ts";
 import type { ApplyContext } from "./work.ts";
 import { tags } from "./work.ts";
 

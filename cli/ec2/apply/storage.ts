@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { isDeleted, readVolume } from "../discover.ts";
-import { REPLACED_TAG } from "../names.ts";
-import { poll } from "../pace.ts";
-import { instanceOf, volumeOf } from "../plan.ts";
-import type { StepOf } from "../steps.ts";
+import { isDeleted, readVolume } from "../aws/discover.ts";
+import { poll } from "../aws/pace.ts";
+import { REPLACED_TAG } from "../plan/names.ts";
+import { instanceOf, volumeOf } from "../plan/plan.ts";
+import type { StepOf } from "../plan/steps.ts";
 import { createOnce } from "./create-once.ts";
 import { setTag, waitForInstance } from "./instances.ts";
 import { placedNode } from "./network.ts";

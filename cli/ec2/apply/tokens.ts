@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
-import type { Account } from "../account.ts";
-import { findTokens } from "../discover.ts";
-import type { FoundResources } from "../model.ts";
-import type { NodeName } from "../names.ts";
-import { instanceOf } from "../plan.ts";
+import type { Account } from "../aws/account.ts";
+import { findTokens } from "../aws/discover.ts";
+import type { FoundResources } from "../plan/model.ts";
+import type { NodeName } from "../plan/names.ts";
+import { instanceOf } from "../plan/plan.ts";
 import { fetchOn } from "./certificate.ts";
 import { changedMeanwhile, createEncrypted } from "./identity.ts";
 import type { ApplyContext } from "./work.ts";

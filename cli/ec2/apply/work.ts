@@ -1,11 +1,11 @@
 import type { ResourceType, TagSpecification } from "@aws-sdk/client-ec2";
 import type { Tag } from "@aws-sdk/client-iam";
 import type { Issuer } from "../../certs/issue.ts";
-import type { Account } from "../account.ts";
+import type { Account } from "../aws/account.ts";
 import type { Bundle } from "../bundle/load-bundle.ts";
-import type { FoundResources } from "../model.ts";
-import type { NodeName } from "../names.ts";
-import { CLUSTER_TAG, NODE_TAG } from "../names.ts";
+import type { FoundResources } from "../plan/model.ts";
+import type { NodeName } from "../plan/names.ts";
+import { CLUSTER_TAG, NODE_TAG } from "../plan/names.ts";
 
 /** What the steps of a plan share. */
 export interface ApplyContext {

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { RELEASE } from "../../../shared/release.ts";
 import { packageFile, RUNS_FROM_SOURCES } from "../../package-files.ts";
-import type { BundleName } from "../model.ts";
+import type { BundleName } from "../plan/model.ts";
 
 /** The release that instances get: one .tar.gz with the node's command line and its installer. */
 export interface Bundle extends BundleName {

@@ -2,7 +2,7 @@ import { existsSync, unlinkSync } from "node:fs";
 import { dirname } from "node:path";
 import { syncDirectory } from "../../../ec2-node/disk/file-names.ts";
 import type { ManagedMachine } from "../../node/node-process.ts";
-import { ec2Line, KEEP_ID_FILE } from "../names.ts";
+import { ec2Line, KEEP_ID_FILE } from "../plan/names.ts";
 
 /**
  * Describes the EC2 instance that runs this process, or returns undefined if the variables from its user data are not set.

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import type { Tools } from "../tools.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
 
 /** `raft-lite ec2 ca`: prints the certificate of the cluster's CA, which clients need. */
 export function ca(options: CommonOptions, tools: Tools): Promise<number> {

@@ -1,8 +1,8 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import { showHealth } from "../health.ts";
-import type { Tools } from "../tools.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import { showHealth } from "../nodes/health.ts";
 
 export interface CommandOptions extends CommonOptions {
   readonly words: readonly string[];

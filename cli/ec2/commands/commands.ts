@@ -1,5 +1,5 @@
 /** The commands of `raft-lite ec2`. This file loads the AWS SDK. */
-export { realTools } from "../tools.ts";
+export { realTools } from "../context/tools.ts";
 export { authorize } from "./authorize.ts";
 export { ca } from "./ca.ts";
 export { command } from "./command.ts";

@@ -1,12 +1,12 @@
-import { upWords } from "../advice.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import { discover } from "../discover.ts";
-import type { FoundResources } from "../model.ts";
-import { CLUSTER_TAG } from "../names.ts";
-import { poll } from "../pace.ts";
-import { planDestroy } from "../plan.ts";
-import type { Tools } from "../tools.ts";
+import { discover } from "../aws/discover.ts";
+import { poll } from "../aws/pace.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import type { FoundResources } from "../plan/model.ts";
+import { CLUSTER_TAG } from "../plan/names.ts";
+import { planDestroy } from "../plan/plan.ts";
+import { upWords } from "../preflight/advice.ts";
 
 const GONE_WITHIN_MS = 30_000;
 

@@ -1,14 +1,14 @@
 import { isUsageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/text/printable.ts";
-import { Account } from "../account.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { findRecord } from "../discover.ts";
-import type { DoctorCheck } from "../doctor.ts";
-import { examine } from "../doctor.ts";
-import { operatorPolicy } from "../policies.ts";
-import type { Tools } from "../tools.ts";
-import type { RequestedCluster } from "../wanted.ts";
+import { Account } from "../aws/account.ts";
+import { findRecord } from "../aws/discover.ts";
+import { operatorPolicy } from "../aws/policies.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import type { DoctorCheck } from "../preflight/doctor.ts";
+import { examine } from "../preflight/doctor.ts";
+import type { RequestedCluster } from "../preflight/wanted.ts";
 
 export interface DoctorOptions extends CommonOptions {
   readonly requested: RequestedCluster;

@@ -4,17 +4,17 @@ import type { LabInstance, LabResult } from "../../lab/cluster/result.ts";
 import { EXIT_CODES } from "../../lab/cluster/result.ts";
 import { checkReportDirectory, clearRecordings, reportFiles, writeReport } from "../../lab/report/files.ts";
 import { closingLines, reportLine, scenarioLines } from "../../lab/report/terminal.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import { missing, showHealth, urlOf } from "../health.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
 import { InstanceCluster } from "../lab/instance-cluster.ts";
 import type { LabPair } from "../lab/keys.ts";
 import { harmlessPairs, LAB_PAIRS } from "../lab/keys.ts";
 import { InstanceLab } from "../lab/run-lab.ts";
-import type { DeployedCluster } from "../model.ts";
-import { killNode, runOnNode, startNode } from "../node-service.ts";
-import { instanceOf, interfaceOf } from "../plan.ts";
-import type { Tools } from "../tools.ts";
+import { missing, showHealth, urlOf } from "../nodes/health.ts";
+import { killNode, runOnNode, startNode } from "../nodes/node-service.ts";
+import type { DeployedCluster } from "../plan/model.ts";
+import { instanceOf, interfaceOf } from "../plan/plan.ts";
 
 export interface Ec2LabOptions extends CommonOptions {
   /** Where the report goes. */

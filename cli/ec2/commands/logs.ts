@@ -1,12 +1,12 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/text/printable.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import type { DeployedCluster } from "../model.ts";
-import type { NodeName } from "../names.ts";
-import { instanceOf } from "../plan.ts";
-import { runRemotely } from "../remote.ts";
-import type { Tools } from "../tools.ts";
+import { runRemotely } from "../aws/remote.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import type { DeployedCluster } from "../plan/model.ts";
+import type { NodeName } from "../plan/names.ts";
+import { instanceOf } from "../plan/plan.ts";
 import { requireNode } from "./replace.ts";
 
 export interface LogsOptions extends CommonOptions {

@@ -1,14 +1,14 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { textTable } from "../../support/terminal/text-table.ts";
-import type { Account } from "../account.ts";
-import type { DeployContext } from "../deploy-context.ts";
-import { askCluster, badVolumeText, missing, urlOf } from "../health.ts";
-import { lackingMembers } from "../members.ts";
-import type { DeployedCluster } from "../model.ts";
-import type { NodeName } from "../names.ts";
-import { poll } from "../pace.ts";
-import { instanceOf, interfaceOf } from "../plan.ts";
+import type { Account } from "../aws/account.ts";
+import { poll } from "../aws/pace.ts";
+import type { DeployContext } from "../context/deploy-context.ts";
+import { askCluster, badVolumeText, missing, urlOf } from "../nodes/health.ts";
+import { lackingMembers } from "../nodes/members.ts";
+import type { DeployedCluster } from "../plan/model.ts";
+import type { NodeName } from "../plan/names.ts";
+import { instanceOf, interfaceOf } from "../plan/plan.ts";
 
 const CONSOLE_LINES = 25;
 const ASK_EVERY_MS = 2_000;

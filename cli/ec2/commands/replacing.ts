@@ -1,11 +1,11 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { CommonOptions, DeployContext } from "../deploy-context.ts";
-import type { ClusterRecord, DeployedCluster, FoundResources } from "../model.ts";
-import type { NodeName } from "../names.ts";
-import { requireOffered } from "../network.ts";
-import { planUp } from "../plan.ts";
-import { instancePolicy } from "../policies.ts";
-import type { DeployStep } from "../steps.ts";
+import { requireOffered } from "../aws/network.ts";
+import { instancePolicy } from "../aws/policies.ts";
+import type { CommonOptions, DeployContext } from "../context/deploy-context.ts";
+import type { ClusterRecord, DeployedCluster, FoundResources } from "../plan/model.ts";
+import type { NodeName } from "../plan/names.ts";
+import { planUp } from "../plan/plan.ts";
+import type { DeployStep } from "../plan/steps.ts";
 
 /** What `replace` with and without `--keep-id` have in common. */
 

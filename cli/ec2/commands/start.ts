@@ -1,13 +1,13 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import type { ClusterHealth } from "../health.ts";
-import { askCluster, missing, showHealth } from "../health.ts";
-import type { DeployedCluster } from "../model.ts";
-import type { NodeName } from "../names.ts";
-import { startNode } from "../node-service.ts";
-import { poll } from "../pace.ts";
-import type { Tools } from "../tools.ts";
+import { poll } from "../aws/pace.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import type { ClusterHealth } from "../nodes/health.ts";
+import { askCluster, missing, showHealth } from "../nodes/health.ts";
+import { startNode } from "../nodes/node-service.ts";
+import type { DeployedCluster } from "../plan/model.ts";
+import type { NodeName } from "../plan/names.ts";
 import { requireNode } from "./replace.ts";
 
 export interface Ec2StartOptions extends CommonOptions {

@@ -1,14 +1,14 @@
 import { textTable } from "../../support/terminal/text-table.ts";
-import { backupStatus } from "../backups.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import type { NodeHealth } from "../health.ts";
-import { badVolumeText, showHealth } from "../health.ts";
-import type { ClusterRecord, DeployedCluster } from "../model.ts";
-import { backupFolder } from "../names.ts";
-import { hasLostData, instanceOf, lostDataText } from "../plan.ts";
-import { costSoFar, dollars } from "../prices.ts";
-import type { Tools } from "../tools.ts";
+import { costSoFar, dollars } from "../aws/prices.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import { backupStatus } from "../nodes/backups.ts";
+import type { NodeHealth } from "../nodes/health.ts";
+import { badVolumeText, showHealth } from "../nodes/health.ts";
+import type { ClusterRecord, DeployedCluster } from "../plan/model.ts";
+import { backupFolder } from "../plan/names.ts";
+import { hasLostData, instanceOf, lostDataText } from "../plan/plan.ts";
 
 const HEADING = "node,zone,instance,state,address,role,term,commit,lag,version,uptime,cost since start".split(
   ",",

@@ -1,11 +1,11 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import type { ClusterHealth } from "../health.ts";
-import { othersBehind, showHealth } from "../health.ts";
-import type { NodeName } from "../names.ts";
-import { killNode } from "../node-service.ts";
-import type { Tools } from "../tools.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import type { ClusterHealth } from "../nodes/health.ts";
+import { othersBehind, showHealth } from "../nodes/health.ts";
+import { killNode } from "../nodes/node-service.ts";
+import type { NodeName } from "../plan/names.ts";
 import { requireNode } from "./replace.ts";
 
 export interface Ec2StopOptions extends CommonOptions {

@@ -4,12 +4,12 @@ import { checkSuccessor } from "../../../shared/http/access/credentials.ts";
 import { readCredentialFile } from "../../support/arguments/secrets.ts";
 import { createEncrypted } from "../apply/identity.ts";
 import { distributeTokens } from "../apply/tokens.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import type { DeployedCluster } from "../model.ts";
-import { adminToken } from "../tokens.ts";
-import type { Tools } from "../tools.ts";
-import { howToTurnOnAuth } from "../wanted.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import type { DeployedCluster } from "../plan/model.ts";
+import { adminToken } from "../plan/tokens.ts";
+import { howToTurnOnAuth } from "../preflight/wanted.ts";
 
 export interface TokenOptions extends CommonOptions {
   /** The file with the new token list. */

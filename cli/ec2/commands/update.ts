@@ -1,20 +1,20 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { setTag } from "../apply/instances.ts";
-import type { CommonOptions } from "../deploy-context.ts";
-import { DeployContext } from "../deploy-context.ts";
-import type { ClusterHealth } from "../health.ts";
-import { askCluster, othersBehind, showHealth } from "../health.ts";
-import type { BundleName, ClusterRecord, DeployedCluster } from "../model.ts";
-import type { NodeName } from "../names.ts";
-import { BUNDLE_TAG } from "../names.ts";
-import { poll } from "../pace.ts";
-import { instanceOf } from "../plan.ts";
-import { runRemotely } from "../remote.ts";
-import type { DeployStep } from "../steps.ts";
-import { bundleText } from "../steps.ts";
-import type { Tools } from "../tools.ts";
-import { installLine } from "../user-data.ts";
+import { poll } from "../aws/pace.ts";
+import { runRemotely } from "../aws/remote.ts";
+import type { CommonOptions } from "../context/deploy-context.ts";
+import { DeployContext } from "../context/deploy-context.ts";
+import type { Tools } from "../context/tools.ts";
+import type { ClusterHealth } from "../nodes/health.ts";
+import { askCluster, othersBehind, showHealth } from "../nodes/health.ts";
+import type { BundleName, ClusterRecord, DeployedCluster } from "../plan/model.ts";
+import type { NodeName } from "../plan/names.ts";
+import { BUNDLE_TAG } from "../plan/names.ts";
+import { instanceOf } from "../plan/plan.ts";
+import type { DeployStep } from "../plan/steps.ts";
+import { bundleText } from "../plan/steps.ts";
+import { installLine } from "../plan/user-data.ts";
 import { awaitHealth } from "./ready.ts";
 
 export interface UpdateOptions extends CommonOptions {

@@ -9,7 +9,7 @@ import { LabViolation } from "../../lab/evidence/rules.ts";
 import type { Sample } from "../../lab/evidence/status.ts";
 import { entryText, rolesText, seconds } from "../../lab/evidence/words.ts";
 import { replyOrReason, requestJson } from "../../support/cluster/http-json.ts";
-import type { Ec2Line } from "../names.ts";
+import type { Ec2Line } from "../plan/names.ts";
 import type { LabPair } from "./keys.ts";
 import { harmlessPairs, REQUEST_TIMEOUT_MS } from "./keys.ts";
 import type { InstanceLogLine } from "./node-log.ts";

@@ -1,7 +1,7 @@
 import { printable } from "../../../shared/text/printable.ts";
 import type { RolePhase } from "../../lab/evidence/journal.ts";
 import { shortened } from "../../lab/evidence/words.ts";
-import { UNIT } from "../node-service.ts";
+import { UNIT } from "../nodes/node-service.ts";
 
 /** Reads a node's log from its instance's journal. Times are by the instance's clock, in milliseconds since 1970. */
 

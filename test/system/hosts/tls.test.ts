@@ -1,7 +1,7 @@
 import { expect, onTestFailed, test } from "vitest";
 import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
-import { CA_FILE, CERTIFICATE_FILE } from "../../../cli/ec2/names.ts";
-import { FETCH_SECRET_LINE, userData } from "../../../cli/ec2/user-data.ts";
+import { CA_FILE, CERTIFICATE_FILE } from "../../../cli/ec2/plan/names.ts";
+import { FETCH_SECRET_LINE, userData } from "../../../cli/ec2/plan/user-data.ts";
 import { until } from "../../support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { HostsHarness } from "./support/harness.ts";

@@ -1,5 +1,5 @@
 import type { RunInstancesCommandInput } from "@aws-sdk/client-ec2";
-import { DEFAULT_CLUSTER_NAME, resourceNames } from "../../../../cli/ec2/names.ts";
+import { DEFAULT_CLUSTER_NAME, resourceNames } from "../../../../cli/ec2/plan/names.ts";
 import type { FakeCloud } from "./fake-cloud.ts";
 import type { Call } from "./misbehaviour.ts";
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { parse } from "yaml";
-import { userData } from "../../../../cli/ec2/user-data.ts";
+import { userData } from "../../../../cli/ec2/plan/user-data.ts";
 import type { CloudConfig } from "./launch.ts";
 import { launchOf } from "./launch.ts";
 import type { ToolRun } from "./tool.ts";

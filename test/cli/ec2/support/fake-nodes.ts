@@ -1,5 +1,5 @@
 import { createHash, X509Certificate } from "node:crypto";
-import { BACKUP_TO_FILE, KEEP_ID_FILE } from "../../../../cli/ec2/names.ts";
+import { BACKUP_TO_FILE, KEEP_ID_FILE } from "../../../../cli/ec2/plan/names.ts";
 import type { NodeReport, ReportedStatus } from "../../../../cli/support/cluster/node-report.ts";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import type { MemberStatus } from "../../../../shared/node/api.ts";

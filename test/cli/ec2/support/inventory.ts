@@ -1,5 +1,5 @@
 import { gunzipSync } from "node:zlib";
-import { NODE_TAG } from "../../../../cli/ec2/names.ts";
+import { NODE_TAG } from "../../../../cli/ec2/plan/names.ts";
 import type { FakeCloud } from "./fake-cloud.ts";
 
 /** A resource that the user would have to pay for or clean up. */

@@ -1,6 +1,6 @@
-import type { NodeName } from "../../../../cli/ec2/names.ts";
-import { NODE_IDS, resourceNames } from "../../../../cli/ec2/names.ts";
-import type { NodeLaunch } from "../../../../cli/ec2/user-data.ts";
+import type { NodeName } from "../../../../cli/ec2/plan/names.ts";
+import { NODE_IDS, resourceNames } from "../../../../cli/ec2/plan/names.ts";
+import type { NodeLaunch } from "../../../../cli/ec2/plan/user-data.ts";
 
 /** Cloud-init's document, as far as it is used. */
 export interface CloudConfig {

@@ -10,7 +10,7 @@ import {
 import { IAMClient, ListInstanceProfilesCommand, ListRolesCommand } from "@aws-sdk/client-iam";
 import { ListBucketsCommand, S3Client } from "@aws-sdk/client-s3";
 import { paginateDescribeParameters, SSMClient } from "@aws-sdk/client-ssm";
-import { NODE_TAG } from "../../../../cli/ec2/names.ts";
+import { NODE_TAG } from "../../../../cli/ec2/plan/names.ts";
 
 /** All that an account holds, by kind and node, with or without our tags. Default networks and their groups are left out. */
 export async function contents(endpoint: string): Promise<string[]> {

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { resolve } from "node:path";
-import { CLIENT_PORT } from "../../../../cli/ec2/names.ts";
+import { CLIENT_PORT } from "../../../../cli/ec2/plan/names.ts";
 import { Running } from "../../../support/process/running.ts";
 import type { Tap } from "./tap.ts";
 import { openTap } from "./tap.ts";

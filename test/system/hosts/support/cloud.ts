@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { bundleKey } from "../../../../cli/ec2/names.ts";
-import type { BundleSource } from "../../../../cli/ec2/user-data.ts";
+import { bundleKey } from "../../../../cli/ec2/plan/names.ts";
+import type { BundleSource } from "../../../../cli/ec2/plan/user-data.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 

@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { loadBundle } from "../../../../cli/ec2/bundle/load-bundle.ts";
-import { CLIENT_PORT, PEER_PORT } from "../../../../cli/ec2/names.ts";
-import type { BundleSource } from "../../../../cli/ec2/user-data.ts";
-import { userData } from "../../../../cli/ec2/user-data.ts";
+import { CLIENT_PORT, PEER_PORT } from "../../../../cli/ec2/plan/names.ts";
+import type { BundleSource } from "../../../../cli/ec2/plan/user-data.ts";
+import { userData } from "../../../../cli/ec2/plan/user-data.ts";
 import { Cluster } from "../../../support/process/cluster.ts";
 import { CHECKOUT, Sandbox } from "../../../support/process/sandbox.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../../support/process/timings.ts";

@@ -1,4 +1,4 @@
-import type { NodeLaunch } from "../../../../cli/ec2/user-data.ts";
+import type { NodeLaunch } from "../../../../cli/ec2/plan/user-data.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { TestNode } from "../../../support/process/test-node.ts";
