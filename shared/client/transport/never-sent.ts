@@ -42,7 +42,7 @@ export class SendRecord {
  * or `connect` before anything is written, and `read` or `write` after it.
  *
  * Node's fetch never sends a request twice by itself, so the refused connection is not that of a second copy
- * (test/shared/client/never-sent.test.ts checks it). Browsers and Workers report a refused connection like one that
+ * (test/shared/client/transport/never-sent.test.ts checks it). Browsers and Workers report a refused connection like one that
  * broke half way. So there every failure counts as "perhaps sent".
  */
 export function wasNeverSent(error: unknown): boolean {

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { ExpiringChange } from "../../../shared/client/update.ts";
-import { breakOff, pause, twoClients } from "./lock-support.ts";
+import { breakOff, pause, twoClients } from "./lock/support.ts";
 
 // Loads the modules anew, because a process warns once of each name, and test files share a process.
 vi.hoisted(() => void vi.resetModules());

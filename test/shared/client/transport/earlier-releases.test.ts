@@ -1,0 +1,168 @@
+import fc from "fast-check";
+import { expect, test, vi } from "vitest";
+import { UnknownOutcomeError } from "../../../../shared/client/errors.ts";
+import { splitTimeout } from "../../../../shared/protocol/call-id.ts";
+import type { Script, Seen } from "../support.ts";
+import {
+  A,
+  B,
+  broken,
+  C,
+  failure,
+  inTurn,
+  json,
+  problem,
+  scripted,
+  settle,
+  status,
+  success,
+  useVirtualTimeInEachTest,
+  written,
+} from "../support.ts";
+
+/** Tests the client against clusters in which only some nodes support call ids. */
+
+useVirtualTimeInEachTest();
+
+const callOf = ({ query }: Seen) => splitTimeout(query.get("timeout") ?? "").call?.id;
+const refusesCalls = problem(400, "bad-parameter", { parameter: "timeout" });
+const onlyPlain =
+  (refusal: Script): Script =>
+  (request) =>
+    callOf(request) === undefined ? written(9) : refusal(request);
+
+function recorded(script: Script, nodes = [A]) {
+  const { client, network } = scripted(
+    (request) => (request.path === "/status" ? status("N") : script(request)),
+    { nodes },
+  );
+  network.earlier = [];
+  return { client, named: () => network.calls.map((request) => callOf(request) !== undefined) };
+}
+
+test("the client stops sending call ids to a node that rejects them, and tries again after 30 s", async () => {
+  const { client, named } = recorded(onlyPlain(refusesCalls));
+  for (let n = 0; n < 2; n++) await success(client.put("x", "5"));
+  await vi.advanceTimersByTimeAsync(31_000);
+  await success(client.put("x", "5"));
+  expect(named()).toEqual([true, false, false, true, false]);
+});
+
+test("the client writes without a call id if the cluster's feature level does not support call ids", async () => {
+  const { client, named } = recorded(onlyPlain(problem(409, "older-members", { outcome: "none" })));
+  await success(client.put("x", "5"));
+  expect(named()).toEqual([true, false]);
+});
+
+test("a write that may have taken effect fails at once instead of being retried without its call id", async () => {
+  const { client, named } = recorded(inTurn(broken, onlyPlain(refusesCalls)), [A, B, C]);
+  const startedAt = performance.now();
+  expect(await failure(client.put("x", "5"))).toMatchObject({ outcome: "unknown", code: "unreachable" });
+  expect(named()).toEqual([true, true, true]);
+  expect(performance.now() - startedAt).toBeLessThan(1000);
+});
+
+test("after a `result-lost` error, the client fetches the result from another node and does not write again", async () => {
+  const lost = problem(500, "result-lost", { outcome: "unknown", applied: true });
+  expect(
+    await success(
+      recorded(
+        inTurn(lost, () => written(9)),
+        [A, B],
+      ).client.put("x", "5"),
+    ),
+  ).toMatchObject({ ok: true });
+  const { client, named } = recorded(inTurn(lost, onlyPlain(refusesCalls)), [A, B]);
+  expect(await failure(client.put("x", "5", { retryUnknown: true }))).toMatchObject({
+    code: "result-lost",
+    outcome: "applied",
+  });
+  expect(named()).toEqual([true, true]);
+});
+
+test("the client retries with the same call id if a node fails after the write took effect", async () => {
+  const calls = new Set<string | undefined>();
+  const fails: Script = () => json({ code: "internal", outcome: "unknown" }, 500, { "raft-time": "1000" });
+  const script = inTurn(fails, () => written(9));
+  const { client } = recorded((request) => calls.add(callOf(request)) && script(request));
+  await success(client.put("x", "5"));
+  expect(calls.size).toBe(1);
+});
+
+test("among nodes of mixed releases, a write takes effect at most once and reports the correct outcome", {
+  tags: "long",
+}, async () => {
+  const fate = fc.record({
+    node: fc.constantFrom("current", "current", "earlier", "older-members", "expired"),
+    arrives: fc.boolean(),
+    isHeard: fc.boolean(),
+  });
+  const property = fc.asyncProperty(fc.array(fate, { maxLength: 8 }), async (fates) => {
+    const applied = new Set<unknown>();
+    const answer = (node: string, request: Seen) => {
+      const call = callOf(request);
+      if (call !== undefined && node === "earlier") return refusesCalls(request);
+      if (call !== undefined && node === "older-members")
+        return problem(409, node, { outcome: "none" })(request);
+      if (call !== undefined && node === "expired")
+        return json({ code: "call-expired", outcome: "none" }, 503, { "raft-time": "1000" });
+      applied.add(call ?? {});
+      return written(9);
+    };
+    let turn = 0;
+    const { client } = recorded(
+      (request) => {
+        const { node, arrives, isHeard } = fates[turn++] ?? { node: "current", arrives: true, isHeard: true };
+        const reply = arrives && answer(node, request);
+        return reply && isHeard ? reply : broken(request);
+      },
+      [A, B, C],
+    );
+    const settled = await settle(client.put("x", "5"));
+    if ("value" in settled) expect(applied.size).toBe(1);
+    else expect(applied.size).toBeLessThanOrEqual(settled.error instanceof UnknownOutcomeError ? 1 : 0);
+  });
+  await fc.assert(property, { numRuns: 300 });
+});
+
+/** Marks a scripted error response as the result of applying the write's log entry. */
+const fromLog =
+  (script: Script): Script =>
+  async (request) => {
+    const reply = await script(request);
+    reply.headers.set("raft-time", String(Date.now()));
+    return reply;
+  };
+
+test.each([
+  [409, { outcome: "none" }, "none"],
+  [500, { outcome: "unknown", applied: true }, "applied"],
+])(
+  "a retried write returns its original error %d, even if another node rejected its call id in between",
+  async (status, more, outcome) => {
+    const result = fromLog(problem(status, "taken", more));
+    const { client } = recorded(inTurn(broken, refusesCalls, result), [A, B, C]);
+    expect(await failure(client.put("x", "5"))).toMatchObject({ code: "taken", status, outcome });
+  },
+);
+
+test.each([
+  ["call-expired", 410, { outcome: "none" }, "none"],
+  ["call-expired", 503, { outcome: "unknown", applied: true }, "applied"],
+  ["result-lost", 404, { outcome: "none" }, "none"],
+])(
+  "a state machine's own error %s with status %d is returned without a retry",
+  async (code, status, more, outcome) => {
+    const { client, named } = recorded(fromLog(problem(status, code, more)));
+    expect(await failure(client.command("hang up"))).toMatchObject({ code, outcome });
+    expect(named()).toEqual([true]);
+  },
+);
+
+test("if a transaction's result is no longer stored, the client tries each node once and then fails", async () => {
+  const headers = { "raft-code": "result-lost", "raft-outcome": "unknown" };
+  const { client, named } = recorded(() => new Response("lost", { status: 500, headers }), [A, B]);
+  const error = await failure(client.txn([{ verb: "set", key: "x", value: "1" }]));
+  expect(error).toMatchObject({ code: "result-lost", outcome: "applied" });
+  expect(named()).toEqual([true, true]);
+});
