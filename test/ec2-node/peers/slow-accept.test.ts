@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { PeerStreamsIn } from "../../../ec2-node/peers/peer-streams-in.ts";
 import { PeerTransport } from "../../../ec2-node/peers/peer-transport.ts";
@@ -30,7 +31,7 @@ test.for([
   ["a stream", ""],
   ["HTTP", "/prefix"],
 ])(
-  "over %s, a silent peer with an open port counts as slow for 4.5 s, once between two responses",
+  "over %s, a silent peer with an open port counts as slow for 4.5 s, once in each outage",
   { tags: "long" },
   async ([, prefix]) => {
     const exchange = async () => ({ status: 200, body: "{}", peer: null });
@@ -64,6 +65,8 @@ test.for([
       await until("the server has the connection", () => sockets.length > 0);
       reset();
       await failed;
+      // A failed request stays pending until its "close" event, which comes at the end of this turn.
+      await sleep(0);
       return verdicts;
     }
     expect(await hang()).toEqual([true, false]);
@@ -71,6 +74,9 @@ test.for([
     serves = true;
     await transport.post(address, "{}", 60_000);
     reset();
+    expect(await hang()).toEqual([true, false]);
+    // The peer was deposed. Followers do not call each other, so nothing shows its recovery before it leads again.
+    now += 3_600_000;
     expect(await hang()).toEqual([true, false]);
   },
 );
