@@ -7,8 +7,8 @@ import { call } from "../../test/support/process/http.ts";
 import type { ProcessNode } from "../../test/support/process/node.ts";
 import { until } from "../../test/support/until.ts";
 import { HttpClient } from "../../test/verification/histories/client.ts";
+import { Lulls } from "../../test/verification/histories/idle-periods.ts";
 import { Incarnations } from "../../test/verification/histories/incarnations.ts";
-import { Lulls } from "../../test/verification/histories/lulls.ts";
 import { Recorder } from "../../test/verification/histories/recorder.ts";
 import { readAllAtEveryNode } from "../../test/verification/histories/run-history.ts";
 

@@ -1,5 +1,5 @@
 import { Faults } from "../faults/faults.ts";
-import { SET_BACK_EVENTS } from "../faults/set-backs.ts";
+import { SET_BACK_EVENTS } from "../faults/rollbacks.ts";
 import { mustOccurWithGrayFaults } from "../gray/simulate-gray.ts";
 import { mustOccurInGroups } from "../groups/simulate-group.ts";
 import { mustOccurWithObjects } from "../objects/simulate-object.ts";

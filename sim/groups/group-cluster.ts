@@ -9,7 +9,7 @@ import { Counts } from "../counts.ts";
 import { Monitor } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
 import type { SimulationOptions } from "../simulate.ts";
-import { foundingOf } from "./founding.ts";
+import { foundingOf } from "./bootstrap.ts";
 import type { Registers } from "./registers.ts";
 
 export type GroupOptions = Pick<SimulationOptions, "trace" | "watched" | "alarm">;

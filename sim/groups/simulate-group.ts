@@ -5,7 +5,7 @@ import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { Counts } from "../counts.ts";
 import { evictDurableObjects } from "../faults/evictions.ts";
 import { Faults } from "../faults/faults.ts";
-import { SET_BACK_EVENTS, setDurableObjectsBack } from "../faults/set-backs.ts";
+import { SET_BACK_EVENTS, setDurableObjectsBack } from "../faults/rollbacks.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { WorkloadScenario } from "../scenario.ts";

@@ -1,7 +1,7 @@
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { Clients, History, HistoryRecord, Operation, Outcome } from "../checkers/history.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
-import type { Lulls } from "../faults/lulls.ts";
+import type { Lulls } from "../faults/idle-periods.ts";
 import type { Random } from "../random.ts";
 import { callMachine } from "./client-call.ts";
 

@@ -4,7 +4,7 @@ import { lackingSpaceText } from "../disk/disk-quota.ts";
 import { contradictionText, lostEntriesText, oldProgramText } from "../observe/log-problem.ts";
 import { withFittingAdvice } from "../peers/identity/auto-join-advice.ts";
 import type { Peers } from "../peers/peers.ts";
-import type { ProgramFitness } from "./program-fitness.ts";
+import type { ProgramFitness } from "./program-compatibility.ts";
 import { noLeaderError } from "./refusals.ts";
 
 /** A condition under which a node refuses some requests. */

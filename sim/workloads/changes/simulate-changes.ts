@@ -1,7 +1,7 @@
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { Clients } from "../../checkers/history.ts";
 import { Counts } from "../../counts.ts";
-import { textWrite } from "../../faults/set-backs.ts";
+import { textWrite } from "../../faults/rollbacks.ts";
 import { Random } from "../../random.ts";
 import type { WorkloadScenario } from "../../scenario.ts";
 import type { SimulationOptions, SimulationReport } from "../../simulate.ts";

@@ -9,7 +9,7 @@ import { alignClocks, RING_MS, runWithin, withoutLeader } from "../../checkers/d
 import type { Clients } from "../../checkers/history.ts";
 import type { SimulatedCluster } from "../../cluster/machine.ts";
 import { pushLeaderClock } from "../../faults/leader-clock.ts";
-import { textWrite } from "../../faults/set-backs.ts";
+import { textWrite } from "../../faults/rollbacks.ts";
 import type { CommittedCommand } from "../../invariants/committed-log.ts";
 import { Violation } from "../../invariants/violation.ts";
 import type { Random } from "../../random.ts";

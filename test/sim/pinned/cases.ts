@@ -1,6 +1,6 @@
 import { verifyRecordings } from "../../../shared/recording/verify.ts";
 import type { Recordings } from "../../../sim/checkers/recordings.ts";
-import { hasLulls } from "../../../sim/faults/lulls.ts";
+import { hasLulls } from "../../../sim/faults/idle-periods.ts";
 import { repeatsCalls } from "../../../sim/faults/repeated-calls.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
 import type {
@@ -70,7 +70,7 @@ const MUTANTS: Mutants = [
   ["http-watch-passes-over-change", "answers-follow-log"],
   ["http-stale-read-denies-log", "answers-follow-log"],
   ["node-wiped-disk-heard", "refused-directory-stays-out"],
-  ["core-command-before-founding", "node-does-not-fail"],
+  ["core-command-before-bootstrap", "node-does-not-fail"],
   ["store-batch-wakes-first-key", "answers-follow-log"],
   ["store-prefix-deletion-unseen", "answers-follow-log"],
   ["store-deletion-forgotten", "answers-follow-log"],
@@ -317,20 +317,20 @@ const ANSWER_AT_OLD_ADDRESS: PinnedCase = {
 
 /**
  * Too rare for a search. It fails if the simulated operator mistakes the abandoned founding's entry for an entry of the
- * cluster. rival-foundings.test.ts tests the remedies.
+ * cluster. competing-bootstraps.test.ts tests the remedies.
  */
 const ABANDONED_FOUNDING: PinnedCase = {
   ...LOST_FOUNDER,
   name: "all holds with the seed in which a founder had only the entry of an abandoned founding",
 };
 
-/** Too rare for a search. It fails if awake founders are still evicted after the faults (sim/faults/lulls.ts). */
+/** Too rare for a search. It fails if awake founders are still evicted after the faults (sim/faults/idle-periods.ts). */
 const LATE_FOUNDING: PinnedCase = {
   ...LOST_FOUNDER,
   name: "all holds with the seed in which objects found their cluster only after the faults",
 };
 
-/** Too rare for a search. It fails if a quiet founder is evicted while another still calls it (sim/faults/lulls.ts). */
+/** Too rare for a search. It fails if a quiet founder is evicted while another still calls it (sim/faults/idle-periods.ts). */
 const FOUNDERS_IN_TURN: PinnedCase = {
   name: "all holds with the seed in which two objects without a cluster restarted each other",
   mutant: null,

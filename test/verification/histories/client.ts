@@ -7,8 +7,8 @@ import { call } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import type { CallOutcome } from "./http-call.ts";
 import { readReply, toHttpCall } from "./http-call.ts";
+import type { Lulls } from "./idle-periods.ts";
 import type { Incarnations } from "./incarnations.ts";
-import type { Lulls } from "./lulls.ts";
 import type { Recorder } from "./recorder.ts";
 
 /** Maximum pauses between requests: after a success, and after a failure. */

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { afreshAdvice } from "../../../cli/node/afresh-advice.ts";
+import { afreshAdvice } from "../../../cli/node/reset-advice.ts";
 import { removalLine } from "../../../cli/support/terminal/shell-text.ts";
 
 const LOCAL = ["http://127.0.0.1:8001", "http://localhost:8002"];
