@@ -6,7 +6,7 @@ import type { SqlStorage } from "../shared/storage/port.ts";
 const CONFIGURATIONS = `SELECT ${ENTRY_COLUMNS} FROM entries WHERE kind = ? ORDER BY idx`;
 
 /**
- * Whether the node founded its cluster without peers and has never had another member, as after a start without a peer list.
+ * Whether the node bootstrapped its cluster alone and has never had another member, as after a start without a peer list.
  * A cluster that has shrunk to one node does not count. Nor does a restored cluster, which has no entry 1.
  */
 export function hasAlwaysBeenAlone(sql: SqlStorage): boolean {

@@ -9,6 +9,6 @@ export interface WorkloadScenario {
   endFaults(): void;
   /** Runs the scenario's checks after the cluster has recovered and the clients have stopped. Throws a Violation. */
   settle(): Promise<void>;
-  /** See `setDurableObjectsBack`. */
+  /** See `rollBackDurableObjects`. */
   readonly write: (value: string) => Command;
 }

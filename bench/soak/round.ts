@@ -7,7 +7,7 @@ import { call } from "../../test/support/process/http.ts";
 import type { ProcessNode } from "../../test/support/process/node.ts";
 import { until } from "../../test/support/until.ts";
 import { HttpClient } from "../../test/verification/histories/client.ts";
-import { Lulls } from "../../test/verification/histories/idle-periods.ts";
+import { IdlePeriods } from "../../test/verification/histories/idle-periods.ts";
 import { Incarnations } from "../../test/verification/histories/incarnations.ts";
 import { Recorder } from "../../test/verification/histories/recorder.ts";
 import { readAllAtEveryNode } from "../../test/verification/histories/run-history.ts";
@@ -31,7 +31,7 @@ export async function checkRound(
   const shape = drawShape(random, `checked/${round}/`);
   const [recorder, incarnations] = [new Recorder(), new Incarnations()];
   const load = new StoreLoad(shape);
-  const ground = { nodes: cluster.nodes, load, recorder, incarnations, lulls: new Lulls() };
+  const ground = { nodes: cluster.nodes, load, recorder, incarnations, idlePeriods: new IdlePeriods() };
   const clients = Array.from({ length: CLIENTS }, (_, number) => {
     return new HttpClient(number, ground, random.fork(`client ${number}`));
   });

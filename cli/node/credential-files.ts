@@ -48,23 +48,23 @@ export function followCredentials(
 ): FollowedFile {
   let inForce = first;
   let readLast = first;
-  let complaint = "";
+  let lastError = "";
   const reread = (): void => {
     try {
       const text = readValidText(flag, file);
       checkSuccessor(inForce, text);
       // Apply new content only after two identical reads, because a half-written line could grant the wrong permissions.
-      if (text === readLast && (text !== inForce || complaint !== "")) {
+      if (text === readLast && (text !== inForce || lastError !== "")) {
         inForce = text;
-        complaint = "";
+        lastError = "";
         notify(`Read ${file} again: ${DESCRIBE[flag](flag, text)}`);
         credentialWarnings(`${flag} ${file}`, text).forEach(warn);
       }
       readLast = text;
     } catch (error) {
-      if (complaint !== errorLine(error))
+      if (lastError !== errorLine(error))
         notify(`Goes on with what ${file} held before: ${errorLine(error)}`);
-      complaint = errorLine(error);
+      lastError = errorLine(error);
     }
   };
   if (/\s/.test(first)) notify(`Read ${file}: ${DESCRIBE[flag](flag, first)}`);

@@ -13,7 +13,7 @@ const OWN_FILE = /^(raft\..+|trace)$/;
  * Returns advice on how to discard a restarted node's data, or null if no advice is safe. Only a local trial cluster gets
  * the advice: elsewhere the data may be needed, and a cluster rejects a single member that has lost its data.
  */
-export function afreshAdvice(
+export function resetAdvice(
   { dataDirectory, joins, secret, token, tlsSettings }: AdviceSettings,
   peers: readonly string[],
   isSupervised: boolean,

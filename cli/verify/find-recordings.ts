@@ -9,7 +9,7 @@ import { parseSegmentFileName } from "../../shared/recording/segment-name.ts";
  * The maximum depth of the directory search. Recordings are nested in node directories, which are inside a cluster's
  * directory.
  */
-const MAX_LEVELS = 5;
+const MAX_DEPTH = 5;
 const CHUNK_BYTES = 1 << 18;
 
 /**
@@ -43,14 +43,14 @@ async function filesOf(path: string): Promise<string[]> {
   }
 }
 
-async function filesIn(directory: string, level: number): Promise<string[]> {
+async function filesIn(directory: string, depth: number): Promise<string[]> {
   const found: string[] = [];
   const entries = await readdir(directory, { withFileTypes: true }).catch((error: unknown) => {
     throw unreadable(directory, error);
   });
   for (const entry of entries) {
     const path = join(directory, entry.name);
-    if (entry.isDirectory() && level < MAX_LEVELS) found.push(...(await filesIn(path, level + 1)));
+    if (entry.isDirectory() && depth < MAX_DEPTH) found.push(...(await filesIn(path, depth + 1)));
     else if (entry.isFile() && parseSegmentFileName(entry.name) !== null) found.push(path);
   }
   return found;

@@ -10,7 +10,7 @@ import { survey } from "./survey.ts";
 
 const PAUSE_MS = 250;
 /**
- * How long a survey's result permits founding a cluster, counted from the survey's start. On a slow network, the time is
+ * How long a survey's result permits bootstrapping a cluster, counted from the survey's start. On a slow network, the time is
  * extended by up to one RPC timeout.
  */
 const PERMISSION_MS = 1000;

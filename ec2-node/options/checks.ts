@@ -10,8 +10,8 @@ import { withoutSelf } from "./self.ts";
 
 /** The checks that the options of `startNode` and the flags of `raft-lite node` have in common. */
 
-/** The options that say which cluster a node founds or joins. */
-export interface FoundOrJoinOptions {
+/** The options that say which cluster a node bootstraps or joins. */
+export interface BootstrapOrJoinOptions {
   readonly id: string;
   readonly peers?: readonly string[] | undefined;
   readonly join?: readonly string[] | undefined;
@@ -25,7 +25,7 @@ export interface FoundOrJoinOptions {
  * settings as `listName` and `joinName`.
  */
 export function readPeers(
-  { peers, join: joined }: Pick<FoundOrJoinOptions, "peers" | "join">,
+  { peers, join: joined }: Pick<BootstrapOrJoinOptions, "peers" | "join">,
   self: SelfDescription,
   listName = "--peers",
   joinName = "--join",
@@ -45,7 +45,7 @@ export function readPeers(
  * `name` and `listName`.
  */
 export function readAutoJoin(
-  { peers, autoJoin = false }: Pick<FoundOrJoinOptions, "peers" | "autoJoin">,
+  { peers, autoJoin = false }: Pick<BootstrapOrJoinOptions, "peers" | "autoJoin">,
   self: SelfDescription,
   name = "--auto-join",
   listName = "--peers",
@@ -61,7 +61,7 @@ export function readAutoJoin(
 
 /** Validates the join options. `prefix` precedes a setting's name in errors: "--" for flags, "" for the options of `startNode`. */
 export function readJoinOptions(
-  options: Omit<FoundOrJoinOptions, "peers">,
+  options: Omit<BootstrapOrJoinOptions, "peers">,
   prefix = "--",
 ): JoinOptions | null {
   const { id, replace, learner } = options;

@@ -16,7 +16,7 @@ export interface RestoredCluster {
   readonly former: readonly NamedAddress[];
 }
 
-const FOUNDING = "SELECT idx FROM entries WHERE idx = 1 AND kind = ?";
+const BOOTSTRAP_ENTRY = "SELECT idx FROM entries WHERE idx = 1 AND kind = ?";
 const CONFIGURATIONS = `SELECT ${ENTRY_COLUMNS} FROM entries WHERE kind = ? ORDER BY idx`;
 
 /**
@@ -31,7 +31,7 @@ export function readRestoredCluster(sql: SqlStorage, id: string): RestoredCluste
     readable("entries", "configurations", () => sql.exec<EntryRow>(query, CONFIGURATION_KIND).toArray());
   // A configuration entry at index 1 means that the cluster was bootstrapped normally and not restored. Compaction never
   // removes configuration entries, so this test also works on an old log.
-  if (select(FOUNDING).length > 0) return null;
+  if (select(BOOTSTRAP_ENTRY).length > 0) return null;
   const nodes = select(CONFIGURATIONS).flatMap((row) => nodesOf(entryOf(row).configuration!));
   if (nodes[0]?.storeId !== meta.storeId) return null;
   const others = new Map(nodes.filter((node) => node.id !== id).map((node) => [node.id, node]));

@@ -4,7 +4,16 @@ import type { SimNode } from "./sim-node.ts";
 import { TIMINGS } from "./sim-node.ts";
 import type { Script, Simulation } from "./simulation.ts";
 import type { SimScenario } from "./stage.ts";
-import { crash, elect, FORGET_LEADER_MS, found, HALF_WAY_MS, ROUND_TRIP_MS, settle, write } from "./stage.ts";
+import {
+  bootstrap,
+  crash,
+  elect,
+  FORGET_LEADER_MS,
+  HALF_WAY_MS,
+  ROUND_TRIP_MS,
+  settle,
+  write,
+} from "./stage.ts";
 
 /** The first four lessons. They show elections as the Raft paper describes them, so pre-votes take no time and are not drawn. */
 
@@ -105,7 +114,7 @@ export const oneWrite: SimScenario = {
   hidesPreVotes: true,
   *script(simulation) {
     const leader = simulation.node("A");
-    yield* found(simulation);
+    yield* bootstrap(simulation);
     yield ROUND_TRIP_MS / 2;
     simulation.clients.sending("A", "SET x=5", simulation.now);
     yield HALF_WAY_MS;
@@ -167,7 +176,7 @@ export const leaderCrash: SimScenario = {
   hidesPreVotes: true,
   hidesIndexes: true,
   *script(simulation) {
-    yield* found(simulation);
+    yield* bootstrap(simulation);
     write(simulation, "A", "SET x=5");
     yield* settle(simulation);
     yield CLIENT_LATENCY_MS;
@@ -229,7 +238,7 @@ export const twoAgainstThree: SimScenario = {
   hidesPreVotes: true,
   hidesIndexes: true,
   *script(simulation) {
-    yield* found(simulation);
+    yield* bootstrap(simulation);
     yield ROUND_TRIP_MS / 2;
     simulation.act({ type: "partition", groups: ["AE", "BCD"] });
     yield simulation.scene(

@@ -2,11 +2,11 @@ import type { Script, Simulation } from "./simulation.ts";
 import { countedIndex } from "./simulation.ts";
 import type { SimScenario } from "./stage.ts";
 import {
+  bootstrap,
   carries,
   crash,
   elect,
   FORGET_LEADER_MS,
-  found,
   HALF_WAY_MS,
   ROUND_TRIP_MS,
   settle,
@@ -25,7 +25,7 @@ function* toMajority(simulation: Simulation): Script {
     // in one message, so allow only one entry per message. A real cluster splits messages like that after a long backlog.
     node.maxMessageEntries = 1;
   }
-  yield* found(simulation);
+  yield* bootstrap(simulation);
   yield simulation.scene(
     "Is a majority enough?",
     "These are steps (a) to (e) of Figure 8 in the Raft paper. Node A is about to receive x=1. Once a majority stores x=1, can the leader return OK? Not always.",

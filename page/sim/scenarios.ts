@@ -4,7 +4,7 @@ import { election, leaderCrash, oneWrite, twoAgainstThree } from "./basics.ts";
 import { committedWithOwn, withoutRule, withRule } from "./figure-8.ts";
 import type { Packet } from "./network.ts";
 import type { SimScenario } from "./stage.ts";
-import { crash, elect, FORGET_LEADER_MS, found, ROUND_TRIP_MS, settle, write } from "./stage.ts";
+import { bootstrap, crash, elect, FORGET_LEADER_MS, ROUND_TRIP_MS, settle, write } from "./stage.ts";
 
 const splitVote: SimScenario = {
   name: "split-vote",
@@ -16,7 +16,7 @@ const splitVote: SimScenario = {
   hidesIndexes: true,
   *script(simulation) {
     const { network } = simulation;
-    yield* found(simulation);
+    yield* bootstrap(simulation);
     yield simulation.scene(
       "The leader is about to crash.",
       "Four nodes will be left, and a leader needs three votes. Nodes B and E will time out simultaneously.",
@@ -73,7 +73,7 @@ const figure7: SimScenario = {
         const entry = { index: position + 1, term: Number(digit), size: 64 };
         const key = "abcdefghijkl"[position];
         return position === 0
-          ? { ...entry, kind: "configuration", configuration: simulation.founders }
+          ? { ...entry, kind: "configuration", configuration: simulation.initialMembers }
           : { ...entry, kind: "command", data: `${key}=${digit}` };
       });
     }
@@ -122,7 +122,7 @@ const partitionedLeader: SimScenario = {
   section: "Raft paper, sections 5.2 and 5.3",
   nodes: 3,
   *script(simulation) {
-    yield* found(simulation);
+    yield* bootstrap(simulation);
     write(simulation, "A", "SET x=5");
     yield* settle(simulation);
     yield simulation.scene(
@@ -168,7 +168,7 @@ const preVote: SimScenario = {
   hidesIndexes: true,
   *script(simulation) {
     const follower = simulation.node("C");
-    yield* found(simulation);
+    yield* bootstrap(simulation);
     yield simulation.scene(
       "A timeout can disrupt a healthy leader.",
       "In the paper, a follower that is cut off increments its term at every timeout. When it rejoins, that term deposes the leader. Next, node C is cut off.",
@@ -208,7 +208,7 @@ const replacement: SimScenario = {
   *script(simulation) {
     const leader = simulation.node("A");
     const voters = () => leader.raft?.committedConfiguration?.slots.map(({ id }) => id).join("");
-    yield* found(simulation);
+    yield* bootstrap(simulation);
     write(simulation, "A", "SET x=5");
     yield* settle(simulation);
     crash(simulation, "C");

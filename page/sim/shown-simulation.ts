@@ -71,7 +71,7 @@ export function headlineOf(simulation: Simulation): {
     (a, b) => b.hardState.term - a.hardState.term || b.commitIndex - a.commitIndex,
   );
   const { slots } =
-    newest.find(({ raft }) => raft?.configuration)?.raft?.configuration ?? simulation.founders;
+    newest.find(({ raft }) => raft?.configuration)?.raft?.configuration ?? simulation.initialMembers;
   const working = nodes.filter(
     ({ id, raft, isCutOff }) => raft !== null && !isCutOff && slots.some((slot) => slot.id === id),
   );

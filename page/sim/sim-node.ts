@@ -45,8 +45,8 @@ export class SimNode {
     this.#events = events;
   }
 
-  /** Starts the node from its disk. `founders` is the initial configuration, used if the log has none. */
-  start(now: number, seed: number, founders: Configuration | null): void {
+  /** Starts the node from its disk. `initialMembers` is the initial configuration, used if the log has none. */
+  start(now: number, seed: number, initialMembers: Configuration | null): void {
     const { id, entries, hardState, commitIndex, maxMessageEntries } = this;
     const settings = {
       ...defaultLimits,
@@ -66,7 +66,10 @@ export class SimNode {
     );
     const restored = { hardState, runs, lastIndex: entries.length, configurations, commitIndex };
     this.raft = Raft.restore(settings, restored, seed, now + this.#aheadMs);
-    this.step({ type: "discovered", configuration: configurations.length === 0 ? founders : null }, now);
+    this.step(
+      { type: "discovered", configuration: configurations.length === 0 ? initialMembers : null },
+      now,
+    );
   }
 
   reaches(other: SimNode): boolean {

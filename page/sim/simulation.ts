@@ -74,7 +74,7 @@ export class Simulation {
   readonly scenes: Scene[] = [];
   /** Every time at which something has happened. */
   readonly eventTimes: number[] = [0];
-  readonly founders: Configuration;
+  readonly initialMembers: Configuration;
   /** True if a user's action has aborted the lesson's script. */
   isScriptCut = false;
   /** A lesson's script sets this flag to keep election timeouts from expiring by themselves. */
@@ -108,7 +108,7 @@ export class Simulation {
     this.#choices = choices;
     this.chronicle.hidesPreVotes = hidesPreVotes;
     const ids = [...NODE_IDS.slice(0, nodes)];
-    this.founders = {
+    this.initialMembers = {
       clusterId: "sim",
       level: AUTOMATIC_LEVEL,
       slots: ids.map((id) => ({ id, storeId: id, address: id })),
@@ -153,8 +153,8 @@ export class Simulation {
 
   #start(node: SimNode): void {
     this.chronicle.restored(node);
-    const isFounder = this.founders.slots.some(({ id }) => id === node.id);
-    node.start(this.now, Math.floor(this.#random() * 2 ** 32), isFounder ? this.founders : null);
+    const isInitialMember = this.initialMembers.slots.some(({ id }) => id === node.id);
+    node.start(this.now, Math.floor(this.#random() * 2 ** 32), isInitialMember ? this.initialMembers : null);
   }
 
   /** The leader of the newest term. */

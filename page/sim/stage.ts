@@ -32,7 +32,7 @@ export const HALF_WAY_MS = 20;
  * Starts all nodes, and bootstraps the cluster with node A as leader. Afterwards, election timeouts expire only when the
  * script triggers them.
  */
-export function* found(simulation: Simulation): Script {
+export function* bootstrap(simulation: Simulation): Script {
   simulation.holdsTimeouts = true;
   simulation.startAll();
   yield* elect(simulation, "A");

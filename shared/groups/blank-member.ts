@@ -11,10 +11,10 @@ import { errorAnswer } from "./member-rpc.ts";
  * never removed. A read can avoid creating them: if two of the three members are blank, no majority has ever stored an
  * entry, so the group is empty.
  */
-export interface FoundingMember {
+export interface BootstrappingMember {
   readonly isBlank: boolean;
   /** Writes the tables and the group's first entry, unless they exist. */
-  found(): Promise<void>;
+  bootstrap(): Promise<void>;
   /**
    * Asks each reachable member whether it is blank (has no tables). A result of null means that the member is stopped or cut
    * off.
@@ -25,10 +25,10 @@ export interface FoundingMember {
 }
 
 /** Returns whether the group was empty when a read arrived. If it returns false, this member's tables exist afterwards. */
-export async function isGroupEmpty(member: FoundingMember, host: GroupHost): Promise<boolean> {
+export async function isGroupEmpty(member: BootstrappingMember, host: GroupHost): Promise<boolean> {
   if (!member.isBlank) return false;
   if (await isAnotherBlank(member, host)) return true;
-  await member.found();
+  await member.bootstrap();
   return false;
 }
 
@@ -36,7 +36,7 @@ export async function isGroupEmpty(member: FoundingMember, host: GroupHost): Pro
  * Asks the other members whether they are blank (have no tables), and returns the first answer. Throws `no-leader` if no
  * member responds.
  */
-async function isAnotherBlank(member: FoundingMember, host: GroupHost): Promise<boolean> {
+async function isAnotherBlank(member: BootstrappingMember, host: GroupHost): Promise<boolean> {
   const answers = member.askOthers().map(async (asked) => (await asked) ?? Promise.reject(noAnswerError()));
   const answer = await host.withTimeout(
     SILENCE_MS,
@@ -57,12 +57,12 @@ function noAnswerError(): RaftLiteError {
  * duplicate of the request would erase later writes.
  */
 export async function executeCall(
-  member: FoundingMember,
+  member: BootstrappingMember,
   { command, call }: CommandRequest,
   timeoutMs: number,
   forward = true,
 ): Promise<MemberAnswer> {
-  await member.found();
+  await member.bootstrap();
   const node = await member.node();
   const options = { timeoutMs, forward, call };
   const { result, time } = await node.execute(command.schema, command.bytes, options);

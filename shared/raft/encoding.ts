@@ -31,7 +31,7 @@ const moments = new Set([
 const periodEnds = new Set([
   "leaderLostUntil",
   "leaderAskedUntil",
-  "handOverAt",
+  "transferAt",
   "hasClientsUntil",
   "avoidsLeadingUntil",
 ]);

@@ -35,7 +35,7 @@ export function addLearner(core: Core, learner: Learner): ChangeRefusal | null {
   if (generationOf(configuration, learner.id) > 0 && configuration.level! < LEVEL_WITH_REUSED_IDS)
     return "older-members";
   // Also drop the unclaimed voter slots. That is safe in the same entry, because they count towards no majority once the
-  // cluster is founded.
+  // cluster is bootstrapped.
   const slots = members(configuration);
   change(core, { ...configuration, slots, learners: [...(configuration.learners ?? []), learner] });
   return null;

@@ -18,19 +18,19 @@ const minWaitTimeouts = 10;
 const maxWaitMs = 600_000;
 
 /** Called at each heartbeat: a leader of low priority hands over to a follower that may lead in its place. */
-export function considerHandOver(core: Core, leader: LeaderState): void {
+export function considerTransfer(core: Core, leader: LeaderState): void {
   const { state } = core;
   if (!isLowPriority(core) || leader.transfer || state.stalled) return;
   const caughtUp = Math.min(state.commitIndex, leader.beatCommit);
-  if (state.commitIndex < leader.firstIndex || state.now < state.handOverAt) return;
+  if (state.commitIndex < leader.firstIndex || state.now < state.transferAt) return;
   const successor = leader.progress.find((progress) => mayLead(core, progress, caughtUp));
   if (successor === undefined) return;
   // Double the backoff if leadership came back soon after the last transfer, so that a slow or unstable successor gets more
   // time to recover.
-  const isSoon = state.now < state.handOverAt + 2 * state.handOverWaitMs;
+  const isSoon = state.now < state.transferAt + 2 * state.transferWaitMs;
   const minWaitMs = minWaitTimeouts * electionTimeoutMinMs(core);
-  state.handOverWaitMs = isSoon ? Math.min(maxWaitMs, 2 * state.handOverWaitMs) : minWaitMs;
-  state.handOverAt = state.now + state.handOverWaitMs;
+  state.transferWaitMs = isSoon ? Math.min(maxWaitMs, 2 * state.transferWaitMs) : minWaitMs;
+  state.transferAt = state.now + state.transferWaitMs;
   startTransfer(core, successor.id);
 }
 
@@ -38,9 +38,9 @@ export function considerHandOver(core: Core, leader: LeaderState): void {
  * Keeps a low-priority node that was just given leadership by a transfer from passing it on at once. Leadership could go
  * straight back to the previous leader, which had a reason to give it up, such as a stalled disk.
  */
-export function deferHandOver(core: Core): void {
+export function deferTransfer(core: Core): void {
   const { state } = core;
-  state.handOverAt = Math.max(state.handOverAt, state.now + minWaitTimeouts * electionTimeoutMinMs(core));
+  state.transferAt = Math.max(state.transferAt, state.now + minWaitTimeouts * electionTimeoutMinMs(core));
 }
 
 function mayLead({ state, settings }: Core, progress: Progress, caughtUp: LogIndex): boolean {

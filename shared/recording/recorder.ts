@@ -281,10 +281,10 @@ export class Recorder implements NodeRecorder {
    * configuration is not in the log yet.
    */
   #electorate(entries: readonly LogEntry[]): Pick<RecordedConfiguration, "clusterId" | "voters"> {
-    const founding = entries.find(({ configuration }) => configuration !== undefined);
+    const bootstrap = entries.find(({ configuration }) => configuration !== undefined);
     const known =
       this.#configurations.at(-1) ??
-      (founding?.configuration && recordedConfiguration(founding.index, founding.configuration));
+      (bootstrap?.configuration && recordedConfiguration(bootstrap.index, bootstrap.configuration));
     return { clusterId: known?.clusterId ?? "", voters: known?.voters ?? [] };
   }
 

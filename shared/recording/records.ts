@@ -245,8 +245,8 @@ export function recordedConfiguration(
 }
 
 /** Returns the size of a majority. Unclaimed voter slots (null) count only during the cluster's bootstrap. */
-export function quorumOf(voters: readonly RecordedVoter[], isFounding: boolean): number {
-  return Math.floor(voters.filter((voter) => isFounding || voter !== null).length / 2) + 1;
+export function quorumOf(voters: readonly RecordedVoter[], isBootstrap: boolean): number {
+  return Math.floor(voters.filter((voter) => isBootstrap || voter !== null).length / 2) + 1;
 }
 
 /** Returns a voter's name for use in messages. */

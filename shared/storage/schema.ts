@@ -6,7 +6,7 @@ import type { SqlStorage } from "./port.ts";
 export const SCHEMA_VERSION = 2;
 
 /**
- * Returns the schema version to store once the log has reached a feature level (level.ts). The stored version never
+ * Returns the schema version to store once the log has reached a cluster version (level.ts). The stored version never
  * decreases, so a release without that level finds it too new, and rejects the storage instead of misreading it. The version
  * rises only with the level, so a table change that would break older releases needs a new level.
  */

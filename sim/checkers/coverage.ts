@@ -1,5 +1,5 @@
 import { Faults } from "../faults/faults.ts";
-import { SET_BACK_EVENTS } from "../faults/rollbacks.ts";
+import { ROLLBACK_EVENTS } from "../faults/rollbacks.ts";
 import { mustOccurWithGrayFaults } from "../gray/simulate-gray.ts";
 import { mustOccurInGroups } from "../groups/simulate-group.ts";
 import { mustOccurWithObjects } from "../objects/simulate-object.ts";
@@ -96,7 +96,7 @@ export const mustOccur: readonly string[] = [
   "objects: clock steps back",
   "objects: caught up by an alarm",
   "objects: rested as a minority",
-  ...SET_BACK_EVENTS,
+  ...ROLLBACK_EVENTS,
   ...mustOccurInGroups,
   ...mustOccurWithObjects,
   "crashes with unsynced writes",

@@ -15,7 +15,7 @@ import { members, stuck } from "./recovery.ts";
  * The cluster must quiesce within this much virtual time. The limit covers two waits twice over: for the longest timers to
  * expire, and for a member with a slow clock to stop looking for a leader.
  */
-const restWithinMs = 60_000;
+const quiesceWithinMs = 60_000;
 /**
  * How long the cluster must stay quiet. The time exceeds the duration of any RPC, so that no RPC is in flight
  * afterwards.
@@ -25,14 +25,14 @@ const answerMs = 6000;
 const maxRequests = 30;
 
 /** Waits until no Durable Object has been awake for `staysQuietMs`. */
-export async function awaitRest(recovery: Recovery, when: string): Promise<void> {
+export async function awaitQuiescence(recovery: Recovery, when: string): Promise<void> {
   const { machines, scheduler } = recovery.cluster;
   const awake = () => machines.filter(({ process, node }) => process !== null && node?.isQuiet !== true);
-  const end = scheduler.now + restWithinMs;
+  const end = scheduler.now + quiesceWithinMs;
   while (await waitFor(recovery, () => awake().length === 0, end - scheduler.now)) {
     if (!(await waitFor(recovery, () => awake().length > 0, staysQuietMs))) return;
   }
-  const what = `${awake().map(({ id }) => id)} not quiet within ${restWithinMs} ms ${when}`;
+  const what = `${awake().map(({ id }) => id)} not quiet within ${quiesceWithinMs} ms ${when}`;
   throw stuck(recovery, "objects-come-to-rest", what);
 }
 
@@ -71,7 +71,7 @@ export function keepRunning({ cluster }: Recovery): void {
  */
 export async function hibernate(recovery: Recovery, random: Random): Promise<void> {
   const living = random.shuffle(durableObjectsAmong(members(recovery)).filter(({ isDown }) => !isDown));
-  await awaitRest(recovery, "after the clients");
+  await awaitQuiescence(recovery, "after the clients");
   await missEntry(recovery, living);
   await loseMajority(recovery, living, random);
   keepRunning(recovery);
@@ -89,18 +89,18 @@ async function missEntry(recovery: Recovery, [away, ...others]: SimulatedDurable
   const [before, began] = [logs.committedIndex, scheduler.now];
   for (let request = 0; request < maxRequests && logs.committedIndex === before; request++)
     await ask(recovery, asked);
-  await awaitRest(recovery, `while ${away.id} is down`);
+  await awaitQuiescence(recovery, `while ${away.id} is down`);
   checkStoredCommit(recovery, others);
   evictAll(recovery);
   away.start();
   const hasCaughtUp = () => storedCommit(recovery, away) === logs.committedIndex;
   // Add the time since the write to the limit. The older the leader's last entry is, the longer the leader waits before it
   // contacts a lagging member again.
-  if (!(await waitFor(recovery, hasCaughtUp, FIRST_CATCH_UP_MS + scheduler.now - began + restWithinMs)))
+  if (!(await waitFor(recovery, hasCaughtUp, FIRST_CATCH_UP_MS + scheduler.now - began + quiesceWithinMs)))
     throw stuck(recovery, "liveness", `no alarm has brought ${away.id} up to entry ${logs.committedIndex}`);
   recovery.cluster.monitor.does(away.id, "has caught up");
   recovery.cluster.counts.add("objects: caught up by an alarm");
-  await awaitRest(recovery, `after the return of ${away.id}`);
+  await awaitQuiescence(recovery, `after the return of ${away.id}`);
 }
 
 async function loseMajority(
@@ -113,7 +113,7 @@ async function loseMajority(
   if (up.length === 0) return;
   for (const durableObject of down) durableObject.crash(random.chance(0.5));
   for (const durableObject of up) await ask(recovery, durableObject);
-  await awaitRest(recovery, `while only ${up.map(({ id }) => id)} can be reached`);
+  await awaitQuiescence(recovery, `while only ${up.map(({ id }) => id)} can be reached`);
   recovery.cluster.counts.add("objects: rested as a minority");
   for (const durableObject of down) durableObject.start();
 }

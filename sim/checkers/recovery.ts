@@ -140,7 +140,7 @@ export async function finish(recovery: Recovery, isLevelHeldBack = false): Promi
 }
 
 /**
- * Whether the cluster is stuck at the first feature level because a voter has lost its disk. The leader waits ten minutes
+ * Whether the cluster is stuck at its first version because a voter has lost its disk. The leader waits ten minutes
  * for an absent member before it raises the level (docs/operating/upgrading.md), and no simulation runs that long.
  */
 export function waitsForLevel({ machines, monitor }: Recovery["cluster"]): boolean {
@@ -247,10 +247,10 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   // The quorum size depends on whether a surviving node knows that the bootstrap entry is committed: until then, the voter
   // slots of nodes that never joined still count. A node knows it if it has stored the cluster id. If any command was
   // committed, a surviving follower must know it too.
-  const knowsFounding =
+  const knowsBootstrap =
     monitor.log.commands.length > 0 ||
     remaining.some(({ process }) => process!.disk.written.clusterId !== null);
-  return !hasMajority(monitor.logs.electorateAt(newest.id, knowsFounding), (id) => ids.has(id));
+  return !hasMajority(monitor.logs.electorateAt(newest.id, knowsBootstrap), (id) => ids.has(id));
 }
 
 /**
@@ -307,12 +307,12 @@ function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: str
 function isSettled(recovery: Recovery): boolean {
   const all = statuses(recovery);
   const last = all[0]?.raft.lastIndex;
-  const isLevel = (status: NodeStatus | null) =>
+  const isCaughtUp = (status: NodeStatus | null) =>
     status?.raft.lastIndex === last &&
     status?.raft.commitIndex === last &&
     status?.raft.appliedIndex === last &&
     status?.raft.durableIndex === last;
-  return all.every(isLevel) && hasLeader(recovery);
+  return all.every(isCaughtUp) && hasLeader(recovery);
 }
 
 /** A violation whose message has the state of every node. */

@@ -103,7 +103,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   hasLostDisk = false;
   /** Whether the node has learned of its removal and exited. */
   isRetired = false;
-  /** The equivalent of `--join` for future starts. Null for a founding member. */
+  /** The equivalent of `--join` for future starts. Null for an initial member. */
   joins: { readonly via: string; readonly joinOptions: JoinOptions } | null = null;
   /** The machine's current address. */
   address: string;

@@ -11,7 +11,7 @@ import type { Scheduler } from "./scheduler.ts";
 const RETRY_MS = 2000;
 
 interface AlarmOwner {
-  ring(): void;
+  fire(): void;
   /** Whether the Durable Object will never run again. */
   isGone(): boolean;
 }
@@ -69,7 +69,7 @@ export class PlatformAlarm {
     this.#scheduler.after(Math.max(minMs, delayMs), () => {
       if (setting !== this.#setting || this.#owner.isGone()) return;
       this.#schedule(RETRY_MS);
-      this.#owner.ring();
+      this.#owner.fire();
     });
   }
 
@@ -79,7 +79,7 @@ export class PlatformAlarm {
     if (this.#handling?.isAlive() || this.#stored === null || this.#stored > this.#clock.wallTime()) return;
     this.#stored = null;
     const since = instance.knowsProgramTime ? node.lastEntryTime : this.#clock.wallTime();
-    if (!this.#globals(() => instance.ring(since))) return;
+    if (!this.#globals(() => instance.fire(since))) return;
     node.wake();
     if (node.isOutside) instance.clear();
     this.#handling = { instance, isAlive };

@@ -59,9 +59,9 @@ export class SimulatedDurableObject<
   constructor(options: MachineOptions<Machine>, world: World) {
     super(options, world);
     this.#world = world;
-    const ring = () => this.#onAlarm();
+    const fire = () => this.#onAlarm();
     const isGone = () => this.hasLostDisk || this.isRetired;
-    this.alarm = new PlatformAlarm(world.scheduler, options.clock, options.random, { ring, isGone });
+    this.alarm = new PlatformAlarm(world.scheduler, options.clock, options.random, { fire, isGone });
   }
 
   get isDown(): boolean {

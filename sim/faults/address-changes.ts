@@ -115,7 +115,7 @@ export class AddressChanges {
   }
 
   /**
-   * Returns the live members whose stored address is stale. The list is empty at the first feature level, which never
+   * Returns the live members whose stored address is stale. The list is empty at the first cluster version, which never
    * updates addresses. It is also empty for a single node, whose address is corrected only when another node joins.
    */
   outdated(): string[] {

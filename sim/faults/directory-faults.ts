@@ -33,7 +33,7 @@ export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, fa
 }
 
 const latestLossMs = 12_000;
-const meanAfterFoundingMs = [0.5, 5, 40, 300];
+const meanAfterBootstrapMs = [0.5, 5, 40, 300];
 
 /**
  * Destroys a minority of the machines together with their disks. Half of the losses happen just after the first log entry is
@@ -52,8 +52,8 @@ function loseDisks(random: Random, cluster: SimulatedCluster): void {
   for (let loss = 0; loss < losses; loss++) {
     if (random.chance(0.5)) scheduler.at(random.between(0, latestLossMs), () => lose("later"));
     else {
-      const afterMs = random.exponential(random.pick(meanAfterFoundingMs));
-      monitor.onFounding.push(() => scheduler.after(afterMs, () => lose("while founding")));
+      const afterMs = random.exponential(random.pick(meanAfterBootstrapMs));
+      monitor.onBootstrap.push(() => scheduler.after(afterMs, () => lose("while founding")));
     }
   }
 

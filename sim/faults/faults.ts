@@ -104,7 +104,7 @@ export class Faults {
   }
 
   start(): void {
-    this.#disturbFounding(this.#random.fork("founding"));
+    this.#disturbBootstrap(this.#random.fork("founding"));
     duringFaults(this.#cluster, this.#random, this.#gapMs, () => {
       if (!this.#held) this.#cause(this.#random.pick(this.#enabled));
     });
@@ -140,7 +140,7 @@ export class Faults {
    * node campaigns early, without waiting for its election timeout. In most runs this method crashes or isolates that node,
    * so that other nodes campaign too.
    */
-  #disturbFounding(random: Random): void {
+  #disturbBootstrap(random: Random): void {
     const { machines, monitor, scheduler } = this.#cluster;
     if (random.chance(0.3)) return;
     monitor.onEarlyCandidate = (id) => {

@@ -5,8 +5,8 @@ import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 import { isolated } from "./partitions.ts";
 
-const lullProbability = 0.5;
-/** The mean time between lulls (periods without client requests), and the range of a lull's length. */
+const idleProbability = 0.5;
+/** The mean time between idle periods, and the range of their length. */
 const meanGapMs = 2500;
 const lengthMs = { low: 200, high: 4000 };
 /**
@@ -17,16 +17,16 @@ const faultGapMs = 400;
 const cutOffMs = { low: 300, high: 4000 };
 
 /** @internal */
-export function hasLulls(seed: number): boolean {
-  return new Random(seed, "lulls").chance(lullProbability);
+export function hasIdlePeriods(seed: number): boolean {
+  return new Random(seed, "lulls").chance(idleProbability);
 }
 
 /**
- * Creates lulls: periods without client requests, during which fault injection continues. Half of the runs enable quiescence
- * (shared/raft/quiescence.ts), and only those runs have lulls. Quiesced nodes are evicted from memory like Durable Objects,
+ * Creates periods without client requests, during which fault injection continues. Half of the runs enable quiescence
+ * (shared/raft/quiescence.ts), and only those runs have them. Quiesced nodes are evicted from memory like Durable Objects,
  * or are partitioned so that they miss what the other nodes do after waking.
  */
-export class Lulls {
+export class IdlePeriods {
   readonly #random: Random;
   readonly #cluster: SimulatedCluster;
   readonly #mayBeQuiet: boolean;
@@ -40,7 +40,7 @@ export class Lulls {
   constructor(seed: number, cluster: SimulatedCluster, areDurableObjects = false) {
     this.#random = new Random(seed, "lulls");
     this.#cluster = cluster;
-    this.#mayBeQuiet = this.#random.chance(lullProbability) || areDurableObjects;
+    this.#mayBeQuiet = this.#random.chance(idleProbability) || areDurableObjects;
     this.#areDurableObjects = areDurableObjects;
     // Often give Durable Objects a very short idle time, so that they quiesce between two requests of a client, long before
     // the next heartbeat.
@@ -62,7 +62,7 @@ export class Lulls {
     return { quiesceAfterMs, awayAfterMs: this.#awayAfterMs };
   }
 
-  /** The remaining time of the current lull (pause in client requests), or 0 if there is no lull. */
+  /** The remaining time of the current idle period, or 0 if there is none. */
   get remainingMs(): number {
     return this.#isHeld ? lengthMs.low : Math.max(0, this.#until - this.#cluster.scheduler.now);
   }
@@ -73,17 +73,17 @@ export class Lulls {
     duringFaults(this.#cluster, this.#random, meanGapMs, () => {
       counts.add("lulls");
       this.#until = scheduler.now + this.#random.between(lengthMs.low, lengthMs.high);
-      this.#mishapLater();
+      this.#faultLater();
     });
   }
 
-  #mishapLater(): void {
+  #faultLater(): void {
     this.#cluster.scheduler.after(this.#random.exponential(faultGapMs), () => {
       if (this.remainingMs === 0) return;
       const machine = this.#random.pick(this.#cluster.machines);
       if (this.#random.chance(0.5)) this.#evict(machine);
       else this.#cutOff(machine);
-      this.#mishapLater();
+      this.#faultLater();
     });
   }
 

@@ -284,7 +284,7 @@ export class MemberChanges {
       }
       const unasked = this.#those("removed").find(({ id }) => !this.#mayGo.has(id));
       if (unasked) monitor.report("removal-was-asked", `${unasked.id} is removed, and no request named it`);
-      this.#redirectFounders();
+      this.#redirectInitialMembers();
       this.#pollLater();
     });
   }
@@ -308,12 +308,12 @@ export class MemberChanges {
    * Restarts a stranded initial member with `--join`. If it got no log entry before all other initial members left, it knows
    * no current member's address.
    */
-  #redirectFounders(): void {
+  #redirectInitialMembers(): void {
     const voters = this.#livingVoters();
-    const founders = voters.filter((one) => !this.#added.includes(one));
-    if (founders.some(({ id }) => this.#cluster.monitor.logs.hasEntryOfCluster(id))) return;
-    const via = voters.find((one) => !founders.includes(one))?.address;
-    for (const machine of founders) {
+    const initialMembers = voters.filter((one) => !this.#added.includes(one));
+    if (initialMembers.some(({ id }) => this.#cluster.monitor.logs.hasEntryOfCluster(id))) return;
+    const via = voters.find((one) => !initialMembers.includes(one))?.address;
+    for (const machine of initialMembers) {
       if (via === undefined || machine.node === null || machine.joins?.via === via) continue;
       machine.joins = { via, joinOptions: {} };
       machine.restart();

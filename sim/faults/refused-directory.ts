@@ -13,7 +13,7 @@ type RefusedKind = (typeof refusedKinds)[number];
 
 const copiedAtMs = { low: 300, high: 5000 };
 const keptMs = { low: 300, high: 5000 };
-const meanAfterFoundingMs = [0.5, 5, 40];
+const meanAfterBootstrapMs = [0.5, 5, 40];
 const pollMs = 10;
 const joinedPollMs = 0.5;
 /**
@@ -22,8 +22,8 @@ const joinedPollMs = 0.5;
  */
 const refusedWithinMs = 10_000;
 /**
- * A lull cuts off quiet nodes even while other faults are held, and a long one can hide all peers from the impostor. So such
- * partitions are healed during this last part of `refusedWithinMs`.
+ * An idle period cuts off quiet nodes even while other faults are held, and a long one can hide all peers from the
+ * impostor. So such partitions are healed during this last part of `refusedWithinMs`.
  */
 const reachableForMs = 5000;
 /** After this time without injected faults, every member has recorded the current incarnation of every other member. */
@@ -60,9 +60,9 @@ export function refuseDirectory(
   const begin = kind === "wiped disk" ? () => replaceWhenCalm(0, () => new CrashingStorage()) : copy;
   if (kind === "wiped disk" && random.chance(0.5)) {
     faults.hold();
-    const afterMs = random.exponential(random.pick(meanAfterFoundingMs));
+    const afterMs = random.exponential(random.pick(meanAfterBootstrapMs));
     const wipe = () => replace(new CrashingStorage(), "while founding");
-    monitor.onFounding.push(() => when(hasJoined, joinedPollMs, () => scheduler.after(afterMs, wipe)));
+    monitor.onBootstrap.push(() => when(hasJoined, joinedPollMs, () => scheduler.after(afterMs, wipe)));
   } else scheduler.at(random.between(copiedAtMs.low, copiedAtMs.high), begin);
   return () => knowsRefusal;
 

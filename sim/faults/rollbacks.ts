@@ -6,7 +6,7 @@ import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { Random } from "../random.ts";
 
 /** The storage rollback events that must occur in a run of many seeds, for the coverage check. */
-export const SET_BACK_EVENTS = [
+export const ROLLBACK_EVENTS = [
   "objects: set back",
   "objects: wiped",
   "objects: found to have lost data",
@@ -28,7 +28,7 @@ const MAX_ATTEMPTS = 3;
  *
  * `write` returns a command that stores the value under a unique key, so that no later write hides a difference.
  */
-export async function setDurableObjectsBack(
+export async function rollBackDurableObjects(
   seed: number,
   cluster: SimulatedCluster,
   write: (value: string) => Command,

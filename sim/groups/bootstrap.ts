@@ -4,7 +4,7 @@ import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 
 /** Returns the configuration in a Raft group's first log entry, built as in worker/groups/places.ts. */
-export function foundingOf(addressOf: (id: NodeId) => string): Configuration {
+export function bootstrapConfiguration(addressOf: (id: NodeId) => string): Configuration {
   return makeConfiguration({
     clusterId: "0".repeat(32),
     slots: MEMBER_IDS.map((id) => ({ id, storeId: id.toLowerCase().repeat(32), address: addressOf(id) })),

@@ -9,7 +9,7 @@ import { Counts } from "../counts.ts";
 import { Monitor } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
 import type { SimulationOptions } from "../simulate.ts";
-import { foundingOf } from "./bootstrap.ts";
+import { bootstrapConfiguration } from "./bootstrap.ts";
 import type { Registers } from "./registers.ts";
 
 export type GroupOptions = Pick<SimulationOptions, "trace" | "watched" | "alarm">;
@@ -57,7 +57,7 @@ export function createGroup(
         advertise: addressOf(id),
         peers: peers.map((peer) => ({ id: peer, address: addressOf(peer) })),
         runsAsDurableObject: true,
-        founding: foundingOf(addressOf),
+        founding: bootstrapConfiguration(addressOf),
         dropsCachesWhenQuiet: true,
         timings: defaultTimings,
         limits: { quiesceAfterMs },

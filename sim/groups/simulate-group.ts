@@ -5,7 +5,7 @@ import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { Counts } from "../counts.ts";
 import { evictDurableObjects } from "../faults/evictions.ts";
 import { Faults } from "../faults/faults.ts";
-import { SET_BACK_EVENTS, setDurableObjectsBack } from "../faults/rollbacks.ts";
+import { ROLLBACK_EVENTS, rollBackDurableObjects } from "../faults/rollbacks.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { WorkloadScenario } from "../scenario.ts";
@@ -42,7 +42,7 @@ const COUNTED = [
   "objects: replaced instances",
   "objects: evicted while quiet",
   "objects: evicted while awake",
-  ...SET_BACK_EVENTS,
+  ...ROLLBACK_EVENTS,
 ];
 
 const inGroups = (what: string) => `groups: ${what.replace("objects: ", "")}`;
@@ -84,7 +84,7 @@ export async function simulateGroup(
     await writeAfterFaults();
     await scenario?.settle();
     await deleteAtLast();
-    await setDurableObjectsBack(seed, cluster, (value) => registers.swap(value, value));
+    await rollBackDurableObjects(seed, cluster, (value) => registers.swap(value, value));
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     if (options.watched?.includes(error.invariant) !== false) violation = error;

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { FoundingMember } from "../../shared/groups/blank-member.ts";
+import type { BootstrappingMember } from "../../shared/groups/blank-member.ts";
 import { executeCall, isGroupEmpty } from "../../shared/groups/blank-member.ts";
 import type { GroupHost } from "../../shared/groups/host.ts";
 import type { CommandRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
@@ -66,9 +66,9 @@ export class SimulatedMember {
       throw new RaftLiteError("unknown-command", "this member runs an older program", { status: 400 });
     let instance: Promise<Instance> | undefined;
     const open = () => (instance ??= this.#open(onEnd));
-    const member: FoundingMember = {
+    const member: BootstrappingMember = {
       isBlank: this.#isBlank(this.durableObject),
-      found: async () => void (await open()),
+      bootstrap: async () => void (await open()),
       askOthers: () => this.#askOthers(),
       node: async () => this.#checked((await open()).node),
     };

@@ -19,18 +19,18 @@ export type WorkerRequest = { readonly command: Command } | { readonly key: stri
 const maxTravelMs = 20;
 export const maxLateMs = 7000;
 /** Each simulated Cloudflare Worker picks one of these values as the fraction of its attempts that get an injected fault. */
-const mishapRates = [0.02, 0.1, 0.3];
+const faultRates = [0.02, 0.1, 0.3];
 /**
  * The fraction of attempts that get an injected fault before the group's first write commits. The rate is high, because that
  * phase lasts only a few attempts.
  */
-const foundingMishapRate = 0.5;
+const bootstrapFaultRate = 0.5;
 
 /**
  * The faults that can be injected into an attempt. "late after an error" means that the platform reports an error, but the
  * request still arrives.
  */
-const MISHAPS = ["late", "late after an error", "lost", "error", "late answer", "lost answer"] as const;
+const FAULTS = ["late", "late after an error", "lost", "error", "late answer", "lost answer"] as const;
 
 /**
  * Simulates one isolate of the Cloudflare Worker that routes requests to a group. It runs the real `Failover`, with its own
@@ -43,14 +43,14 @@ export class SimulatedWorker {
   readonly #members: readonly SimulatedMember[];
   readonly #random: Random;
   readonly #failover: Failover;
-  readonly #mishapRate: number;
+  readonly #faultRate: number;
 
   constructor(name: string, cluster: SimulatedCluster, members: readonly SimulatedMember[], random: Random) {
     this.#name = name;
     this.#cluster = cluster;
     this.#members = members;
     this.#random = random;
-    this.#mishapRate = random.pick(mishapRates);
+    this.#faultRate = random.pick(faultRates);
     this.clock = new MachineClock(cluster.scheduler, { rate: 1, offsetMs: random.between(-500, 500) });
     this.#failover = new Failover(simulatedGroupHost(cluster.scheduler, this.clock, name));
   }
@@ -103,17 +103,17 @@ export class SimulatedWorker {
   #carry(deliver: () => Promise<MemberAnswer>): Promise<MemberAnswer> {
     const { scheduler, faultsHaveEnded, monitor } = this.#cluster;
     const random = this.#random;
-    const rate = monitor.logs.committedIndex > 1 ? this.#mishapRate : foundingMishapRate;
-    const mishap = !faultsHaveEnded && random.chance(rate) ? random.pick(MISHAPS) : null;
+    const rate = monitor.logs.committedIndex > 1 ? this.#faultRate : bootstrapFaultRate;
+    const fault = !faultsHaveEnded && random.chance(rate) ? random.pick(FAULTS) : null;
     const travel = (isLate: boolean, arrive: () => void) =>
       scheduler.after(random.between(0.5, isLate ? maxLateMs : maxTravelMs), arrive);
     return new Promise((resolve, reject) => {
       const fail = () => travel(false, () => reject(new Error("the connection was lost")));
       const answer = (given: MemberAnswer) =>
-        mishap === "lost answer" ? fail() : travel(mishap === "late answer", () => resolve(given));
-      if (mishap === "error" || mishap === "late after an error") fail();
-      if (mishap === "error" || mishap === "lost") return;
-      travel(mishap === "late" || mishap === "late after an error", () => void deliver().then(answer, fail));
+        fault === "lost answer" ? fail() : travel(fault === "late answer", () => resolve(given));
+      if (fault === "error" || fault === "late after an error") fail();
+      if (fault === "error" || fault === "lost") return;
+      travel(fault === "late" || fault === "late after an error", () => void deliver().then(answer, fail));
     });
   }
 }

@@ -36,7 +36,7 @@ interface KnownEntry {
 export class LogInvariants {
   readonly #report: Report;
   /** The electorate of a log that has no configuration. */
-  readonly #founders: Electorate;
+  readonly #initialMembers: Electorate;
   readonly #replicas = new Map<NodeId, ObservedLog>();
   /** Every entry that was ever written, by index and term, with the term of the entry before it. */
   readonly #known = new Map<string, KnownEntry>();
@@ -47,7 +47,7 @@ export class LogInvariants {
 
   constructor(ids: readonly NodeId[], report: Report) {
     this.#report = report;
-    this.#founders = electorateOfSlots(ids);
+    this.#initialMembers = electorateOfSlots(ids);
     for (const id of ids) this.add(id);
   }
 
@@ -190,18 +190,18 @@ export class LogInvariants {
   }
 
   /**
-   * Returns the voters and quorum size of the configuration in effect at node `id`. `knowsFounding` says whether the node
+   * Returns the voters and quorum size of the configuration in effect at node `id`. `knowsBootstrap` says whether the node
    * can know that the bootstrap entry is committed.
    */
-  electorateAt(id: NodeId, knowsFounding = true): Electorate {
+  electorateAt(id: NodeId, knowsBootstrap = true): Electorate {
     const { proposed, written } = this.#replica(id);
-    return this.#electorateOf((proposed ?? written.log.at(-1))?.configuration, knowsFounding);
+    return this.#electorateOf((proposed ?? written.log.at(-1))?.configuration, knowsBootstrap);
   }
 
-  #electorateOf(configuration: Configuration | undefined, knowsFounding = true): Electorate {
-    if (configuration === undefined) return this.#founders;
+  #electorateOf(configuration: Configuration | undefined, knowsBootstrap = true): Electorate {
+    if (configuration === undefined) return this.#initialMembers;
     const isFounded = this.committedLog[0]?.configuration?.clusterId === configuration.clusterId;
-    return electorateOf(configuration, isFounded && knowsFounding);
+    return electorateOf(configuration, isFounded && knowsBootstrap);
   }
 
   committed(id: NodeId, index: LogIndex, previous: LogIndex): void {

@@ -105,13 +105,13 @@ export class Monitor {
   hasReusedAddress = false;
   /**
    * Whether any node has run a `defineStateMachine` program. Once the cluster has switched to `defineObject`, peers refuse
-   * such a node because its feature level is too low.
+   * such a node because its cluster version is too low.
    */
   hasEarlierProgram = (): boolean => false;
   /** Machines whose id will be taken over by another machine. */
   readonly superseded = new Set<string>();
   /** Listeners that are called once, when any node writes the cluster's first log entry. */
-  readonly onFounding: (() => void)[] = [];
+  readonly onBootstrap: (() => void)[] = [];
 
   constructor(ids: readonly NodeId[], options: MonitorOptions) {
     this.#options = options;
@@ -195,7 +195,7 @@ export class Monitor {
     }
     if (content.clusterId !== null) this.#noteCluster(id, content.clusterId);
     this.logs.written(id, content, from);
-    if (content.log.length > 0) for (const call of this.onFounding.splice(0)) call();
+    if (content.log.length > 0) for (const call of this.onBootstrap.splice(0)) call();
   }
 
   synced(id: NodeId, content: DiskContent): void {

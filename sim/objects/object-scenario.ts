@@ -17,8 +17,8 @@ import type { ProgramResult, ProgramSettings } from "./programs.ts";
 import { COMMANDS, dueTimeOf, readRegisters, stateOf } from "./programs.ts";
 
 /** The faults that can be injected into the `alarm` handler. */
-export const ALARM_MISHAPS = ["throw", "leave the time", "are slow", "hang", "die"] as const;
-const SHARE_OF_MISHAPS = 0.35;
+export const ALARM_FAULTS = ["throw", "leave the time", "are slow", "hang", "die"] as const;
+const SHARE_OF_FAULTS = 0.35;
 
 /**
  * Virtual time limit for all pending alarms to fire after fault injection has ended. It is long, because an alarm whose
@@ -90,20 +90,20 @@ export class ObjectScenario implements WorkloadScenario {
     const random = this.#random;
     const earlyMs = dueTimeOf(stateOf(node.stateMachine)) - Date.now();
     if (earlyMs > 0) monitor.report("no-early-alarm", `${node.id} runs the alarm ${earlyMs} ms early`);
-    const mishap = !faultsHaveEnded && random.chance(SHARE_OF_MISHAPS) ? random.pick(ALARM_MISHAPS) : null;
-    monitor.does(node.id, "runs the alarm", { mishap });
+    const fault = !faultsHaveEnded && random.chance(SHARE_OF_FAULTS) ? random.pick(ALARM_FAULTS) : null;
+    monitor.does(node.id, "runs the alarm", { fault });
     counts.add("alarms");
-    if (mishap !== null) counts.add(`alarms that ${mishap}`);
-    if (mishap === "throw") throw new Error("the alarm has failed");
-    if (mishap === "leave the time") return;
+    if (fault !== null) counts.add(`alarms that ${fault}`);
+    if (fault === "throw") throw new Error("the alarm has failed");
+    if (fault === "leave the time") return;
     const machine = machines.find(({ process }) => process?.stateMachine === node.stateMachine);
-    if (mishap === "die" && machine !== undefined)
+    if (fault === "die" && machine !== undefined)
       scheduler.after(random.exponential(3), () => this.#faults.keepDown(machine, random.between(1, 3000)));
-    if (mishap === "hang") {
+    if (fault === "hang") {
       this.#hanging.add(node.stateMachine);
       await new Promise(() => {});
     }
-    if (mishap === "are slow")
+    if (fault === "are slow")
       await new Promise<void>((resolve) => machine?.process?.later(random.between(0, 3000), resolve));
     await node.execute(COMMANDS.expire());
   };

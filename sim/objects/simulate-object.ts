@@ -4,7 +4,7 @@ import { Random } from "../random.ts";
 import type { SimulationOptions, SimulationReport } from "../simulate.ts";
 import { simulateScenario } from "../simulate.ts";
 import { registerClients } from "./object-clients.ts";
-import { ALARM_MISHAPS, ObjectScenario } from "./object-scenario.ts";
+import { ALARM_FAULTS, ObjectScenario } from "./object-scenario.ts";
 
 const GROUP = "in a group";
 const PROCESSES = "on processes";
@@ -31,7 +31,7 @@ const REQUIRED = [
   "rollbacks",
   "conversions",
   "alarms",
-  ...ALARM_MISHAPS.map((mishap) => `alarms that ${mishap}`),
+  ...ALARM_FAULTS.map((fault) => `alarms that ${fault}`),
   "alarms without the last leader",
   "deletions",
   "reads of blank members",

@@ -1,7 +1,7 @@
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { Clients, History, HistoryRecord, Operation, Outcome } from "../checkers/history.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
-import type { Lulls } from "../faults/idle-periods.ts";
+import type { IdlePeriods } from "../faults/idle-periods.ts";
 import type { Random } from "../random.ts";
 import { callMachine } from "./client-call.ts";
 
@@ -25,7 +25,7 @@ export interface ClientContext<Machine extends StateMachine, Op extends Operatio
   readonly clients: Clients<Machine, Op>;
   readonly cluster: SimulatedCluster<Machine>;
   readonly history: History<Op>;
-  readonly lulls: Lulls;
+  readonly idlePeriods: IdlePeriods;
   readonly asksLeader: boolean;
 }
 
@@ -64,10 +64,10 @@ export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machi
   }
 
   #think(atMostMs: number): void {
-    const { clients, cluster, lulls } = this.#context;
+    const { clients, cluster, idlePeriods } = this.#context;
     const pauseMs = clients.pauseMs?.(this.#number, this.#random) ?? 0;
     cluster.scheduler.after(pauseMs + this.#random.between(0, atMostMs), () => {
-      const { remainingMs } = lulls;
+      const { remainingMs } = idlePeriods;
       if (this.#stopped) return;
       if (remainingMs === 0) this.#askNext();
       else cluster.scheduler.after(remainingMs, () => this.#think(maxPauseMs));

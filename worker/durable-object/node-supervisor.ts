@@ -112,7 +112,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     return failures.hasFailed(this.#key, Date.now());
   }
 
-  /** Whether this group member has no tables yet. Its node stays closed until the method `found` bootstraps it. */
+  /** Whether this group member has no tables yet. Its node stays closed until `bootstrap`. */
   get isBlank(): boolean {
     return this.#isBlank;
   }
@@ -156,12 +156,12 @@ export class NodeSupervisor<Machine extends StateMachine> {
       this.#log("error", `${why} ${nextAttempt(backoffMs)}`);
     }
     // A node that must keep running sets an alarm to wake itself after an eviction. So if no such alarm is pending, start
-    // quiesced. If the alarm is missing only because it has just fired, `ring` wakes the node next.
+    // quiesced. If the alarm is missing only because it has just fired, `fire` wakes the node next.
     await this.#openSoon({ quiet: !this.#alarm.isPending, resumesTerm: true });
   }
 
   /** Initializes a group's member that has no tables yet: creates the tables and writes the group's first entry. */
-  async found(): Promise<void> {
+  async bootstrap(): Promise<void> {
     if (!this.#isBlank) return;
     this.#isBlank = false;
     await this.#state.blockConcurrencyWhile(() => this.#openSoon({ quiet: true, resumesTerm: true }));
@@ -177,8 +177,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
    * Handles the Durable Object's alarm: wakes the node, which has already been started. This is the only place that runs the
    * program's `alarm` callback.
    */
-  async ring(): Promise<void> {
-    if (!this.#alarm.ring(this.#dueSince())) return await this.#alarm.awaitRun(this.#run);
+  async fire(): Promise<void> {
+    if (!this.#alarm.fire(this.#dueSince())) return await this.#alarm.awaitRun(this.#run);
     await this.reopen();
     this.#running?.node.wake();
     const opened = this.#opening?.then(() => this.#running?.node.wake());
@@ -348,7 +348,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
 
   /**
    * Returns the earliest time from which the user's alarm counts as overdue. The delay between its retries grows from that
-   * time (`DurableObjectAlarm.ring`).
+   * time (`DurableObjectAlarm.fire`).
    */
   #dueSince(): number {
     return this.#alarm.knowsProgramTime

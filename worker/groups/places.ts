@@ -125,7 +125,7 @@ export class MemberStubs {
    * and all copies must be identical. So its bytes must never depend on a setting or a release. Its ids are derived from the
    * Durable Objects' ids, so they differ between namespaces and jurisdictions.
    */
-  founding(): Configuration {
+  bootstrapConfiguration(): Configuration {
     const platformIds = MEMBER_IDS.map((id) => this.platformIdOf(id));
     return makeConfiguration({
       clusterId: platformIds[0]!.slice(-32),

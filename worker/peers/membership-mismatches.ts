@@ -12,7 +12,7 @@ export interface Disagreement {
 
 /**
  * Returns the differences between RAFT_NODES and the members in the log, which takes precedence. The result is empty before
- * the cluster is founded, and while a voter slot is still unclaimed. `raft` is the status of the member `self`.
+ * the cluster is bootstrapped, and while a voter slot is still unclaimed. `raft` is the status of the member `self`.
  */
 export function membershipMismatches(
   nodes: readonly ConfiguredNode[],

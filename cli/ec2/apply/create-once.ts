@@ -42,8 +42,5 @@ export async function createOnce<T>(work: ApplyContext, creation: Creation<T>): 
     const seen = await poll(account.pace, () => creation.find(id ?? ""), { withinMs: SEEN_WITHIN_MS });
     if (seen !== undefined) return seen;
   }
-  throw new RaftLiteError(
-    "not-seen",
-    `${creation.what} was made and cannot be found: run the same line again`,
-  );
+  throw new RaftLiteError("not-seen", `${creation.what} was made and cannot be found: run the command again`);
 }

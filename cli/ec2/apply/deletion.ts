@@ -91,7 +91,7 @@ export async function deleteBucket({ account }: ApplyContext): Promise<void> {
     if (refused !== undefined) {
       throw new RaftLiteError(
         "bucket-not-emptied",
-        `${refused.Key} in the bucket ${bucket.Bucket} could not be deleted: ${refused.Code}: empty the bucket, and run the same line again`,
+        `${refused.Key} in the bucket ${bucket.Bucket} could not be deleted: ${refused.Code}: empty the bucket, and run the command again`,
       );
     }
   }

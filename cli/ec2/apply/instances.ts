@@ -179,7 +179,7 @@ export async function waitForInstance(
   if (isWanted(last)) return;
   throw new RaftLiteError(
     "instance-stuck",
-    `the instance ${id} is ${last ?? "not to be found"} and not ${states[0]} after ${STATE_WITHIN_MS / 1000} s: run the same line again`,
+    `the instance ${id} is ${last ?? "not to be found"} and not ${states[0]} after ${STATE_WITHIN_MS / 1000} s: run the command again`,
   );
 }
 

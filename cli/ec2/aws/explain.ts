@@ -123,7 +123,7 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
   if (isThrottled(error)) {
     return [
       "aws-busy",
-      `${action}: AWS is still too busy (${code}): run the same line again later${awsReason(error)}`,
+      `${action}: AWS is still too busy (${code}): run the command again later${awsReason(error)}`,
     ];
   }
   const limit = limitReached(code, context);
@@ -137,7 +137,7 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
   if (isFailing(error)) {
     return [
       "aws-failing",
-      `${action}: AWS fails in ${region} (${code || said}): run the same line again later${code && awsReason(error)}`,
+      `${action}: AWS fails in ${region} (${code || said}): run the command again later${code && awsReason(error)}`,
     ];
   }
   return ["aws-error", `${action} failed: ${code}${code === "" ? "" : ": "}${said}`];
@@ -197,7 +197,7 @@ function limitReached(code: string, { region, subject = "it" }: ErrorContext): E
     case "InsufficientCapacity":
       return [
         "no-capacity",
-        `AWS has no room at present for ${subject}: run the same line again later`,
+        `AWS has no room at present for ${subject}: run the command again later`,
         "instance-type",
       ];
     case "Unsupported":

@@ -54,7 +54,7 @@ export function destroy(options: DestroyOptions, tools: Tools): Promise<number> 
     if (keepsTokens) context.say(`kept: the tokens (SSM parameter ${account.names.tokens})`);
     context.show(remaining);
     const isLeft = `nothing tagged ${CLUSTER_TAG}=${account.cluster} is left${kept.length > 0 ? " but the data volumes" : ""}${keepsTokens ? " and the tokens" : ""}`;
-    if (remaining.length > 0) context.say("The above is still there: run the same line again.");
+    if (remaining.length > 0) context.say("The above is still there: run the command again.");
     else context.say(steps.length === 0 ? `nothing to do: ${isLeft}` : isLeft);
     context.document({
       region: account.region,

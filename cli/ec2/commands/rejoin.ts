@@ -61,7 +61,7 @@ export async function rejoin(
   );
   context.show(steps);
   if (
-    !(await context.mayGoOn(`Give up the data of ${node}, and fetch it anew from the others?`, options.yes))
+    !(await context.mayGoOn(`Give up the data of ${node}, and copy it again from the others?`, options.yes))
   )
     return 1;
   // Attach the new volume only after the cluster's record has moved from stage `asked` to `launched`. A rerun that finds the

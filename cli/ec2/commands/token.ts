@@ -69,7 +69,7 @@ async function replaceList(context: DeployContext, cluster: DeployedCluster, lis
   if (missed.length > 0) {
     throw new RaftLiteError(
       "tokens-not-fetched",
-      `the new list is stored, but ${missed.join(", ")} did not fetch it and may still accept the old tokens: run the same line again`,
+      `the new list is stored, but ${missed.join(", ")} did not fetch it and may still accept the old tokens: run the command again`,
     );
   }
   context.say("The running nodes use the new tokens.");

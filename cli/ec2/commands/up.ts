@@ -11,7 +11,7 @@ import { DeployContext } from "../context/deploy-context.ts";
 import type { Tools } from "../context/tools.ts";
 import { startBackups, stopBackups, withWayBack } from "../nodes/backups.ts";
 import { missing, showHealth } from "../nodes/health.ts";
-import { markFounded, withMoreNodes } from "../nodes/members.ts";
+import { markBootstrapped, withMoreNodes } from "../nodes/members.ts";
 import type { BundleName, ClusterRecord, DeployedCluster, FoundResources } from "../plan/model.ts";
 import { backupFolder, NO_BACKUPS } from "../plan/names.ts";
 import { isNewcomer, planUp, refuseLostData } from "../plan/plan.ts";
@@ -74,11 +74,13 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
       found,
     );
   const first = planFor(decided);
-  // Before launching an instance, check whether the cluster is already founded (bootstrapped). If so, the instance's user
+  // Before launching an instance, check whether the cluster is already bootstrapped. If so, the instance's user
   // data must tell its node to join.
   const launches = first.steps.some(({ kind }) => kind === "run-instance");
   const record =
-    found.record !== null && launches ? await markFounded(context, { ...found, record: decided }) : decided;
+    found.record !== null && launches
+      ? await markBootstrapped(context, { ...found, record: decided })
+      : decided;
   const plan = record === decided ? first : planFor(record);
   for (const note of plan.notes) context.say(`note: ${note}`);
   if (record.bundle.sha256 !== local.sha256) {

@@ -46,7 +46,10 @@ async function askNode(
  * Sets `isFounded` in the cluster's record once all of its nodes are members. Instances launched after that are told to
  * join. Earlier instances may still have to bootstrap the cluster.
  */
-export async function markFounded(context: DeployContext, cluster: DeployedCluster): Promise<ClusterRecord> {
+export async function markBootstrapped(
+  context: DeployContext,
+  cluster: DeployedCluster,
+): Promise<ClusterRecord> {
   const { record } = cluster;
   if (record.isFounded) return record;
   const members = await context.progress.task("ask for the members", () => askMembers(context, cluster));
@@ -107,8 +110,8 @@ export async function requireMembers(
     askMembers(context, cluster, except),
   );
   // Ignore a node that rejoins under its old id, because it is temporarily not a member.
-  const founders = cluster.record.nodes.filter(({ joins, rejoin }) => !joins && !rejoin);
-  const missing = founders.filter(({ id }) => !members?.some((member) => member.id === id));
+  const initialMembers = cluster.record.nodes.filter(({ joins, rejoin }) => !joins && !rejoin);
+  const missing = initialMembers.filter(({ id }) => !members?.some((member) => member.id === id));
   if (members !== null && missing.length === 0) return members;
   const why =
     members === null

@@ -124,7 +124,7 @@ export class LabCluster {
   }
 
   /** Starts all nodes for the first time. Resolves with the first leader. `meanwhile` gets the nodes' first answers. */
-  async found(meanwhile?: (first: readonly Sample[]) => Promise<void>): Promise<Sample> {
+  async bootstrap(meanwhile?: (first: readonly Sample[]) => Promise<void>): Promise<Sample> {
     const first = await this.start(IDS);
     this.dummyEntries = Math.min(1, ...first.map(({ log, logLength }) => logLength ?? log?.length ?? 0));
     await meanwhile?.(first);

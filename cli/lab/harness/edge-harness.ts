@@ -93,7 +93,7 @@ function writeProject(directory: string): void {
 async function startWrangler(cwd: string, port: number, events: HarnessEvents): Promise<ShellRun> {
   const program = [process.execPath, findWrangler()].map(quoted).join(" ");
   const ready = Promise.withResolvers<null>();
-  let complaint = "";
+  let lastError = "";
   const tree = runInShell(
     `${program} dev --ip ${LOCAL_HOST} --port ${port} --inspector-port 0`,
     { cwd, env: { ...process.env, ...ENVIRONMENT } },
@@ -101,7 +101,7 @@ async function startWrangler(cwd: string, port: number, events: HarnessEvents): 
       const id = /^\[(?:Node|Leader) (\w+)\]/.exec(line)?.[1];
       if (id !== undefined) events.printed(id, line);
       else if (line.includes("Ready on")) ready.resolve(null);
-      else if (/error/i.test(line)) complaint ||= `: ${line.trim()}`;
+      else if (/error/i.test(line)) lastError ||= `: ${line.trim()}`;
     },
   );
   const problem = await Promise.race([
@@ -112,7 +112,7 @@ async function startWrangler(cwd: string, port: number, events: HarnessEvents): 
   if (problem === null) return tree;
   tree.signal("SIGKILL");
   await tree.ended;
-  throw new RaftLiteError("no-wrangler", `wrangler dev did not start (${problem})${complaint}`);
+  throw new RaftLiteError("no-wrangler", `wrangler dev did not start (${problem})${lastError}`);
 }
 
 function findWrangler(): string {

@@ -14,9 +14,9 @@ const RPCS_WITHIN_MS = 1000;
  */
 export async function foundCluster(cluster: LabCluster): Promise<Sample> {
   const { findings, observer } = cluster;
-  if (findings.hasElected) return await cluster.found();
+  if (findings.hasElected) return await cluster.bootstrap();
   let answeredMs = cluster.now;
-  const leader = await cluster.found(async (first) => {
+  const leader = await cluster.bootstrap(async (first) => {
     answeredMs = cluster.now;
     await awaitRpcs(cluster, first);
     noteGaps(cluster, first);

@@ -33,7 +33,7 @@ export interface ReportedStatus {
   readonly disk?: DiskStatus | undefined;
   /** Absent while the node belongs to no cluster. */
   readonly clusterId?: string;
-  /** The cluster's feature level. Absent in release 0.1. */
+  /** The cluster version. Absent in release 0.1. */
   readonly level?: number;
   /** The node's release. Absent before 0.4. */
   readonly version?: string;

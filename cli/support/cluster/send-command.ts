@@ -112,7 +112,7 @@ function silenceError(error: ClientError): RaftLiteError {
 function withOutcome(reply: JsonReply, outcome: Outcome): JsonReply {
   const problem = fieldsOf(reply.body);
   if (outcome !== "unknown" || problem.outcome === "unknown") return reply;
-  const said = problem.detail ?? problem.error ?? `HTTP ${reply.status}, which is no answer of a node`;
+  const said = problem.detail ?? problem.error ?? `HTTP ${reply.status}, which is not a Raft Lite response`;
   const detail = REFUSAL_TEXTS.get(problem.code) ?? asRefusalByOneNode(String(said));
   return { ...reply, body: { ...problem, detail, outcome } };
 }

@@ -46,7 +46,7 @@ export class WatchStream {
   #missedBytes = 0;
   #behindChecks = 0;
   #unsentChecks = 0;
-  #quietTimer: NodeJS.Timeout | undefined;
+  #idleTimer: NodeJS.Timeout | undefined;
   #state: "open" | "ending" | "closed" = "open";
   #isLast = false;
 
@@ -71,7 +71,7 @@ export class WatchStream {
       return;
     }
     this.#sink = sink;
-    if (this.#state === "open") this.#quietTimer = setTimeout(() => this.end(false), this.#terms.waitMs);
+    if (this.#state === "open") this.#idleTimer = setTimeout(() => this.end(false), this.#terms.waitMs);
     this.#writeParts(this.#line, this.#firstIndex);
   }
 
@@ -84,7 +84,7 @@ export class WatchStream {
       if (this.#missedBytes > MAX_MISSED_BYTES) this.end(true);
       return true;
     }
-    this.#quietTimer!.refresh();
+    this.#idleTimer!.refresh();
     if (!this.#take(line)) return false;
     if (this.#sink!.takesChunks) this.#write(line.chunk);
     else this.#writeParts(line, line.index);
@@ -124,7 +124,7 @@ export class WatchStream {
 
   #leave(): void {
     this.#state = "ending";
-    clearTimeout(this.#quietTimer);
+    clearTimeout(this.#idleTimer);
     this.#terms.onEnd();
   }
 

@@ -2,14 +2,14 @@ import { isOutage } from "../../protocol/retry.ts";
 import { ClientError } from "../errors.ts";
 import type { Caller } from "../transport/perform.ts";
 import { perform } from "../transport/perform.ts";
-import { destroyCall, TIDY_MS } from "./session.ts";
+import { CLEANUP_TIMEOUT_MS, destroyCall } from "./session.ts";
 
 /** About as many locks as a cluster can hold. Any further session is left to expire. */
 const MAX_PENDING = 10_000;
 /** How many cleanups are retried at a time, which leaves half of a node's request queue to the program. */
 const BATCH_SIZE = 64;
 /** A batch that takes longer counts as gone, because Cloudflare Workers can cancel the request that runs it. */
-const STALL_MS = 2 * TIDY_MS;
+const STALL_MS = 2 * CLEANUP_TIMEOUT_MS;
 
 /** Cleans up one session. It must be safe to repeat at any later time. */
 type CleanupTask = (caller: Caller) => Promise<unknown>;
@@ -33,7 +33,7 @@ export class SessionCleanup {
   }
 
   /** Runs `task`, and remembers it if it meets an outage. `timeoutMs` applies to each call. Never rejects. */
-  async run(task: CleanupTask, timeoutMs = TIDY_MS): Promise<void> {
+  async run(task: CleanupTask, timeoutMs = CLEANUP_TIMEOUT_MS): Promise<void> {
     const successes = this.#successes;
     if ((await this.#attempt(task, timeoutMs)) || this.#pending.size >= MAX_PENDING) return;
     this.#pending.add(task);
@@ -56,7 +56,7 @@ export class SessionCleanup {
     const [startedAt, successes] = [performance.now(), this.#successes];
     this.#retryingSince = startedAt;
     const retries = [...this.#pending].slice(0, BATCH_SIZE).map(async (task) => {
-      const isDone = await this.#attempt(task, TIDY_MS);
+      const isDone = await this.#attempt(task, CLEANUP_TIMEOUT_MS);
       // A task that failed again moves to the end.
       if (this.#pending.delete(task) && !isDone) this.#pending.add(task);
       return isDone;

@@ -3,7 +3,7 @@ import { strayGuard } from "../../protocol/stray-guard.ts";
 import { badField, kindOf } from "../json.ts";
 
 /** The fields of a JSON object as Consul reads them: names match in any letter case, and null counts as absent. */
-export class AnyCase {
+export class CaseInsensitiveFields {
   readonly #fields = new Map<string, unknown>();
   /** Names that are given in two spellings, with different values. */
   readonly #ambiguous = new Set<string>();

@@ -15,8 +15,8 @@ export function currentIndex({ store, node }: IndexContext): number {
 }
 
 /**
- * Returns the index of the entry that founded the cluster; no write has this index. Before the first write, reads report it
- * instead of 0, because a query with index 0 does not block and a Consul client would poll without a pause.
+ * Returns the index of the entry that bootstrapped the cluster; no write has this index. Before the first write, reads
+ * report it instead of 0, because a query with index 0 does not block and a Consul client would poll without a pause.
  *
  * After a restore from a backup it is above all indexes of the old cluster. Blocking queries with an old index then return
  * at once, as they must: their clients may have seen changes that the backup lacks.

@@ -5,7 +5,7 @@ import type { ClientRequests } from "../requests/client-requests.ts";
 type ShutdownContext = Uses<"clock" | "enqueue" | "isRunning" | "options" | "raft" | "schedule" | "wake">;
 
 /** How long a stopping leader waits for a successor, and then for pending client requests. */
-const HAND_OVER_MS = 1000;
+const TRANSFER_MS = 1000;
 const DRAIN_MS = 500;
 /**
  * How long a shutdown waits for its final write. Giving up is safe, because the next start applies again any entries whose
@@ -47,12 +47,12 @@ export class GracefulShutdown {
    * At a leader: transfers leadership and waits for a candidate, if there can be one. Returns the time that is left for the
    * candidate's election.
    */
-  async handOver(): Promise<number> {
+  async transferLeadership(): Promise<number> {
     const { raft, clock } = this.#context;
     if (raft.quiet) await this.#awaitPeerContact();
     this.#context.enqueue({ type: "transfer" });
-    const end = clock.now() + HAND_OVER_MS;
-    await this.#until(HAND_OVER_MS, () => raft.role !== "Leader" || !this.#hasSuccessor());
+    const end = clock.now() + TRANSFER_MS;
+    await this.#until(TRANSFER_MS, () => raft.role !== "Leader" || !this.#hasSuccessor());
     return raft.role === "Leader" ? 0 : Math.max(0, end - clock.now());
   }
 

@@ -97,7 +97,7 @@ export class CommandAppender {
   append(command: Payload, awaitedBy: NodeId | undefined, now: number): Appended {
     const { raft, applier, options } = this.#context;
     const runner = this.#runner;
-    // Use the newest feature level in the log, not the applied one, because the log may already hold unapplied changes that
+    // Use the newest cluster version in the log, not the applied one, because the log may already hold unapplied changes that
     // need the newer level.
     const level = raft.configuration?.level ?? 0;
     if (!knowsLevel(this.#knownLevel, level)) return NOT_READY;

@@ -4,7 +4,7 @@ import { lackingSpaceText } from "../disk/disk-quota.ts";
 import { contradictionText, lostEntriesText, oldProgramText } from "../observe/log-problem.ts";
 import { withFittingAdvice } from "../peers/identity/auto-join-advice.ts";
 import type { Peers } from "../peers/peers.ts";
-import type { ProgramFitness } from "./program-compatibility.ts";
+import type { ProgramCompatibility } from "./program-compatibility.ts";
 import { noLeaderError } from "./refusals.ts";
 
 /** A condition under which a node refuses some requests. */
@@ -162,12 +162,12 @@ type ConditionsContext = Uses<
 export class NodeConditions {
   readonly #context: ConditionsContext;
   readonly #peers: Peers;
-  readonly #fitness: ProgramFitness;
+  readonly #compatibility: ProgramCompatibility;
 
-  constructor(context: ConditionsContext, peers: Peers, fitness: ProgramFitness) {
+  constructor(context: ConditionsContext, peers: Peers, compatibility: ProgramCompatibility) {
     this.#context = context;
     this.#peers = peers;
-    this.#fitness = fitness;
+    this.#compatibility = compatibility;
   }
 
   /** Returns the first condition of the row that holds, or null. */
@@ -179,7 +179,7 @@ export class NodeConditions {
       const isRuledOut =
         (name === "stopping" && context.isOpen) ||
         (name === "quarantined" && context.peerRecords.problem === null) ||
-        (name === "unfit-program" && this.#fitness.problem === null) ||
+        (name === "unfit-program" && this.#compatibility.problem === null) ||
         (name === "not-a-member" && this.#peers.directory.discovery.outside === null) ||
         (name === "program-too-old" && context.applier.problem === null);
       const text = isRuledOut ? null : this.#describe(name);
@@ -192,7 +192,7 @@ export class NodeConditions {
   errorOf({ name, text }: NodeCondition<Blocker>, outcome: "none" | "unknown"): RaftLiteError {
     if (name === "quarantined" || name === "contradicted" || name === "diverged")
       return noLeaderError("this node serves no client", outcome, text);
-    const code = name === "unfit-program" ? this.#fitness.problem!.code : name;
+    const code = name === "unfit-program" ? this.#compatibility.problem!.code : name;
     return new RaftLiteError(code, text, { status: 503, details: { outcome } });
   }
 
@@ -219,7 +219,7 @@ export class NodeConditions {
       case "quarantined":
         return peers.rollbackDetector.problem;
       case "unfit-program":
-        return this.#fitness.problem!.message;
+        return this.#compatibility.problem!.message;
       case "not-a-member":
         return peers.directory.discovery.outside!.message;
       case "program-too-old":

@@ -4,15 +4,15 @@ import type { CommandRunner, ProgramProblem } from "../state-machine/command-run
 import { runnerOf } from "../state-machine/hooks.ts";
 import type { UndecidedCommands } from "./undecided-commands.ts";
 
-type FitnessContext = Uses<"applier" | "options" | "raft" | "reporter">;
+type CompatibilityContext = Uses<"applier" | "options" | "raft" | "reporter">;
 
 /**
  * Keeps a node from leading if its program cannot read the state of its `defineObject` object. Such a node still applies
  * changes and votes. It cannot be barred from elections, because its log may be the only complete one. Instead it gets a low
  * election priority, and transfers leadership if it wins.
  */
-export class ProgramFitness {
-  readonly #context: FitnessContext;
+export class ProgramCompatibility {
+  readonly #context: CompatibilityContext;
   readonly #undecided: UndecidedCommands;
   readonly #runner: CommandRunner | undefined;
   /**
@@ -22,7 +22,7 @@ export class ProgramFitness {
   #successor: NodeId | null = null;
   #reported: string | null = null;
 
-  constructor(context: FitnessContext, undecided: UndecidedCommands) {
+  constructor(context: CompatibilityContext, undecided: UndecidedCommands) {
     this.#context = context;
     this.#undecided = undecided;
     this.#runner = runnerOf(context.options.stateMachine);

@@ -31,7 +31,7 @@ export class Eraser {
     this.#parts = parts;
   }
 
-  /** Whether the next entry may be applied now. `level` is the cluster's feature level before that entry. */
+  /** Whether the next entry may be applied now. `level` is the cluster version before that entry. */
   admits(entry: LogEntry, level: number): boolean {
     const isDeletion =
       entry.data.schema === DELETION_SCHEMA &&

@@ -45,12 +45,12 @@ export class LegacyState {
     return this.#replica?.since?.(schema, bytes) ?? null;
   }
 
-  /** Applies a logged command. `level` is the cluster's feature level as of this entry. */
+  /** Applies a logged command. `level` is the cluster version as of this entry. */
   apply(entry: LogEntry, level: number): unknown {
     const result = this.#use(`the command at Raft index ${entry.index}`, (machine) => {
       machine.followLevel?.(level);
-      // An unknown command is an error only above feature level 1, because at level 1 members accept commands that they do
-      // not know (common-version.ts).
+      // An unknown command is an error only above cluster version 1, because at version 1 members accept commands that they
+      // do not know (common-version.ts).
       if (level > 1 && this.since(entry.data) === null) throw new Error("it has no such command");
       this.#commands.push({ entry, level });
       return machine.apply(entry);

@@ -15,7 +15,7 @@ export const ALL_KEYS: readonly TouchedKey[] = [{ key: "", isPrefix: true }];
  */
 export interface CommandFormat {
   /**
-   * Returns the lowest feature level (raft/level.ts) that supports the command. Must not throw. The result for given bytes
+   * Returns the lowest cluster version (raft/level.ts) that supports the command. Must not throw. The result for given bytes
    * must never change after a release, or two releases would compute different states from one log.
    */
   readonly levelOf: (bytes: Uint8Array) => number;

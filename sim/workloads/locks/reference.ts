@@ -36,8 +36,8 @@ export class ReferenceLocks {
   }
 
   /**
-   * Executes a request, and returns the expected response. For a command, `index` and `level` are the log index and feature
-   * level of its entry.
+   * Executes a request, and returns the expected response. For a command, `index` and `level` are the log index and cluster
+   * version of its entry.
    */
   execute(request: LockRequest, index = 0, level = LEVEL_WITH_LOCKS): unknown {
     switch (request.type) {

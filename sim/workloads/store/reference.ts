@@ -34,8 +34,8 @@ const encoder = new TextEncoder();
  */
 export class ReferenceStore {
   /**
-   * Whether a single unconditional put is a no-op if the key already has the same value and flags. The cluster's feature
-   * level decides this behaviour.
+   * Whether a single unconditional put is a no-op if the key already has the same value and flags. The cluster
+   * version decides this behavior.
    */
   skipsUnchanged = false;
   readonly #versions = new Map<string, KeyVersion[]>();

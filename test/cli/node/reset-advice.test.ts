@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { afreshAdvice } from "../../../cli/node/reset-advice.ts";
+import { resetAdvice } from "../../../cli/node/reset-advice.ts";
 import { removalLine } from "../../../cli/support/terminal/shell-text.ts";
 
 const LOCAL = ["http://127.0.0.1:8001", "http://localhost:8002"];
@@ -18,19 +18,19 @@ function trial() {
 
 test("an error's advice on resetting a cluster never suggests deleting the data of only one member", () => {
   const { cluster, settings } = trial();
-  expect(afreshAdvice(settings, LOCAL, false)).toBe(
+  expect(resetAdvice(settings, LOCAL, false)).toBe(
     `To start afresh, stop all nodes and delete the data of each, here with: ${removalLine(settings.dataDirectory)}`,
   );
-  expect(afreshAdvice(settings, LOCAL, true)).toBeNull();
+  expect(resetAdvice(settings, LOCAL, true)).toBeNull();
   writeFileSync(join(cluster, "cluster.json"), "");
-  expect(afreshAdvice(settings, LOCAL, true)).toBe(`To start afresh: CTRL+C, then ${removalLine(cluster)}`);
+  expect(resetAdvice(settings, LOCAL, true)).toBe(`To start afresh: CTRL+C, then ${removalLine(cluster)}`);
 });
 
 test("an error advises deleting data only for a local test cluster whose directory holds no other files", () => {
   const { settings } = trial();
-  expect(afreshAdvice(settings, [...LOCAL, "http://10.0.0.3:8000"], false)).toBeNull();
+  expect(resetAdvice(settings, [...LOCAL, "http://10.0.0.3:8000"], false)).toBeNull();
   for (const change of [{ secret: "s" }, { token: "t" }, { joins: {} }])
-    expect(afreshAdvice({ ...settings, ...change }, LOCAL, false)).toBeNull();
+    expect(resetAdvice({ ...settings, ...change }, LOCAL, false)).toBeNull();
   writeFileSync(join(settings.dataDirectory, "thesis.tex"), "");
-  expect(afreshAdvice(settings, [], false)).toBeNull();
+  expect(resetAdvice(settings, [], false)).toBeNull();
 });

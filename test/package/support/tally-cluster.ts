@@ -35,7 +35,12 @@ export async function exerciseTally(sandbox: Sandbox, program: TallyProgram): Pr
 
   let requests = 0;
   /** Sends a request to each node in turn, with the same client name and number, until a node answers. */
-  const insist = (client: string, number: number, what: string, more: object = {}): Promise<unknown> => {
+  const commandWithRetry = (
+    client: string,
+    number: number,
+    what: string,
+    more: object = {},
+  ): Promise<unknown> => {
     const cmd = `${what} ${JSON.stringify({ client, number, ...more })}`;
     return until(`${client} has an answer to ${cmd}`, async () => {
       const reply = await post(`${url(requests++)}/command?timeout=2s`, { cmd }, { timeoutMs: 3_000 });
@@ -48,15 +53,15 @@ export async function exerciseTally(sandbox: Sandbox, program: TallyProgram): Pr
   const produce = async (client: string) => {
     for (let round = 1; round <= ROUNDS; round++) {
       const item = `${client}.${round}`;
-      await insist(client, 2 * round - 1, "add", { by: round });
-      await insist(client, 2 * round, "push", { item });
+      await commandWithRetry(client, 2 * round - 1, "add", { by: round });
+      await commandWithRetry(client, 2 * round, "push", { item });
       pushed.push(item);
     }
   };
   const shifted: string[] = [];
   const consume = async () => {
     for (let number = 1; shifted.length < PRODUCERS * ROUNDS; number++) {
-      const item = await insist("consumer", number, "shift");
+      const item = await commandWithRetry("consumer", number, "shift");
       if (item !== null) shifted.push(String(item));
     }
   };

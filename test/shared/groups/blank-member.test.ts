@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { FoundingMember } from "../../../shared/groups/blank-member.ts";
+import type { BootstrappingMember } from "../../../shared/groups/blank-member.ts";
 import { executeCall, isGroupEmpty } from "../../../shared/groups/blank-member.ts";
 import type { NodeApi } from "../../../shared/node/api.ts";
 import { DELETION } from "../../../shared/storage/deletion.ts";
@@ -8,7 +8,7 @@ import { platformHost } from "../../../worker/groups/platform-host.ts";
 /** Another member's answer to "are you blank?". */
 const ANSWERS = {
   blank: () => Promise.resolve(true),
-  founded: () => Promise.resolve(false),
+  bootstrapped: () => Promise.resolve(false),
   stopped: () => Promise.resolve(null),
   broken: () => Promise.reject(new Error("Network connection lost")),
   silent: () => new Promise<never>(() => undefined),
@@ -22,7 +22,7 @@ function blankMember(...others: readonly Other[]) {
   const execute = vi.fn(async () => ({ result: "from the log", time: 7 }));
   const member = {
     isBlank: true,
-    found: async () => {
+    bootstrap: async () => {
       member.isBlank = false;
     },
     askOthers: () => others.map((other) => ANSWERS[other]()),
@@ -32,7 +32,7 @@ function blankMember(...others: readonly Other[]) {
 }
 
 /** Resolves with whether a read finds the group empty, or with its error. */
-async function read(member: FoundingMember): Promise<unknown> {
+async function read(member: BootstrappingMember): Promise<unknown> {
   const answer = isGroupEmpty(member, platformHost).catch((error: unknown) => error);
   await vi.runAllTimersAsync();
   return await answer;
@@ -48,7 +48,7 @@ test.each<Other>(["blank", "stopped", "broken", "silent"])(
 );
 
 test("a blank member creates its tables for a read if another member has some", async () => {
-  const { member } = blankMember("silent", "founded");
+  const { member } = blankMember("silent", "bootstrapped");
   expect(await read(member)).toBe(false);
   expect(member.isBlank).toBe(false);
 });

@@ -21,7 +21,7 @@ function logOf({ id, storage }: Machine): LogStore {
 }
 
 /** Writes an uncommitted first entry to the disk of a machine that is down, and returns its log. */
-function found(world: World, machine: Machine, members: string, term: number): LogStore {
+function bootstrap(world: World, machine: Machine, members: string, term: number): LogStore {
   const slots = world.machines.map((one) => {
     const { id, address } = one;
     return members.includes(id) ? { id, storeId: logOf(one).storeId, address } : { id: null, address };
@@ -38,7 +38,7 @@ function found(world: World, machine: Machine, members: string, term: number): L
 
 /** Writes an uncommitted first entry and a command. A leader of release 0.1 accepts commands before its first entry commits. */
 function foundWithCommand(world: World, machine: Machine, members: string): void {
-  const log = found(world, machine, members, 1);
+  const log = bootstrap(world, machine, members, 1);
   const bytes = new TextEncoder().encode("SET x=0");
   const data = { time: 1, origin: { node: "A", boot: 1, sequence: 1, floor: 1 }, schema: TEXT_SCHEMA, bytes };
   machine.storage.transactionSync(() =>
@@ -66,8 +66,8 @@ test("a command in a release 0.1 log proves the bootstrap entry committed if tha
 
 test("a node whose cluster id has just committed discards a queued bootstrap entry of a rival cluster", async () => {
   const [world, A, B, C, D, E] = five();
-  for (const machine of [A, B, C, D]) found(world, machine, "ABCD", 1);
-  const { configuration } = found(world, E, "CDE", 2).configurations[0]!;
+  for (const machine of [A, B, C, D]) bootstrap(world, machine, "ABCD", 1);
+  const { configuration } = bootstrap(world, E, "CDE", 2).configurations[0]!;
   // Build a long-delayed AppendEntries that E sent as the leader of term 2.
   const entries = [{ term: 2, kind: "configuration", time: 1, configuration }];
   const append = { type: "AppendEntries", term: 2, leaderId: "E", prevLogIndex: 0, prevLogTerm: 0, entries };
@@ -98,7 +98,7 @@ test("a node whose cluster id has just committed discards a queued bootstrap ent
 
 test("if three of five nodes hold an uncommitted bootstrap entry, no leader is elected while one of the three is down", async () => {
   const [world, A, B, C, D, E] = five();
-  for (const machine of [B, C, D]) found(world, machine, "BCD", 1);
+  for (const machine of [B, C, D]) bootstrap(world, machine, "BCD", 1);
   for (const machine of [A, C, D, E]) await machine.start();
   await world.run(20_000);
   // No leader may be elected: A and E look like members with wiped disks, and B may have bootstrapped another cluster with
@@ -112,10 +112,10 @@ test("if three of five nodes hold an uncommitted bootstrap entry, no leader is e
  * Returns a cluster that B and C have bootstrapped. A is a voter in it, but holds only the uncommitted entry of an earlier
  * bootstrap attempt.
  */
-async function withAbandonedFounding(): Promise<[World, Machine, Machine, Machine]> {
+async function withAbandonedBootstrap(): Promise<[World, Machine, Machine, Machine]> {
   const world = new World(["A", "B", "C"]);
   const [A, B, C] = world.machines as [Machine, Machine, Machine];
-  found(world, A, "AC", 1);
+  bootstrap(world, A, "AC", 1);
   logOf(C).saveHardState({ term: 1, votedFor: "C" });
   for (const machine of [B, C]) await machine.start();
   await world.answer(B.execute("SET x=1"));
@@ -129,7 +129,7 @@ async function withAbandonedFounding(): Promise<[World, Machine, Machine, Machin
 }
 
 test("a node with an uncommitted bootstrap entry catches up through --join after the other initial members have left", async () => {
-  const [world, A, B, C] = await withAbandonedFounding();
+  const [world, A, B, C] = await withAbandonedBootstrap();
   for (const id of ["D", "E"]) await join(world, id, "B");
   await untilVoters(world, "A", "B", "C", "D", "E");
   for (const founder of [B, C]) {
@@ -154,7 +154,7 @@ async function moveAndLead(world: World, mover: Machine, other: Machine): Promis
 }
 
 test("a node with an uncommitted bootstrap entry catches up through corrected --peers after the leader has moved", async () => {
-  const [world, A, B, C] = await withAbandonedFounding();
+  const [world, A, B, C] = await withAbandonedBootstrap();
   await moveAndLead(world, B, C);
   A.peers = ["elsewhere", "C"];
   await A.start();
@@ -165,7 +165,7 @@ test("a node with an uncommitted bootstrap entry catches up through corrected --
 test("a node follows a moved leader without new flags if its uncommitted bootstrap entry lists that leader", {
   tags: "long",
 }, async () => {
-  const [world, A, B, C] = await withAbandonedFounding();
+  const [world, A, B, C] = await withAbandonedBootstrap();
   await moveAndLead(world, C, B);
   await A.start();
   await world.until(() => isCaughtUp(world, A));

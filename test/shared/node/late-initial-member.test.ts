@@ -4,7 +4,7 @@ import { isCaughtUp, World } from "../../support/virtual/world.ts";
 
 /** Tests an initial member that missed the bootstrap and returns after another voter has joined. */
 
-function founders() {
+function initialMembers() {
   const world = new World(["A", "B", "C"]);
   const [A, B, C] = world.machines as [Machine, Machine, Machine];
   return { world, A, B, C };
@@ -31,7 +31,7 @@ async function growWithoutC(world: World): Promise<Machine> {
 test("an initial member with an empty log discovers a newly joined voter through the other initial members", {
   tags: "long",
 }, async () => {
-  const { world, A, B, C } = founders();
+  const { world, A, B, C } = initialMembers();
   for (const machine of world.machines) await machine.start();
   const D = await growWithoutC(world);
   A.crash();
@@ -49,7 +49,7 @@ test("an initial member with an empty log discovers a newly joined voter through
 test("an initial member with an abandoned bootstrap entry votes for a newly joined voter if no other node can win", {
   tags: "long",
 }, async () => {
-  const { world, A, B, C } = founders();
+  const { world, A, B, C } = initialMembers();
   world.fate = ({ from, body }) =>
     (from === C ? /"AppendEntries"/ : /"RequestVote"/).test(body) ? "lost" : "arrives";
   for (const machine of world.machines) await machine.start();
@@ -70,7 +70,7 @@ test("an initial member with an abandoned bootstrap entry votes for a newly join
 test("a member with an empty log does not leave its cluster if it finds a foreign cluster at another voter's address", {
   tags: "long",
 }, async () => {
-  const { world, A, B, C } = founders();
+  const { world, A, B, C } = initialMembers();
   for (const machine of world.machines) await machine.start();
   const D = await growWithoutC(world);
   for (const machine of [A, B, D]) machine.crash();

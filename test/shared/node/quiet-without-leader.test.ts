@@ -114,7 +114,7 @@ describe("before the bootstrap entry has committed", () => {
    * Returns a cluster in which A and B have the first entry, but the leader crashed before the follower learned of the
    * commit. C starts afterwards.
    */
-  async function withoutFounder(): Promise<{ world: World; founder: Machine; others: Machine[] }> {
+  async function withoutFirstLeader(): Promise<{ world: World; founder: Machine; others: Machine[] }> {
     const world = new World(["A", "B", "C"]);
     makeObjects(world);
     for (const id of "AB") await world.machine(id).start();
@@ -134,7 +134,7 @@ describe("before the bootstrap entry has committed", () => {
   test.each(["B", "C"])(
     "nodes become quiet if the first leader crashes during bootstrap, and node %s serves once it is back",
     async (id) => {
-      const { world, founder, others } = await withoutFounder();
+      const { world, founder, others } = await withoutFirstLeader();
       await expectRest(world, others);
       await founder.start();
       const asked = id === "C" ? others[1]! : others[0]!;

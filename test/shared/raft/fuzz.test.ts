@@ -56,10 +56,10 @@ function randomSourceOf(seed: number): RandomSource {
 function play(seed: number, newcomers: readonly NodeId[]): void {
   const source = randomSourceOf(seed);
   const { below, pick } = source;
-  const founders = ["A", "B", "C", "D", "E"].slice(0, pick([1, 2, 3, 3, 3, 3, 4, 5, 5]));
-  const ids = [...founders, ...newcomers];
+  const initialMembers = ["A", "B", "C", "D", "E"].slice(0, pick([1, 2, 3, 3, 3, 3, 4, 5, 5]));
+  const ids = [...initialMembers, ...newcomers];
   const staysSame = newcomers.length === 0;
-  const configuration = { ...configurationOf(founders), ...(!staysSame && { level: 2 }) };
+  const configuration = { ...configurationOf(initialMembers), ...(!staysSame && { level: 2 }) };
   const cluster = new Cluster(staysSame ? Math.floor(ids.length / 2) + 1 : 1);
   const settings = {
     maxMessageEntries: pick([1, 2, 100]),
@@ -73,10 +73,10 @@ function play(seed: number, newcomers: readonly NodeId[]): void {
     : { hardState: { term: 1, votedFor: null }, log: [configurationEntry(1, 1, configuration)] };
   const begin = (id: NodeId) => {
     cluster.start(id);
-    if (fresh && founders.includes(id)) cluster.step(id, { type: "discovered", configuration });
+    if (fresh && initialMembers.includes(id)) cluster.step(id, { type: "discovered", configuration });
   };
   for (const id of ids) {
-    cluster.add(id, founders.includes(id) ? image : emptyImage, settings);
+    cluster.add(id, initialMembers.includes(id) ? image : emptyImage, settings);
     cluster.machine(id).diskIsFast = below(2) === 0;
     cluster.machine(id).prefix = pick([1, 2, 100]);
   }

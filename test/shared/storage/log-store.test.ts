@@ -101,7 +101,7 @@ describe("LogStore.open", () => {
     expect(() => LogStore.open(storage, A)).toThrow(/written before the first release \(schema 1\)/);
   });
 
-  it("raising the feature level also raises the schema version, so that older releases refuse the storage", () => {
+  it("raising the cluster version also raises the schema version, so that older releases refuse the storage", () => {
     const opened = openA();
     const version = () => readMeta(opened.storage.sql).schemaVersion;
     append(opened, configurationEntry(1, 1, "c1"));

@@ -144,7 +144,7 @@ export class Bench {
     this.store.open(this.storage, 0);
   }
 
-  /** Sets the cluster's feature level. Call it before the first entry, so that the level applies to the whole log. */
+  /** Sets the cluster version. Call it before the first entry, so that it applies to the whole log. */
   atLevel(level: number): this {
     this.#level = level;
     this.store.followLevel(level);

@@ -59,9 +59,9 @@ function recoveryOf(
           committedIndex: 1,
           of: () => ({ matched: 1 }),
           // Five nodes are in the peer list, and three of them bootstrapped the cluster.
-          electorateAt: (_id: string, knowsFounding = true) => ({
+          electorateAt: (_id: string, knowsBootstrap = true) => ({
             voters: ["A", "B", "C"],
-            quorum: knowsFounding ? 2 : 3,
+            quorum: knowsBootstrap ? 2 : 3,
           }),
         },
       },
@@ -162,7 +162,7 @@ test.each([
   ["older-members", false, false],
   ["no-leader", true, false],
 ])(
-  "if a node rejects a request with %s (cluster at its first feature level: %s), the recovery check passes: %s",
+  "if a node rejects a request with %s (cluster at its first version: %s), the recovery check passes: %s",
   async (code, isAtFirstLevel, isWell) => {
     const record = { operation: { name: "LOCK x" }, outcome: { type: "none", code } };
     const ask: Recovery["ask"] = (_machine, heard) => heard(record as HistoryRecord<{ name: string }>);

@@ -1,6 +1,6 @@
 import { verifyRecordings } from "../../../shared/recording/verify.ts";
 import type { Recordings } from "../../../sim/checkers/recordings.ts";
-import { hasLulls } from "../../../sim/faults/idle-periods.ts";
+import { hasIdlePeriods } from "../../../sim/faults/idle-periods.ts";
 import { repeatsCalls } from "../../../sim/faults/repeated-calls.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
 import type {
@@ -293,8 +293,8 @@ const REUSED_ID: PinnedCase = {
   },
 };
 
-/** Too rare for a search, so its seed is never replaced. resting-without-leader.test.ts has the same case without a seed. */
-const LOST_FOUNDER: PinnedCase = {
+/** Too rare for a search, so its seed is never replaced. quiet-without-leader.test.ts has the same case without a seed. */
+const LOST_FIRST_LEADER: PinnedCase = {
   name: "all holds with the seed in which objects lost their founder and woke each other",
   mutant: null,
   async isShownBy(seed, { runSeed }) {
@@ -305,33 +305,35 @@ const LOST_FOUNDER: PinnedCase = {
 
 /** Too rare for a search, so its seed is never replaced. */
 const WIPED_JOIN_ADDRESS: PinnedCase = {
-  ...LOST_FOUNDER,
+  ...LOST_FIRST_LEADER,
   name: "all holds with the seed in which an object had joined through a member of the wiped majority",
 };
 
 /** Too rare for a search. member-addresses.test.ts covers the same cause without a seed. */
 const ANSWER_AT_OLD_ADDRESS: PinnedCase = {
-  ...LOST_FOUNDER,
+  ...LOST_FIRST_LEADER,
   name: "all holds with the seed in which a leader moved and answered once more at its old address",
 };
 
 /**
- * Too rare for a search. It fails if the simulated operator mistakes the abandoned founding's entry for an entry of the
+ * Too rare for a search. It fails if the simulated operator mistakes the abandoned bootstrap entry for an entry of the
  * cluster. competing-bootstraps.test.ts tests the remedies.
  */
-const ABANDONED_FOUNDING: PinnedCase = {
-  ...LOST_FOUNDER,
+const ABANDONED_BOOTSTRAP: PinnedCase = {
+  ...LOST_FIRST_LEADER,
   name: "all holds with the seed in which a founder had only the entry of an abandoned founding",
 };
 
-/** Too rare for a search. It fails if awake founders are still evicted after the faults (sim/faults/idle-periods.ts). */
-const LATE_FOUNDING: PinnedCase = {
-  ...LOST_FOUNDER,
+/** Too rare for a search. It fails if awake nodes are still evicted after the faults (sim/faults/idle-periods.ts). */
+const LATE_BOOTSTRAP: PinnedCase = {
+  ...LOST_FIRST_LEADER,
   name: "all holds with the seed in which objects found their cluster only after the faults",
 };
 
-/** Too rare for a search. It fails if a quiet founder is evicted while another still calls it (sim/faults/idle-periods.ts). */
-const FOUNDERS_IN_TURN: PinnedCase = {
+/**
+ * Too rare for a search. It fails if a quiesced node is evicted while another still calls it (sim/faults/idle-periods.ts).
+ */
+const INITIAL_MEMBERS_IN_TURN: PinnedCase = {
   name: "all holds with the seed in which two objects without a cluster restarted each other",
   mutant: null,
   async isShownBy(seed, { runExpiry }) {
@@ -340,9 +342,9 @@ const FOUNDERS_IN_TURN: PinnedCase = {
   },
 };
 
-/** Too rare for a search. It fails if a lull's partitions are not healed for the clone (sim/faults/refused-directory.ts). */
-const CLONE_IN_LULL: PinnedCase = {
-  ...LOST_FOUNDER,
+/** Too rare for a search. It fails if partitions are not healed for the clone (sim/faults/refused-directory.ts). */
+const CLONE_WHILE_IDLE: PinnedCase = {
+  ...LOST_FIRST_LEADER,
   name: "all holds with the seed in which a long lull cut a clone off from all peers",
 };
 
@@ -362,7 +364,7 @@ export const CASES: readonly PinnedCase[] = [
   ),
   ...MUTANTS_OF_QUIET.map(([mutant, invariant]) => ({
     ...breaks(mutant, invariant, QUIET),
-    canShow: hasLulls,
+    canShow: hasIdlePeriods,
   })),
   ...MUTANTS_OF_MEMBERS.map(([mutant, invariant]) => breaks(mutant, invariant, MEMBERS)),
   ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
@@ -379,11 +381,11 @@ export const CASES: readonly PinnedCase[] = [
   ...DIRECTORY_FAULTS.map(holdsWith),
   REPLACED_MEMBERS,
   REUSED_ID,
-  LOST_FOUNDER,
+  LOST_FIRST_LEADER,
   WIPED_JOIN_ADDRESS,
-  LATE_FOUNDING,
-  FOUNDERS_IN_TURN,
-  CLONE_IN_LULL,
+  LATE_BOOTSTRAP,
+  INITIAL_MEMBERS_IN_TURN,
+  CLONE_WHILE_IDLE,
   ANSWER_AT_OLD_ADDRESS,
-  ABANDONED_FOUNDING,
+  ABANDONED_BOOTSTRAP,
 ];

@@ -71,7 +71,7 @@ export abstract class TestNode {
   }
 
   /** Retries a command until it succeeds. Use it only for commands that may be executed twice. */
-  insist(cmd: string): Promise<Record<string, unknown>> {
+  commandWithRetry(cmd: string): Promise<Record<string, unknown>> {
     return until(`${this.id} takes ${cmd}`, async () => {
       const { status, text } = await this.command(cmd);
       if (status !== 200) throw new Error(`${status} ${text}`);

@@ -4,7 +4,7 @@ import type { NodeOptions } from "../../../shared/node/node-options.ts";
 import type { Command } from "../../../shared/node/state-machine/command.ts";
 import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
 import type { CallId } from "../../../shared/storage/entry.ts";
-import { foundingOf } from "../../../sim/groups/bootstrap.ts";
+import { bootstrapConfiguration } from "../../../sim/groups/bootstrap.ts";
 import type { Registers } from "../../../sim/groups/registers.ts";
 import type { Machine } from "./machine.ts";
 import { addressOf } from "./machine.ts";
@@ -34,7 +34,7 @@ export class Group extends World {
       machine.disk = { used: 0, quota: 1e9, free: 1e9 };
       machine.program = group.programOf(machine);
       machine.options = {
-        founding: foundingOf(addressOf),
+        founding: bootstrapConfiguration(addressOf),
         isDurableObject: () => true,
         electionPriority: machine.id === "A" ? "normal" : "low",
         flushAfterMs: 30_000,

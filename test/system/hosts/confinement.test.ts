@@ -24,8 +24,8 @@ test.skipIf(whyNoHosts() !== null)(
     const host = await Host.boot(sandbox, "A", network, new Cloud(sandbox, "unused"));
     expect(readSettings()).toEqual(before);
     for (const path of ["/proc/sys", "/sys"])
-      expect(await host.insist("findmnt", "-no", "VFS-OPTIONS", "-T", path), path).toMatch(/^ro,/);
-    const privileges = await host.insist("systemd-run", "--quiet", "--pipe", "setpriv", "--dump");
+      expect(await host.outputOf("findmnt", "-no", "VFS-OPTIONS", "-T", path), path).toMatch(/^ro,/);
+    const privileges = await host.outputOf("systemd-run", "--quiet", "--pipe", "setpriv", "--dump");
     expect(privileges).toContain("sys_admin");
     expect(privileges).not.toMatch(/sys_module|sys_time|audit_control/);
   },

@@ -89,16 +89,16 @@ describe.skipIf(reason !== null)("three hosts", () => {
   test("the secret is stored only on tmpfs, where the node can read it", async () => {
     explain();
     for (const { host } of cluster.nodes) {
-      expect(await host.insist("stat", "--format=%A %U %G", "/run/raft-lite/secret")).toBe(
+      expect(await host.outputOf("stat", "--format=%A %U %G", "/run/raft-lite/secret")).toBe(
         "-r--r----- root raft-lite\n",
       );
       expect(
-        await host.insist("findmnt", "--target", "/run/raft-lite", "--output", "FSTYPE", "--noheadings"),
+        await host.outputOf("findmnt", "--target", "/run/raft-lite", "--output", "FSTYPE", "--noheadings"),
       ).toBe("tmpfs\n");
       expect(host.read("/run/raft-lite/secret")).toBe(`${SECRET}\n`);
       const said = [
-        await host.insist("sh", "-c", "cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ | tr '\\0' '\\n'"),
-        await host.insist("journalctl", "--output", "cat"),
+        await host.outputOf("sh", "-c", "cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ | tr '\\0' '\\n'"),
+        await host.outputOf("journalctl", "--output", "cat"),
         (await host.run("grep", "-rlF", SECRET, "/etc", "/opt/raft-lite", "/var/lib/raft-lite")).output,
       ];
       for (const text of said) expect(text).not.toContain(SECRET);
@@ -111,12 +111,12 @@ describe.skipIf(reason !== null)("three hosts", () => {
     explain();
     for (const node of cluster.nodes) {
       const pid = await node.mainPid();
-      const status = await node.host.insist("cat", `/proc/${pid}/status`);
+      const status = await node.host.outputOf("cat", `/proc/${pid}/status`);
       expect(status).toMatch(/^CapBnd:\t0+$/m);
       expect(status).toMatch(/^NoNewPrivs:\t1$/m);
       expect(status).toMatch(/^Seccomp:\t2$/m);
-      expect(await node.host.insist("ps", "-o", "user:20=", "-p", String(pid))).toMatch(/^raft-lite *\n/);
-      expect(await node.host.insist("stat", "--format=%a %U", "/var/lib/raft-lite/node")).toBe(
+      expect(await node.host.outputOf("ps", "-o", "user:20=", "-p", String(pid))).toMatch(/^raft-lite *\n/);
+      expect(await node.host.outputOf("stat", "--format=%a %U", "/var/lib/raft-lite/node")).toBe(
         "700 raft-lite\n",
       );
     }
@@ -125,7 +125,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
   /** Commits a write through the leader of the nodes in `among`. */
   async function write(among: Cluster<HostNode>, cmd: string): Promise<void> {
     const leader = await among.leader();
-    await leader.insist(cmd);
+    await leader.commandWithRetry(cmd);
   }
 
   test("a partitioned leader is replaced, and becomes a follower when the partition heals", async () => {
@@ -221,7 +221,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect((await node.status()).raft.storeId).not.toBe(storeId);
     const data = "/var/lib/raft-lite/node";
     await node.kill();
-    await node.host.insist("cp", "-a", data, `${data}/../older`);
+    await node.host.outputOf("cp", "-a", data, `${data}/../older`);
     await node.start();
     await write(others, "SET kept=2");
     await cluster.converged();
@@ -229,7 +229,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     const line = `raft-lite ec2 replace ${node.id} --keep-id --name lab --region us-east-1`;
     const advised = () => node.lines.filter((said) => said.endsWith(line)).length;
     const startAfter = async (script: string) => {
-      await node.host.insist("sh", "-ec", `systemctl stop raft-lite; cd ${data}; ${script}`);
+      await node.host.outputOf("sh", "-ec", `systemctl stop raft-lite; cd ${data}; ${script}`);
       const before = advised();
       await node.start();
       await until(`${node.id} names the line that works`, () => advised() > before);
@@ -248,7 +248,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
       (await node.status()).raft.problem?.endsWith(`--replace ${node.id}`),
     );
     // The cluster still identifies the member by the saved data directory.
-    await node.host.insist(
+    await node.host.outputOf(
       "sh",
       "-ec",
       `systemctl stop raft-lite; cd ${data}; rm -r ./*; cp -a ../saved/. .`,

@@ -63,7 +63,7 @@ describe.skipIf(reason !== null)("a host", () => {
       await host.attach(own);
       expect(await waiting.ended()).toEqual({ code: 0, signal: null });
       expect(
-        await host.insist("findmnt", "--noheadings", "--output", "FSTYPE,OPTIONS", "/var/lib/raft-lite"),
+        await host.outputOf("findmnt", "--noheadings", "--output", "FSTYPE,OPTIONS", "/var/lib/raft-lite"),
       ).toMatch(/^ext4 +rw,nosuid,nodev,noatime/);
       expect(own.hasFileSystem()).toBe(true);
       expect(foreign.hasFileSystem()).toBe(false);
@@ -99,16 +99,16 @@ describe.skipIf(reason !== null)("a host", () => {
       const host = await prepared(volume);
       const agent = "amazon-ssm-agent.service";
       host.write(`/etc/systemd/system/${agent}`, "[Service]\nExecStart=sleep infinity\n");
-      await host.insist("systemctl", "daemon-reload");
-      await host.insist("systemctl", "start", agent);
-      const agentPid = async () => host.insist("systemctl", "show", "--property=MainPID", agent);
+      await host.outputOf("systemctl", "daemon-reload");
+      await host.outputOf("systemctl", "start", agent);
+      const agentPid = async () => host.outputOf("systemctl", "show", "--property=MainPID", agent);
       const sleeping = await agentPid();
       expect(await boot(host, volume, 1)).toMatchObject({ code: 1 });
       expect(await agentPid()).toBe(sleeping);
       await host.attach(volume);
       // Simulate a reboot by starting the boot unit.
-      expect(await host.insist("systemctl", "is-enabled", "raft-lite-boot")).toBe("enabled\n");
-      await host.insist("systemctl", "start", "raft-lite-boot");
+      expect(await host.outputOf("systemctl", "is-enabled", "raft-lite-boot")).toBe("enabled\n");
+      await host.outputOf("systemctl", "start", "raft-lite-boot");
       await until(
         "the node answers",
         async () => (await host.run("curl", "-sf", "http://127.0.0.1:8000/status")).code === 0,
@@ -119,8 +119,8 @@ describe.skipIf(reason !== null)("a host", () => {
       // The SSM agent must have been restarted, now that the instance's IAM role is available.
       expect(await agentPid()).not.toBe(sleeping);
       const { output: pid } = await host.run("systemctl", "show", "--property=MainPID", "raft-lite");
-      await host.insist("systemctl", "start", "raft-lite-boot");
-      expect(await host.insist("systemctl", "show", "--property=ConditionResult", "raft-lite-boot")).toBe(
+      await host.outputOf("systemctl", "start", "raft-lite-boot");
+      expect(await host.outputOf("systemctl", "show", "--property=ConditionResult", "raft-lite-boot")).toBe(
         "ConditionResult=no\n",
       );
       expect((await host.run("systemctl", "show", "--property=MainPID", "raft-lite")).output).toBe(pid);
@@ -163,11 +163,11 @@ describe.skipIf(reason !== null)("a host", () => {
     });
 
     const update = (bundle: BundleSource) => host.run("sh", "-c", installLine(bundle, "us-east-1"));
-    const version = async () => (await host.insist("/opt/raft-lite/current/raft-lite", "--version")).trim();
+    const version = async () => (await host.outputOf("/opt/raft-lite/current/raft-lite", "--version")).trim();
     const releases = async () =>
-      (await host.insist("ls", "-A", "/opt/raft-lite/releases")).trim().split("\n").sort();
+      (await host.outputOf("ls", "-A", "/opt/raft-lite/releases")).trim().split("\n").sort();
     const answers = async () =>
-      (await host.insist("curl", "-s", "http://127.0.0.1:8000/status")).startsWith('{"node":"A"');
+      (await host.outputOf("curl", "-s", "http://127.0.0.1:8000/status")).startsWith('{"node":"A"');
 
     /** Builds a copy of the current bundle, with `change` applied to its program. */
     async function release(name: string, change: (program: string) => string): Promise<BundleSource> {
@@ -268,13 +268,13 @@ describe.skipIf(reason !== null)("a host", () => {
     test("the node restarts with its previous secret if Parameter Store denies access", async () => {
       explain();
       harness.cloud.deny("ssm");
-      await host.insist("systemctl", "restart", "raft-lite");
+      await host.outputOf("systemctl", "restart", "raft-lite");
       await until("it says so", () =>
         node.lines.some((line) => line.includes("going on with the secret of the last start")),
       );
       await until("it answers", answers);
       // Without a cached secret, the node fails to start and logs what is missing. systemd keeps retrying.
-      await host.insist("rm", "/run/raft-lite/secret");
+      await host.outputOf("rm", "/run/raft-lite/secret");
       expect((await host.run("systemctl", "restart", "raft-lite")).code).not.toBe(0);
       await until("it says so", () =>
         node.lines.some((line) => line.includes("must allow ssm:GetParameter of it")),
@@ -285,13 +285,13 @@ describe.skipIf(reason !== null)("a host", () => {
 
     test("the node does not start, and writes nothing, if its data volume is not mounted", async () => {
       explain();
-      await host.insist("systemctl", "stop", "raft-lite");
-      await host.insist("umount", "/var/lib/raft-lite");
+      await host.outputOf("systemctl", "stop", "raft-lite");
+      await host.outputOf("umount", "/var/lib/raft-lite");
       host.write("/etc/fstab", "");
-      await host.insist("systemctl", "daemon-reload");
-      await host.insist("install", "-d", "-m", "0700", "-o", "raft-lite", "/var/lib/raft-lite/node");
+      await host.outputOf("systemctl", "daemon-reload");
+      await host.outputOf("install", "-d", "-m", "0700", "-o", "raft-lite", "/var/lib/raft-lite/node");
       expect((await host.run("systemctl", "start", "raft-lite")).code).not.toBe(0);
-      expect(await host.insist("ls", "-A", "/var/lib/raft-lite/node")).toBe("");
+      expect(await host.outputOf("ls", "-A", "/var/lib/raft-lite/node")).toBe("");
     });
   });
 });

@@ -49,7 +49,7 @@ test.skipIf(whyNoHosts() !== null)(
     const network = await (await Vpc.open(sandbox)).attach("all", "172.31.28.165");
     const hosts = await Promise.all(IDS.map((id) => Host.boot(sandbox, id, network, cloud)));
     const workstation = new Machine(sandbox, network, []);
-    const type = (script: string, at: number) => hosts[at]!.insist(...typed(script, at));
+    const type = (script: string, at: number) => hosts[at]!.outputOf(...typed(script, at));
     for (const host of hosts) {
       for (const [name, script] of Object.entries(PROGRAMS))
         host.write(`/usr/local/bin/${name}`, `#!/bin/sh\n${script}\n`, 0o755);

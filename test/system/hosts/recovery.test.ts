@@ -78,14 +78,14 @@ describe.skipIf(whyNoHosts() !== null)("tokens and backups on EC2", { timeout: L
   });
 
   test("the timer's service takes a backup, and a replaced instance has the timer and the tokens", async () => {
-    await (await region.hostOf("A")).insist("systemctl", "start", "raft-lite-backup.service");
+    await (await region.hostOf("A")).outputOf("systemctl", "start", "raft-lite-backup.service");
     await cli("ec2 replace A --yes");
     const host = await region.hostOf("A");
     expect(await statusOf(`${url}/v1/kv/app/a`, null)).toBe("401");
     const { backup } = await json("ec2 status");
     expect(backup).toMatchObject({ folder, warnings: [] });
     lastGood = backup.lastGood;
-    expect(await host.insist("systemctl", "is-active", "raft-lite-backup.timer")).toBe("active\n");
+    expect(await host.outputOf("systemctl", "is-active", "raft-lite-backup.timer")).toBe("active\n");
   });
 
   test("a denied upload leaves the previous backup whole, and status reports it", async () => {
@@ -112,11 +112,11 @@ describe.skipIf(whyNoHosts() !== null)("tokens and backups on EC2", { timeout: L
 
   test("a node does not start under a release that does not fetch the tokens", async () => {
     const host = await region.hostOf("C");
-    await host.insist("systemctl", "stop", "raft-lite");
-    await host.insist("sed", "-i", "/ tokens$/d", "/opt/raft-lite/current/fetch-secret");
-    await host.insist("rm", "/run/raft-lite/tokens");
-    await host.insist("systemctl", "start", "raft-lite");
-    const journal = () => host.insist("journalctl", "--unit", "raft-lite", "--output", "cat");
+    await host.outputOf("systemctl", "stop", "raft-lite");
+    await host.outputOf("sed", "-i", "/ tokens$/d", "/opt/raft-lite/current/fetch-secret");
+    await host.outputOf("rm", "/run/raft-lite/tokens");
+    await host.outputOf("systemctl", "start", "raft-lite");
+    const journal = () => host.outputOf("journalctl", "--unit", "raft-lite", "--output", "cat");
     await expect
       .poll(journal, { timeout: 30_000, interval: 500 })
       .toContain("cannot read /run/raft-lite/tokens");
@@ -156,12 +156,12 @@ describe.skipIf(whyNoHosts() !== null)("tokens and backups on EC2", { timeout: L
   test("up stops and schedules the backups of a running cluster", async () => {
     const host = await region.hostOf("B");
     expect((await cli("ec2 up --name new --yes --backup-to none")).stdout).not.toContain("warning");
-    await expect(host.insist("systemctl", "is-active", "raft-lite-backup.timer")).rejects.toThrow();
+    await expect(host.outputOf("systemctl", "is-active", "raft-lite-backup.timer")).rejects.toThrow();
     expect(() => host.read("/etc/raft-lite/backup-to")).toThrow();
     const { backup } = await json(`ec2 up --name new --yes --client-cidr ${OPERATOR} --backup-to s3://other`);
     expect(backup).toContain(`${host.read("/etc/raft-lite/backup-to").trim()}/hour-`);
     expect(backup).toMatch(/^s3:\/\/other\/new-/);
-    expect(await host.insist("systemctl", "is-active", "raft-lite-backup.timer")).toBe("active\n");
+    expect(await host.outputOf("systemctl", "is-active", "raft-lite-backup.timer")).toBe("active\n");
   });
 
   test("status authenticates on the instances if their addresses are private", async () => {

@@ -33,7 +33,7 @@ test.skipIf(whyNoHosts() !== null)(
       "--output=cat",
       "--unit=raft-lite",
     );
-    const shell = (script: string) => host.insist("sh", "-ec", `cd "$0"; ${script}`, PLACE);
+    const shell = (script: string) => host.outputOf("sh", "-ec", `cd "$0"; ${script}`, PLACE);
     const shown = async (name: string) =>
       (await shell(`systemctl show --value --property=${name} raft-lite`)).trim();
     const ask = (token: string, path: string, flags = "") =>

@@ -37,14 +37,14 @@ test.skipIf(whyNoHosts() !== null)(
       }),
     );
     const post = (url: string) =>
-      a.host.insist("curl", "-sS", "--cacert", CA_FILE, "-d", '{"cmd":"SET x=5"}', url);
+      a.host.outputOf("curl", "-sS", "--cacert", CA_FILE, "-d", '{"cmd":"SET x=5"}', url);
     await until("a write", async () => (await post("https://127.0.0.1:8000/command")).includes('"ok":true'));
     expect(await post(`https://${b.launch.privateAddress}:7000/raft`)).toContain("certificate-refused");
-    expect(await a.host.insist("stat", "--format=%a %U %G", CERTIFICATE_FILE)).toBe("440 root raft-lite\n");
+    expect(await a.host.outputOf("stat", "--format=%a %U %G", CERTIFICATE_FILE)).toBe("440 root raft-lite\n");
     expect(a.host.read(CA_FILE).trim()).toBe(ca.cert.trim());
 
     await issue();
-    await a.host.insist("sh", "-c", FETCH_SECRET_LINE);
+    await a.host.outputOf("sh", "-c", FETCH_SECRET_LINE);
     await until("the renewal", () => a.lines.some((line) => line.includes("Read the TLS files again")));
   },
   120_000,

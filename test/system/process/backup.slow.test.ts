@@ -98,7 +98,7 @@ test("a backup of a cluster under load restores a consistent point in time", asy
   // Simulate a watcher from the old cluster, whose index advanced beyond the backup. Its blocking read must return at once.
   const { headers } = await call(`${node.url}/v1/kv/all/0?index=${index! + 5}&wait=1m`, { timeoutMs: 5000 });
   expect(Number(headers["x-consul-index"])).toBeGreaterThan(index! + 2 ** 32);
-  await node.insist("SET x=5");
+  await node.commandWithRetry("SET x=5");
   expect(await node.get("x")).toBe("5");
 });
 

@@ -15,7 +15,7 @@ test.concurrent.for(["ABC", "CBA"])(
       cluster.node(id).start();
       await cluster.node(id).started();
     }
-    await cluster.node("C").insist("SET x=5");
+    await cluster.node("C").commandWithRetry("SET x=5");
     const first = cluster.node("A");
     await first.line("[Node A] Became Leader (term 1)");
     const at = first.lines.indexOf("[Node A] Timeout → Candidate (term 1)");

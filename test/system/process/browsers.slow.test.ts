@@ -16,7 +16,7 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     const neighbour = await openSite(sandbox, browser, "127.0.0.1");
     const node = sandbox.node({ id: "A", port, words: [] });
     node.start();
-    await node.insist("SET kept=5");
+    await node.commandWithRetry("SET kept=5");
     const rebound = await openReboundSite(browser, node.url);
     const pages = [
       [evil, node.url, new URL(evil.url()).origin],
@@ -39,8 +39,8 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     });
     open.start();
     for (const [page, url, site] of pages) {
-      await open.insist("SET kept=5");
-      await open.insist("DEL stolen");
+      await open.commandWithRetry("SET kept=5");
+      await open.commandWithRetry("DEL stolen");
       expect(await attack(page, url), site).toContainEqual(expect.stringContaining('"state":"Leader"'));
       expect(await open.get("stolen")).toBe("1");
     }
@@ -69,7 +69,7 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     const [port] = (await sandbox.ports(1)) as [number];
     const node = sandbox.node({ id: "A", port, words: [] });
     node.start();
-    await node.insist("SET kept=5");
+    await node.commandWithRetry("SET kept=5");
     const page = await openSite(sandbox, await openBrowser(sandbox));
     await page.setContent(`<a href="${node.url}/status">the node</a>`);
     await page.click("a");

@@ -26,7 +26,7 @@ test("a flipped bit on disk stops the node with a one-line error, and the corrup
   const [node] = cluster.nodes as [ProcessNode];
   node.start();
   const value = (at: number) => `${at}-`.padStart(8, "v").repeat(VALUE_BYTES / 8);
-  await node.insist("SET x=1");
+  await node.commandWithRetry("SET x=1");
   for (let at = 0; at < VALUES; at++) {
     const { text } = await call(`${node.url}/v1/kv/key${at}`, { method: "PUT", body: value(at) });
     expect(text.trim()).toBe("true");

@@ -42,7 +42,7 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
     const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const old = await cluster.leader();
-    await old.insist("SET x=1");
+    await old.commandWithRetry("SET x=1");
     const others = cluster.others(old);
     const strace = await injectSyncs(sandbox, old.process, "delay_enter=600000000");
     // Send a write that blocks on the leader's stalled disk.
@@ -51,12 +51,12 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
       for (const node of others) if ((await node.status()).state === "Leader") return node;
       return null;
     });
-    await leader.insist("SET x=3");
+    await leader.commandWithRetry("SET x=3");
     // The old leader still reports its old term, because the status shows only durable state and the new term cannot be
     // persisted.
     expect((await old.status()).term).toBeLessThan((await leader.status()).term);
     strace.signal("SIGKILL");
-    await old.insist("SET y=1");
+    await old.commandWithRetry("SET y=1");
     const { log } = await cluster.converged();
     expect(log.map(({ cmd }) => cmd)).toEqual(expect.arrayContaining(["SET x=1", "SET x=3", "SET y=1"]));
     expect((await old.status()).state).toBe("Follower");
@@ -74,7 +74,7 @@ describe.runIf(canMount())("a full disk", () => {
     await cluster.leader();
     const other = cluster.node("A");
     const big = "x".repeat(100_000);
-    for (let n = 0; n < 20; n++) await other.insist(`SET big${n}=${big}`);
+    for (let n = 0; n < 20; n++) await other.commandWithRetry(`SET big${n}=${big}`);
     await until("it says that its disk is full", async () => {
       const { status, text } = await call(`${full.url}/health`);
       return status === 503 && /its disk is full; it goes on by itself/.test(text);
@@ -83,7 +83,7 @@ describe.runIf(canMount())("a full disk", () => {
     expect(full.process.stderr).toMatch(/^raft-lite: The disk of data directory \S+ is full\. [^\n]*\n/);
     const refusal = JSON.parse((await full.command("SET x=0")).text);
     expect(refusal).toMatchObject({ code: "storage-full", outcome: "none" });
-    await other.insist("SET x=1");
+    await other.commandWithRetry("SET x=1");
 
     expect(await full.stop()).toEqual({ code: 0, signal: null });
     const again = full.start();
@@ -113,7 +113,7 @@ describe.runIf(canMount())("a full disk", () => {
     await running.line(/voter/);
     await until("it waits for disk space", async () => {
       fillUp(join(disk, "filler"));
-      await a.insist(`SET big=${"x".repeat(100_000)}`);
+      await a.commandWithRetry(`SET big=${"x".repeat(100_000)}`);
       return /is full\./.test(running.stderr);
     });
     await until("it has stopped", async () => /disk is full/.test((await call(`${old.url}/health`)).text));

@@ -68,7 +68,7 @@ test.runIf(hasIpv6).concurrent("three nodes on IPv6", async ({ sandbox }) => {
   const cluster = new Cluster(nodes);
   cluster.start();
   const leader = await cluster.leader();
-  await leader.insist("SET x=5");
+  await leader.commandWithRetry("SET x=5");
   const { term } = await leader.status();
   await expectStatuses(cluster, leader, [[term, "SET x=5"]]);
   const shown = await call(`${leader.url}/v1/status/leader`);
@@ -81,13 +81,13 @@ test("with --lab-timing, a cluster elects a leader, replaces it after a crash, a
   const cluster = await sandbox.cluster("ABC", ["--lab-timing"]);
   cluster.start();
   const first = await cluster.leader();
-  await first.insist("SET x=5");
+  await first.commandWithRetry("SET x=5");
   const { term } = await first.status();
   await first.kill();
   const second = await cluster.leader();
   expect(second).not.toBe(first);
   expect((await second.status()).term).toBeGreaterThan(term);
-  await second.insist("SET y=10");
+  await second.commandWithRetry("SET y=10");
   first.start();
   expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5", "SET y=10"]);
 });

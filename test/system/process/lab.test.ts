@@ -149,7 +149,7 @@ test.concurrent("a single node keeps its data across a restart, and another id c
   node.start();
   await cluster.leader();
   const { term } = await node.status();
-  await node.insist("SET x=5");
+  await node.commandWithRetry("SET x=5");
   await expectStatuses(cluster, node, [[term, "SET x=5"]]);
   await node.kill();
   const args = ["node", "--id", "B", "--port", String(node.port), "--data-dir", node.dataDirectory];

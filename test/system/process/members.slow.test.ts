@@ -43,7 +43,7 @@ test("a cluster grows from three to five nodes, and its leader and a dead node a
   cluster.start();
   const leader = await cluster.leader();
   const [kept, dead] = cluster.others(leader) as [ProcessNode, ProcessNode];
-  await leader.insist("SET x=1");
+  await leader.commandWithRetry("SET x=1");
   const d = await start(sandbox, "D", "--join", kept.url);
   const e = await start(sandbox, "E", "--join", leader.url);
   await Promise.all([joined(d), joined(e)]);
@@ -67,7 +67,7 @@ test("a cluster grows from three to five nodes, and its leader and a dead node a
   await cluster.untilVoters([kept, d, e, f, g]);
   await g.kill();
   g.start();
-  expect(await g.insist("GET x")).toMatchObject({ result: "1" });
+  expect(await g.commandWithRetry("GET x")).toMatchObject({ result: "1" });
 });
 
 test("joining, adding a learner, removing members and restoring behave correctly with a secret and a token set", async ({
@@ -102,7 +102,7 @@ test("joining, adding a learner, removing members and restoring behave correctly
   const restored = await start(sandbox, "R", "--data-dir", "restored");
   const second = await start(sandbox, "S", "--join", restored.url);
   await joined(second);
-  expect(await second.insist("GET x")).toMatchObject({ result: "1" });
+  expect(await second.commandWithRetry("GET x")).toMatchObject({ result: "1" });
 });
 
 /** Returns the arguments after `node` in the rejoin command that a wiped node prints. */
@@ -119,7 +119,7 @@ test("a wiped member prints the command that lets it rejoin under its id", async
   cluster.start();
   const leader = await cluster.leader();
   const [node, other] = cluster.others(leader) as [ProcessNode, ProcessNode];
-  await node.insist("SET x=1");
+  await node.commandWithRetry("SET x=1");
   await cluster.untilVoters(cluster.nodes);
   await node.kill();
   renameSync(node.dataDirectory, join(sandbox.directory, "old"));
@@ -130,8 +130,8 @@ test("a wiped member prints the command that lets it rejoin under its id", async
   await back.line(`[Node ${node.id}] Has joined the cluster as a voter`);
   expect(back.stdout).not.toContain("wiped");
   await other.kill();
-  expect(await node.insist("GET x")).toMatchObject({ result: "1" });
-  await node.insist("SET x=2");
+  expect(await node.commandWithRetry("GET x")).toMatchObject({ result: "1" });
+  await node.commandWithRetry("SET x=2");
   const old = await start(sandbox, node.id, "--data-dir", "old", "--join", leader.url);
   expect(await succeeds(old.process)).toContain("was removed from its cluster");
 });
@@ -188,14 +188,14 @@ test("the member list stores a node's peer port, even if the node has a separate
   const [a, b, c] = nodes as [ProcessNode, ProcessNode, ProcessNode];
   await c.kill();
   c.start();
-  await c.insist("SET x=1");
+  await c.commandWithRetry("SET x=1");
   const { raft } = JSON.parse((await call(`${c.url}/status`)).text);
   expect(raft.peers).toMatchObject([{ address: a.url }, { address: b.url }]);
 });
 
 test("--join with another cluster's data directory exits with the reason", async ({ sandbox }) => {
   const [a, d] = await Promise.all([start(sandbox, "A"), start(sandbox, "D")]);
-  await Promise.all([a.insist("SET x=a"), d.insist("SET x=d")]);
+  await Promise.all([a.commandWithRetry("SET x=a"), d.commandWithRetry("SET x=d")]);
   await d.stop();
   await fails((await start(sandbox, "D", "--join", a.url)).process, `the node at ${a.url} is of another`);
 });

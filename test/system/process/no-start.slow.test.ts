@@ -19,7 +19,7 @@ async function runningNode(sandbox: Sandbox): Promise<ProcessNode> {
   const cluster = await sandbox.cluster("A");
   const [node] = cluster.nodes as [ProcessNode];
   node.start();
-  await node.insist("SET x=5");
+  await node.commandWithRetry("SET x=5");
   return node;
 }
 
@@ -52,7 +52,7 @@ describe.concurrent("a data directory", () => {
       sandbox.raftLite("A again", args),
       new RegExp(`^raft-lite: Data directory .* is in use by process ${node.process.pid}\\. .*--data-dir`),
     );
-    await node.insist("SET x=6");
+    await node.commandWithRetry("SET x=6");
     expect(await node.get("x")).toBe("6");
   });
 
@@ -62,7 +62,7 @@ describe.concurrent("a data directory", () => {
     const args = ["node", "--id", "B", "--port", String(node.port), "--data-dir", node.dataDirectory];
     await expectOneLine(sandbox.raftLite("B", args), /This data belongs to node A, not to node B\. .*--id A/);
     node.start();
-    expect(await node.insist("GET x")).toMatchObject({ result: "5" });
+    expect(await node.commandWithRetry("GET x")).toMatchObject({ result: "5" });
   });
 
   test("a node fails with one line if its data directory is a file", async ({ sandbox }) => {

@@ -22,10 +22,10 @@ test.concurrent("a partition between the leader and one follower causes no elect
   const leader = await cluster.leader();
   const { term } = await leader.status();
   const [follower, other] = cluster.others(leader) as [ProcessNode, ProcessNode];
-  await follower.insist("SET x=1");
+  await follower.commandWithRetry("SET x=1");
   cut(leader, follower);
   await failsToGetVotes(follower, 3);
-  await other.insist("SET x=2");
+  await other.commandWithRetry("SET x=2");
   expect(await follower.status()).toMatchObject({ term, leader: null, state: "Follower" });
   expect(await leader.status()).toMatchObject({ term, state: "Leader" });
   heal();
@@ -46,7 +46,7 @@ test.concurrent("a node that is isolated and then reconnected does not raise the
   await failsToGetVotes(away, 3);
   const refused = await post(`${away.url}/command?timeout=300ms`, { cmd: "SET x=never" });
   expect([refused.status, JSON.parse(refused.text).outcome]).toEqual([503, "none"]);
-  for (const node of cluster.others(away)) await node.insist(`SET ${node.id}=1`);
+  for (const node of cluster.others(away)) await node.commandWithRetry(`SET ${node.id}=1`);
   heal();
   const { log } = await cluster.converged();
   expect(log.map(({ cmd }) => cmd)).not.toContain("SET x=never");
@@ -64,7 +64,7 @@ test.concurrent("an isolated leader steps down, is replaced in one election, and
   const old = await cluster.leader();
   const { term } = await old.status();
   const others = cluster.others(old);
-  await old.insist("SET x=1");
+  await old.commandWithRetry("SET x=1");
   for (const node of others) cut(old, node);
   // The isolated node still acts as leader. A write that it accepts may still commit, so the outcome is not reported as a
   // definite failure.
@@ -75,7 +75,7 @@ test.concurrent("an isolated leader steps down, is replaced in one election, and
     for (const node of others) if ((await node.status()).state === "Leader") return node;
     return null;
   });
-  await leader.insist("SET x=2");
+  await leader.commandWithRetry("SET x=2");
   const { term: newTerm } = await leader.status();
   expect(newTerm).toBeGreaterThan(term);
   // A read on the isolated node times out instead of returning the stale value.

@@ -69,7 +69,7 @@ test.concurrent("both followers are paused: nothing is acknowledged meanwhile, a
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
-  await leader.insist("SET x=1");
+  await leader.commandWithRetry("SET x=1");
   for (const node of cluster.others(leader)) node.process.signal("SIGSTOP");
   const refused = await post(`${leader.url}/command?timeout=1s`, { cmd: "SET x=2" });
   expect(refused.status).toBe(503);
@@ -81,7 +81,7 @@ test.concurrent("both followers are paused: nothing is acknowledged meanwhile, a
   await until("the leader to step down", async () => (await leader.status()).state !== "Leader");
   expect((await call(`${leader.url}/health`)).status).toBe(503);
   for (const node of cluster.others(leader)) node.process.signal("SIGCONT");
-  await (await cluster.leader()).insist("SET y=1");
+  await (await cluster.leader()).commandWithRetry("SET y=1");
   const { log } = await cluster.converged();
   const executed = log.filter(({ cmd }) => cmd === "SET x=2").length;
   expect(executed).toBeLessThanOrEqual(outcome === "none" ? 0 : 1);
@@ -93,7 +93,7 @@ test.concurrent("a watch switches from a paused node to another node long before
 }) => {
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
-  await (await cluster.leader()).insist("SET x=old");
+  await (await cluster.leader()).commandWithRetry("SET x=old");
   let heldAt = "";
   const fetch = (request: Request) => {
     if (request.url.includes("index=")) heldAt = new URL(request.url).origin;
@@ -106,7 +106,7 @@ test.concurrent("a watch switches from a paused node to another node long before
   await until("the watch waits", async () => heldAt !== "");
   const frozen = cluster.nodes.find(({ url }) => url === heldAt)!;
   frozen.process.signal("SIGSTOP");
-  await cluster.others(frozen)[0]!.insist("SET x=new");
+  await cluster.others(frozen)[0]!.commandWithRetry("SET x=new");
   expect((await next).value?.entry?.text()).toBe("new");
   await states.return();
   frozen.process.signal("SIGCONT");

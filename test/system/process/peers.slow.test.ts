@@ -42,12 +42,12 @@ test.concurrent("a name that cannot be resolved does not keep the other members 
     });
   const cluster = new Cluster([node("A", a, b), node("B", b, a)]);
   cluster.start();
-  await (await cluster.leader()).insist("SET x=1");
+  await (await cluster.leader()).commandWithRetry("SET x=1");
 
   const restarted = await cluster.leader();
   await restarted.kill();
   restarted.start();
-  for (const one of cluster.nodes) await one.insist(`SET ${one.id}=1`);
+  for (const one of cluster.nodes) await one.commandWithRetry(`SET ${one.id}=1`);
   const leader = await cluster.leader();
   await leader.process.line(
     `[Node ${leader.id}] Cannot reach a peer: http://third.gone:${c} has a name that cannot be resolved`,
@@ -61,7 +61,7 @@ test.concurrent("a member that restarts on another port is accepted, although it
   cluster.start();
   const leader = await cluster.leader();
   const [moved, other] = cluster.others(leader);
-  await leader.insist("SET x=1");
+  await leader.commandWithRetry("SET x=1");
   await moved!.stop();
   const [port] = (await sandbox.ports(1)) as [number];
   const back = sandbox.node({
@@ -73,6 +73,6 @@ test.concurrent("a member that restarts on another port is accepted, although it
   await now.converged();
   // Kill the other follower, to show that the moved member counts towards the majority.
   await other!.kill();
-  await leader.insist("SET x=2");
+  await leader.commandWithRetry("SET x=2");
   expect(await back.get("x")).toBe("2");
 });

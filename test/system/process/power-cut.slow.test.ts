@@ -104,7 +104,7 @@ describe.runIf(canMountImages())("a power cut", () => {
       const slow = role === "leader" ? leader : follower;
       await absent.kill();
       await delaySyncs(sandbox, slow);
-      await leader.insist("SET x=1");
+      await leader.commandWithRetry("SET x=1");
       await cutPower(slow, slow === leader ? follower : leader);
       slow.start();
       absent.start();
@@ -146,7 +146,7 @@ describe.runIf(canMountImages())("a power cut", () => {
   test("after a clean stop loses nothing", async ({ sandbox }) => {
     const cluster = await startCluster(sandbox, "A");
     const node = cluster.node("A");
-    await node.insist("SET x=1");
+    await node.commandWithRetry("SET x=1");
     expect(await node.stop("SIGTERM")).toEqual({ code: 0, signal: null });
     node.disk.commitJournal();
     await node.disk.cutPower();
@@ -156,7 +156,7 @@ describe.runIf(canMountImages())("a power cut", () => {
 
   test("after a backup, and another after its restore, lose nothing", async ({ sandbox }) => {
     const source = (await startCluster(sandbox, "A")).node("A");
-    await source.insist("SET x=1");
+    await source.commandWithRetry("SET x=1");
     const target = new Machine(sandbox, { id: "N", port: (await sandbox.ports(1))[0]!, words: [] });
     const file = join(target.disk.directory, "backup");
     await run(sandbox, "backup", file, "--url", source.url);
@@ -182,7 +182,7 @@ describe.runIf(canMountImages())("a power cut", () => {
   }) => {
     const leader = (await startCluster(sandbox, "A")).node("A");
     const client = clientOf(leader);
-    await leader.insist("SET early=1");
+    await leader.commandWithRetry("SET early=1");
     for (let n = 0; n < 24; n++) await client.put(`large/${n % 2}`, largeValue(n));
     await until("the log is compacted", async () => (await leader.status("?log=all")).logStart > 0);
     const [port] = await sandbox.ports(1);
@@ -214,6 +214,6 @@ describe.runIf(canMountImages())("a power cut", () => {
     expect(await read("early")).toBe("1");
     expect((await read("large/1")) === largeValue(23)).toBe(true);
     leader.start();
-    await joiner.insist("SET late=1");
+    await joiner.commandWithRetry("SET late=1");
   });
 });

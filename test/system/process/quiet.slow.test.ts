@@ -28,7 +28,7 @@ test.concurrent("an idle cluster goes quiet, and serves the next client request 
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
-  await leader.insist("SET x=1");
+  await leader.commandWithRetry("SET x=1");
   await allQuiet(cluster);
   const before = await messages(cluster);
   // Status requests do not wake the cluster, however many there are.
@@ -56,11 +56,11 @@ test.concurrent("a quiet cluster replaces a killed leader, and goes quiet again 
   const cluster = await sandbox.cluster("ABC", QUIET);
   cluster.start();
   const leader = await cluster.leader();
-  await leader.insist("SET x=1");
+  await leader.commandWithRetry("SET x=1");
   await allQuiet(cluster);
   await leader.kill();
   const [other] = cluster.others(leader);
-  await other!.insist("SET x=2");
+  await other!.commandWithRetry("SET x=2");
   const next = await cluster.leader();
   expect(next).not.toBe(leader);
   await leader.start();
@@ -75,7 +75,7 @@ test.concurrent("a quiet cluster replaces a cleanly stopped leader without any c
   const cluster = await sandbox.cluster("ABC", QUIET);
   cluster.start();
   const leader = await cluster.leader();
-  await leader.insist("SET x=1");
+  await leader.commandWithRetry("SET x=1");
   await allQuiet(cluster);
   await leader.stop();
   const next = await cluster.leader();

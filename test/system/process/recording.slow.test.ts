@@ -81,7 +81,7 @@ test.concurrent("--trace sets the recording directory, or turns recording off", 
   const node = sandbox.node({ id: "A", port, words: ["--trace", "traces/A"] });
   node.start();
   await node.started();
-  await node.insist("SET x=1");
+  await node.commandWithRetry("SET x=1");
   await node.stop();
   expect(existsSync(join(node.dataDirectory, "trace"))).toBe(false);
   const { code, verdict } = await verify(sandbox, "traces");
@@ -91,7 +91,7 @@ test.concurrent("--trace sets the recording directory, or turns recording off", 
   const silent = sandbox.node({ id: "A", port, words: ["--trace", "off"] });
   silent.start();
   await silent.started();
-  await silent.insist("SET x=2");
+  await silent.commandWithRetry("SET x=2");
   await silent.stop();
   expect(readdirSync(join(sandbox.directory, "traces/A"))).toHaveLength(1);
   expect(existsSync(join(node.dataDirectory, "trace"))).toBe(false);
@@ -110,12 +110,12 @@ test
       await node.started();
       const notice = `[Node A] Trace: cannot write to ${traces} (ENOSPC); nothing is recorded`;
       let written = 0;
-      while (!running.lines.includes(notice)) await node.insist(`SET x=${written++}`);
-      for (let more = 0; more < 50; more++) await node.insist(`SET x=${written++}`);
+      while (!running.lines.includes(notice)) await node.commandWithRetry(`SET x=${written++}`);
+      for (let more = 0; more < 50; more++) await node.commandWithRetry(`SET x=${written++}`);
       expect(running.count(/Trace: cannot write/)).toBe(1);
       disk.resize("1m");
       await running.line(`[Node A] Trace: records to ${traces} again`);
-      await node.insist("SET y=1");
+      await node.commandWithRetry("SET y=1");
       await node.stop();
       const { code, verdict } = await verify(sandbox, "traces");
       expect(verdict.findings).toEqual([]);

@@ -30,7 +30,7 @@ async function startInOrder(nodes: readonly ProcessNode[], order: string): Promi
 /** Checks that the healthy nodes serve requests, and that their logs hold only the commands sent to them. */
 async function expectServing(healthy: Cluster, before: readonly string[]): Promise<void> {
   await healthy.leader();
-  await healthy.nodes[0]!.insist("SET healthy=1");
+  await healthy.nodes[0]!.commandWithRetry("SET healthy=1");
   const { log } = await healthy.converged();
   expect(log.map(({ cmd }) => cmd)).toEqual([...before, "SET healthy=1"]);
   for (const node of healthy.nodes) expect(await node.get("healthy")).toBe("1");
@@ -62,7 +62,7 @@ beforeAll(async () => {
     const cluster = await stock.cluster(ids, [], stock.folder(name));
     cluster.start();
     await cluster.leader();
-    await cluster.nodes[0]!.insist(`SET ${name}=1`);
+    await cluster.nodes[0]!.commandWithRetry(`SET ${name}=1`);
     await cluster.converged();
     await Promise.all(cluster.nodes.map((node) => node.kill()));
   };
@@ -99,7 +99,7 @@ describe.concurrent("a node that restarts with a wiped data directory and its ol
     const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const leader = await cluster.leader();
-    await leader.insist("SET x=1");
+    await leader.commandWithRetry("SET x=1");
     const [wiped, other] = cluster.others(leader) as [ProcessNode, ProcessNode];
     await cluster.converged();
     await wiped.kill();
@@ -154,7 +154,7 @@ describe.concurrent("two nodes with the same id", () => {
         cwd: sandbox.folder("twin"),
       });
       await startInOrder([a, b, twin], order);
-      await a.insist("SET x=1");
+      await a.commandWithRetry("SET x=1");
       await a.process.line(
         /^\[Node A\] two nodes answer as B, at \S+ and at \S+: give each an id of its own$/,
       );

@@ -125,7 +125,7 @@ describe("after a start without --peers", () => {
     for (const id of ids) {
       const alone = sandbox.node({ id, port: cluster.node(id).port, words: [] });
       await alone.start().line(/Became Leader/);
-      await alone.insist("SET alone=1");
+      await alone.commandWithRetry("SET alone=1");
       await alone.stop();
     }
     return cluster;
@@ -140,7 +140,7 @@ describe("after a start without --peers", () => {
 
   async function expectOneCluster(cluster: Cluster): Promise<void> {
     await cluster.untilVoters(cluster.nodes);
-    await cluster.node("A").insist("SET x=1");
+    await cluster.node("A").commandWithRetry("SET x=1");
     expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=1"]);
   }
 
@@ -159,7 +159,7 @@ describe("after a start without --peers", () => {
   }) => {
     const cluster = await withForgotten(sandbox, "A");
     for (const id of "BC") cluster.node(id).start();
-    await cluster.node("B").insist("GET x");
+    await cluster.node("B").commandWithRetry("GET x");
     cluster.node("A").start();
     await startAfresh(sandbox, cluster.node("A"));
     await expectOneCluster(cluster);
@@ -172,7 +172,7 @@ describe("after a start without --peers", () => {
     const cluster = await sandbox.cluster("ABC");
     const [a, b] = [sandbox.node({ id: "A", port: cluster.node("A").port, words: [] }), cluster.node("B")];
     await a.start().line(/Became Leader/);
-    await a.insist("SET alone=1");
+    await a.commandWithRetry("SET alone=1");
     const line = await printed(b.start(), /To add B to that cluster, stop this process and run: (.*)/);
     await a.process.line(TO_DISCARD);
     await b.stop();
@@ -186,7 +186,7 @@ describe("after a start without --peers", () => {
       .node("A")
       .start()
       .line(/Started on port/);
-    await cluster.node("A").insist("SET x=1");
+    await cluster.node("A").commandWithRetry("SET x=1");
     expect(cluster.node("A").lines.join("\n")).not.toMatch(TO_DISCARD);
   });
 });

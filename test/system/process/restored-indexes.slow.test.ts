@@ -15,7 +15,7 @@ test("the CLI accepts and prints the 16-digit indexes of a restored cluster", as
   const modifyIndex = async (): Promise<number> =>
     JSON.parse((await run("kv", "get", "k", "--json")).stdout).ModifyIndex;
 
-  await node.insist("SET k=1");
+  await node.commandWithRetry("SET k=1");
   const first = await modifyIndex();
   expect(String(first)).toHaveLength(16);
   expect((await run("kv", "put", "k", "2", "--cas", first)).code).toBe(0);

@@ -19,7 +19,7 @@ test("a restarted node logs that it resumes from stored data, but not after the 
   const secondLine = async (env: NodeJS.ProcessEnv = {}) => {
     const node = sandbox.node({ id: "A", port, words: ["--data-dir", directory], env });
     await node.start().line(/Started on port/);
-    await node.insist("SET x=5");
+    await node.commandWithRetry("SET x=5");
     await node.stop();
     expect(node.lines[0]).toContain(`[Node A] Started on port ${port}`);
     return node.lines[1]!;

@@ -104,7 +104,7 @@ describe.concurrent("`start`", () => {
     "`start` stops all nodes and keeps their data: %s",
     async ([, command, before, whom, signal], { sandbox }) => {
       const started = await start(sandbox, command, [...before]);
-      await started.cluster.nodes[0]!.insist("SET x=5");
+      await started.cluster.nodes[0]!.commandWithRetry("SET x=5");
       if (whom === "group") started.running.signalGroup(signal);
       else started.running.signal(signal);
       await expectStopped(started);
@@ -135,13 +135,13 @@ describe.concurrent("`start`", () => {
 
   test("`start` reports a node that was killed with kill -9, and how to restart it", async ({ sandbox }) => {
     const { running, port, cluster } = await start(sandbox);
-    await cluster.nodes[0]!.insist("SET x=5");
+    await cluster.nodes[0]!.commandWithRetry("SET x=5");
     const pids = spawnSync("pgrep", ["-f", `node --id B --port ${port + 1} `], { encoding: "utf8" }).stdout;
     for (const pid of pids.trim().split("\n")) process.kill(Number(pid), "SIGKILL");
     await running.line("[Node B] Ended unexpectedly (SIGKILL). Start it again with:");
     const printed = (await running.line(/^ {2}npx raft-lite node --id B /)).trim();
     const [a, b, c] = cluster.nodes as [ProcessNode, ProcessNode, ProcessNode];
-    await a.insist("SET y=10");
+    await a.commandWithRetry("SET y=10");
     const again = sandbox.run("B, by the printed command", "sh", ["-c", `exec ${printed}`], {
       cwd: CHECKOUT,
     });
@@ -154,7 +154,7 @@ describe.concurrent("`start`", () => {
 
   test("`chaos start` finds a stopped node through one that was started by hand", async ({ sandbox }) => {
     const { running, port, cluster } = await start(sandbox);
-    await cluster.nodes[0]!.insist("SET x=5");
+    await cluster.nodes[0]!.commandWithRetry("SET x=5");
     const pids = spawnSync("pgrep", ["-f", `node --id A --port ${port} `], { encoding: "utf8" }).stdout;
     for (const pid of pids.trim().split("\n")) process.kill(Number(pid), "SIGKILL");
     const printed = (await running.line(/^ {2}npx raft-lite node --id A /)).trim();

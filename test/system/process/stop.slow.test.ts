@@ -97,7 +97,7 @@ test.concurrent("all nodes stop at once, and a node whose peers are gone stops t
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   await cluster.leader();
-  await cluster.nodes[0]!.insist("SET x=5");
+  await cluster.nodes[0]!.commandWithRetry("SET x=5");
   for (const node of cluster.nodes) node.process.signal("SIGTERM");
   for (const node of cluster.nodes) {
     expect(await node.process.ended(STOPPED_WITHIN_MS)).toEqual({ code: 0, signal: null });
@@ -116,7 +116,7 @@ test.concurrent("a second CTRL+C stops a node immediately, and loses no acknowle
   const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
-  await leader.insist("SET x=5");
+  await leader.commandWithRetry("SET x=5");
   for (const node of cluster.others(leader)) node.process.signal("SIGSTOP");
   // The leader has no peer to hand over to, and waits.
   leader.process.signal("SIGINT");

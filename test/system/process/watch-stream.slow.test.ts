@@ -36,7 +36,7 @@ test("watchers reach the newest state through a kill, a partition, a frozen node
 }) => {
   const { cluster, start, cut, heal } = await wired(sandbox, "ABC", DEFAULT_TIMING);
   await start();
-  await (await cluster.leader()).insist("SET x=0");
+  await (await cluster.leader()).commandWithRetry("SET x=0");
   const nodes = cluster.nodes.map(({ url }) => url);
   const proxies = await Promise.all(nodes.map((url) => bufferingProxy(url, false)));
   for (const { close } of proxies) sandbox.atEnd(close);
@@ -48,7 +48,7 @@ test("watchers reach the newest state through a kill, a partition, a frozen node
   const command = sandbox.run("watch", PINNED_NODE, [BIN, "kv", "watch", "x", "--url", nodes.join()]);
   let value = 0;
   const change = async (at: ProcessNode) => {
-    for (let count = 0; count < 5; count++) await at.insist(`SET x=${++value}`);
+    for (let count = 0; count < 5; count++) await at.commandWithRetry(`SET x=${++value}`);
     await until(`all watchers have ${value}`, () => watchers.every((seen) => seen.at(-1) === value));
   };
   await until("kv watch prints a change", async () => {
@@ -94,7 +94,7 @@ test("kv watch keeps one stream for all changes", async ({ sandbox }) => {
   await until("a stream", async () => (await metric(node, "waiting_for_change")) === 1);
   const before = await metric(node, "waits_total");
   for (let value = 0; value < 10; value++) {
-    await node.insist(`SET x=${value}`);
+    await node.commandWithRetry(`SET x=${value}`);
     await command.line(`put\tx\t${value}`);
   }
   expect(await metric(node, "waits_total")).toBe(before);

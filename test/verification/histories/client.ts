@@ -7,7 +7,7 @@ import { call } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import type { CallOutcome } from "./http-call.ts";
 import { readReply, toHttpCall } from "./http-call.ts";
-import type { Lulls } from "./idle-periods.ts";
+import type { IdlePeriods } from "./idle-periods.ts";
 import type { Incarnations } from "./incarnations.ts";
 import type { Recorder } from "./recorder.ts";
 
@@ -25,7 +25,7 @@ export interface ClientGround {
   readonly load: StoreLoad;
   readonly recorder: Recorder;
   readonly incarnations: Incarnations;
-  readonly lulls: Lulls;
+  readonly idlePeriods: IdlePeriods;
 }
 
 /**
@@ -53,7 +53,7 @@ export class HttpClient {
       const random = this.#random;
       const timeoutMs = Math.ceil(random.chance(0.2) ? random.between(20, 200) : random.between(500, 2000));
       const operation = this.#ground.load.next(this.#number, random);
-      const { type } = await this.#ground.lulls.outside(() =>
+      const { type } = await this.#ground.idlePeriods.outside(() =>
         this.ask(usesFront ? null : this.#node, operation, timeoutMs),
       );
       if (type !== "ok" || random.chance(0.05)) {

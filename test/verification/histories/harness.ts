@@ -12,7 +12,7 @@ export interface HistoryHarness<Node extends TestNode = TestNode> {
   readonly faults: Faults<Node>;
   /** Background writes outside the history. No acknowledged write may be lost. */
   readonly writes?: SteadyWrites;
-  /** Set if there are Durable Objects. The clients pause during its lulls, and the history fails if nothing was evicted. */
+  /** Set if there are Durable Objects. The clients pause while it evicts, and the history fails if nothing was evicted. */
   readonly evictions?: Evictions;
   /** Runs checks that are specific to this host. Resolves with a violation, or with null. */
   readonly broken?: () => Promise<string | null>;

@@ -1,25 +1,25 @@
 /** Times in which no client of a history sends anything. */
-export class Lulls {
+export class IdlePeriods {
   readonly #calls = new Set<Promise<unknown>>();
-  #lull: Promise<void> | null = null;
+  #idle: Promise<void> | null = null;
 
-  /** Makes a client's call, after the lull if there is one. */
+  /** Makes a client's call, after the idle period if there is one. */
   async outside<Result>(makeCall: () => Promise<Result>): Promise<Result> {
-    while (this.#lull !== null) await this.#lull;
+    while (this.#idle !== null) await this.#idle;
     const call = makeCall();
     this.#calls.add(call);
     return await call.finally(() => this.#calls.delete(call));
   }
 
-  /** Runs `work` when all calls have ended, and holds back new ones until it is done. Lulls must not overlap. */
+  /** Runs `work` when all calls have ended, and holds back new ones until it is done. Idle periods must not overlap. */
   async during<Result>(work: () => Promise<Result>): Promise<Result> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#lull = promise;
+    this.#idle = promise;
     try {
       await Promise.allSettled(this.#calls);
       return await work();
     } finally {
-      this.#lull = null;
+      this.#idle = null;
       resolve();
     }
   }

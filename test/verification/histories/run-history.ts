@@ -10,7 +10,7 @@ import { HttpClient } from "./client.ts";
 import { divergenceOf } from "./compare-members.ts";
 import { edgeHarness, edgeMembersHarness } from "./edge-host.ts";
 import type { HistoryHarness } from "./harness.ts";
-import { Lulls } from "./idle-periods.ts";
+import { IdlePeriods } from "./idle-periods.ts";
 import { Incarnations } from "./incarnations.ts";
 import { mixedHarness } from "./mixed-host.ts";
 import { processHarness, processMembersHarness } from "./process-host.ts";
@@ -125,7 +125,7 @@ async function use(
     load,
     recorder,
     incarnations,
-    lulls: evictions?.lulls ?? new Lulls(),
+    idlePeriods: evictions?.idlePeriods ?? new IdlePeriods(),
   };
   const count = random.int(8, 12);
   const clients = Array.from({ length: count }, (_, number) => {

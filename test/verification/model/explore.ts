@@ -318,12 +318,12 @@ export function explore(core: Core, bounds: Bounds): Report {
   const opened = bounds.openings.map((opening, i) =>
     locals.number(open(core, ids[i] as NodeId, opening, hibernates)),
   );
-  const founders = votersOf(locals.values[0]?.log[0]?.configuration ?? null);
+  const initialMembers = votersOf(locals.values[0]?.log[0]?.configuration ?? null);
   visit(
     {
       nodes: opened,
       letters: [],
-      history: histories.number(facts.reduce(historyAfter, firstHistory(founders))),
+      history: histories.number(facts.reduce(historyAfter, firstHistory(initialMembers))),
       campaigns: 0,
       proposals: 0,
       crashes: 0,

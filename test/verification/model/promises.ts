@@ -41,8 +41,8 @@ export function standingOf({ role, isReplaced, hasResumed }: Facts): string {
   return hasResumed ? "resumed" : "elected";
 }
 
-export function firstHistory(founders: readonly NodeId[]): History {
-  return { leaders: [], committed: [["1", 1, founders]] };
+export function firstHistory(initialMembers: readonly NodeId[]): History {
+  return { leaders: [], committed: [["1", 1, initialMembers]] };
 }
 
 /** A read's id is what was committed when it began (local.ts). Its index may not be lower. */

@@ -44,9 +44,9 @@ describe("a Durable Object's alarm", () => {
   it("an alarm that looks early is set to another time than its own, which the platform would ignore", () => {
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(now + 500);
-    alarm.ring();
+    alarm.fire();
     alarm.follow("none", now);
-    alarm.ring();
+    alarm.fire();
     expect(writes).toEqual([500, 501, 500]);
   });
 
@@ -56,7 +56,7 @@ describe("a Durable Object's alarm", () => {
     for (let attempt = 0; attempt < 13; attempt++) {
       alarm.follow("member-behind", written);
       now += writes.at(-1)!;
-      expect(alarm.ring()).toBe(true);
+      expect(alarm.fire()).toBe(true);
       // The alarm is set again at once, in case the Durable Object is evicted before its node quiesces.
       expect(writes.pop()).toBe(BACKSTOP_MS);
     }
@@ -77,12 +77,12 @@ describe("a Durable Object's alarm", () => {
     expect([alarm.requestDepth.next, writes]).toEqual([DEPTH_RESET_THRESHOLD + 1, []]);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 3);
-    expect(alarm.ring()).toBe(false);
+    expect(alarm.fire()).toBe(false);
     expect([alarm.requestDepth.next, writes]).toEqual([2, [1, MINUTE]]);
   });
 
   it.each<[string, (alarm: DurableObjectAlarm) => void]>([
-    ["the alarm fires", (alarm) => alarm.ring()],
+    ["the alarm fires", (alarm) => alarm.fire()],
     ["a client request arrives", (alarm) => alarm.requestDepth.recordRequest()],
     ["a less deeply nested RPC arrives", (alarm) => alarm.requestDepth.record(DEPTH_RESET_THRESHOLD - 1)],
   ])(
@@ -117,7 +117,7 @@ describe("a Durable Object's alarm", () => {
     const { alarm } = alarmOver(now + 10);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
     now += 10;
-    expect(alarm.ring()).toBe(true);
+    expect(alarm.fire()).toBe(true);
   });
 });
 
@@ -154,10 +154,10 @@ describe("the application's alarm time in a Durable Object", () => {
   it("an application alarm that stays due fires again, with a backoff of up to an hour that survives eviction", () => {
     const due = now;
     const pauses: number[] = [];
-    for (let ring = 0; ring < 12; ring++) {
+    for (let run = 0; run < 12; run++) {
       const { alarm, writes } = alarmOver(null, true);
       alarm.setProgramTime(due);
-      expect(alarm.ring()).toBe(true);
+      expect(alarm.fire()).toBe(true);
       alarm.follow("none", now);
       const stored = now + writes.at(-1)!;
       const next = alarmOver(stored, true);
@@ -174,7 +174,7 @@ describe("the application's alarm time in a Durable Object", () => {
     (aheadMs) => {
       const { alarm, writes } = alarmOver();
       const pauseAfterRing = (lastEntryTime: number) => {
-        alarm.ring(lastEntryTime);
+        alarm.fire(lastEntryTime);
         alarm.follow("none", lastEntryTime);
         now += writes.at(-1)!;
         return writes.at(-1)! / 1000;
@@ -200,7 +200,7 @@ describe("the application's alarm time in a Durable Object", () => {
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(due);
     now += 60 * MINUTE;
-    alarm.ring();
+    alarm.fire();
     alarm.follow("none", now);
     const stored = now + writes.at(-1)!;
     now = due + 1000;
@@ -214,7 +214,7 @@ describe("the application's alarm time in a Durable Object", () => {
   it("if an alarm is set far in the past, its retry backoff is measured from when it was set", () => {
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(0);
-    alarm.ring(now - 500);
+    alarm.fire(now - 500);
     expect(writes).toEqual([1, 10_000]);
   });
 
@@ -222,6 +222,6 @@ describe("the application's alarm time in a Durable Object", () => {
     const { alarm } = alarmOver();
     alarm.setProgramTime(now);
     alarm.requestDepth.record(DEPTH_RESET_THRESHOLD + 1);
-    expect(alarm.ring()).toBe(true);
+    expect(alarm.fire()).toBe(true);
   });
 });

@@ -232,7 +232,7 @@ describe.concurrent("the alarm of a group", () => {
     await room.set(at);
     await stage.evict();
     stage.nameless.add("A");
-    await expect(stage.ring("A")).rejects.toThrow("the alarm needs the object's name");
+    await expect(stage.fire("A")).rejects.toThrow("the alarm needs the object's name");
     expect(await stage.alarmOf("A")).toBe(at);
   });
 
@@ -267,7 +267,7 @@ describe("an alarm in a user's test", () => {
     const { stage, runs, room } = staged((group, run) =>
       run === 1 ? Promise.reject(new Error("a bug")) : group.set(null),
     );
-    expect([await stage.groups.runAlarm("room"), await stage.founded()]).toEqual([false, []]);
+    expect([await stage.groups.runAlarm("room"), await stage.bootstrapped()]).toEqual([false, []]);
     await room.set(Date.now() + HOUR);
     await expect(stage.groups.runAlarm("room")).rejects.toThrow("a bug");
     expect([await stage.groups.runAlarm("room"), await stage.groups.runAlarm("room")]).toEqual([true, false]);

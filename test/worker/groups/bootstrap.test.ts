@@ -43,7 +43,7 @@ describe.concurrent("an empty group", () => {
       await stage.chaos(fault, "B");
       for (const route of ["v1/kv/key", "v1/kv/key?stale", "status"])
         expect(problemOf(await stage.ask(`/g/room/C/${route}`))).toBe("503 no-leader");
-      expect(await stage.founded()).toEqual([]);
+      expect(await stage.bootstrapped()).toEqual([]);
     },
   );
 
@@ -66,14 +66,14 @@ describe.concurrent("an empty group", () => {
     for (const action of ["stop", "start", "cut", "reconnect", "crash"]) await stage.chaos(action, ...ids);
     expect(await stage.get("key")).toBeNull();
     await stage.silence();
-    expect(await stage.founded()).toEqual([]);
+    expect(await stage.bootstrapped()).toEqual([]);
     for (const id of ids) expect(await stage.stored(id)).not.toContain("alarm");
   });
 
   it("a blocking read bootstraps a group that was never written to, and returns at the first write", async () => {
     const stage = new Stage();
     const waiting = stage.get("key?index=1&wait=50s");
-    await until("all have tables", async () => (await stage.founded()).length === 3);
+    await until("all have tables", async () => (await stage.bootstrapped()).length === 3);
     await stage.silence();
     await stage.put("key", "1");
     expect(await waiting).toBe("1");
@@ -120,7 +120,7 @@ describe.concurrent("a member without data in a group that has data", () => {
     await stage.put("key", "1");
     await stage.silence();
     await stage.chaos("start", "C");
-    expect(await stage.founded()).toEqual(["A", "B"]);
+    expect(await stage.bootstrapped()).toEqual(["A", "B"]);
     return stage;
   }
 

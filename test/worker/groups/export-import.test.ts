@@ -34,7 +34,7 @@ describe.concurrent("export and import", () => {
   it("an unwritten or deleted group has no export, and the attempt stores nothing", async () => {
     const stage = new Stage({ machine: timer });
     await expect(stage.groups.export("room")).rejects.toMatchObject({ status: 404 });
-    expect(await stage.founded()).toEqual([]);
+    expect(await stage.bootstrapped()).toEqual([]);
     await stage.groups.getByName("room").add();
     const text = await stage.groups.export("room");
     await stage.groups.delete("room");

@@ -41,7 +41,7 @@ async function inOneAttempt<Result>(stage: Stage<typeof gate>, ask: () => Promis
 describe("a `defineObject` state machine in a group", () => {
   it("reading a `defineObject` state machine in an empty group returns its `initial` state", async () => {
     const stage = new Stage({ machine: gate });
-    expect([await stage.groups.getByName("room").openedBy(), await stage.founded()]).toEqual([
+    expect([await stage.groups.getByName("room").openedBy(), await stage.bootstrapped()]).toEqual([
       ["initial"],
       [],
     ]);
@@ -103,7 +103,7 @@ describe("a `defineObject` state machine in a group", () => {
     },
   );
 
-  it("a `defineObject` group raises its feature level, unlike key-value and `defineStateMachine` groups", async () => {
+  it("a `defineObject` group raises its cluster version, unlike key-value and `defineStateMachine` groups", async () => {
     const [object, machine, store] = [
       new Stage({ machine: gate }),
       new Stage({ machine: counter }),

@@ -40,11 +40,11 @@ describe.concurrent("a member that was opened by its id", () => {
 
   it("the alarm of a member opened by Durable Object id throws until the member has learned its name, and then runs", async () => {
     const stage = await writtenAndNameless();
-    await expect(stage.ring("A")).rejects.toThrow("the alarm needs the object's name");
+    await expect(stage.fire("A")).rejects.toThrow("the alarm needs the object's name");
     await stage.put("key", "2", "/g/room/A");
     await stage.evict();
     stage.calls.length = 0;
-    await stage.ring("A");
+    await stage.fire("A");
     await until("A calls a peer", () => stage.calls.some(({ from }) => from === "A"));
   });
 });

@@ -25,7 +25,7 @@ describe("a prefix's changes", () => {
     const stage = new Stage();
     const { status, headers } = await stage.ask(LIST);
     expect([status, headers.get("raft-cluster"), headers.get("x-consul-index")]).toEqual([404, null, "1"]);
-    expect(await stage.founded()).toEqual([]);
+    expect(await stage.bootstrapped()).toEqual([]);
   });
 
   it("come from a group: after a wait, after an eviction, and for an expiry", {

@@ -53,14 +53,14 @@ const second = defineObject({
 
 const rung: Record<string, number[]> = {};
 
-async function ring(group: { expire(): Promise<unknown> }, name: string): Promise<void> {
+async function onAlarm(group: { expire(): Promise<unknown> }, name: string): Promise<void> {
   rung[name] = [...(rung[name] ?? []), Date.now()];
   await group.expire();
 }
 
 const programs = {
-  first: createRaftGroups(DurableObject, { env, machine: first, alarm: ring }),
-  second: createRaftGroups(DurableObject, { env, machine: second, alarm: ring }),
+  first: createRaftGroups(DurableObject, { env, machine: first, alarm: onAlarm }),
+  second: createRaftGroups(DurableObject, { env, machine: second, alarm: onAlarm }),
 };
 const deployed: Record<string, keyof typeof programs> = { A: "first", B: "first", C: "first" };
 
@@ -84,7 +84,7 @@ export const RaftGroup = new Proxy(classes.first, {
 
 export class RaftObject extends createRaftObject(DurableObject, {
   stateMachine: () => first.create(),
-  alarm: (node) => ring({ expire: () => node.execute(first.commands.expire()) }, "cluster"),
+  alarm: (node) => onAlarm({ expire: () => node.execute(first.commands.expire()) }, "cluster"),
 }) {}
 
 const cluster = createRaftWorker();

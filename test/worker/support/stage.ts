@@ -116,7 +116,7 @@ export class Stage<Machine extends GroupMachine = never> {
   }
 
   /** Calls the member's alarm handler. */
-  ring(id: Id): Promise<void> {
+  fire(id: Id): Promise<void> {
     return runInDurableObject(this.#stub("", `${id}/room`), (member) => member.alarm());
   }
 
@@ -137,7 +137,7 @@ export class Stage<Machine extends GroupMachine = never> {
     });
   }
 
-  async founded(): Promise<Id[]> {
+  async bootstrapped(): Promise<Id[]> {
     const stored = await Promise.all(ids.map((id) => this.stored(id)));
     return ids.filter((_, at) => stored[at]!.includes("entries"));
   }

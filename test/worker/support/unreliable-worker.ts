@@ -8,7 +8,7 @@ import { detached, silenceable, silenceRoute } from "./silence.ts";
 /**
  * The Worker, with group members whose responses are lost or late, so that the Worker retries. This affects deletions, and
  * requests with the header `x-test-unreliable`. `/down/A/NAME` makes all requests to that member throw, until `/up/A/NAME`.
- * `/mishaps` returns the counts of these faults. The Worker and its Durable Objects share an isolate under Miniflare.
+ * `/faults` returns the counts of these faults. The Worker and its Durable Objects share an isolate under Miniflare.
  */
 
 export { RaftObject } from "../../../worker/main.ts";
@@ -22,7 +22,7 @@ const LOST_EVERY = 11;
 const LATE_ANSWER_EVERY = 149;
 const LATE_REQUEST_EVERY = 151;
 
-const mishaps = { lostAnswers: 0, lateAnswers: 0, lateRequests: 0, repeatedWrites: 0, restarts: 0 };
+const faults = { lostAnswers: 0, lateAnswers: 0, lateRequests: 0, repeatedWrites: 0, restarts: 0 };
 const down = new Set<string>();
 const started = new Set<string>();
 const callIds = new Set<string>();
@@ -34,7 +34,7 @@ export const RaftGroup = observed(silenceable(PlainRaftGroup), (ctx) => {
     if (down.has(name)) ctx.abort("this place is down");
   };
   endIfDown();
-  if (started.has(name)) mishaps.restarts++;
+  if (started.has(name)) faults.restarts++;
   started.add(name);
   return {
     construct: (work) => work(),
@@ -54,18 +54,18 @@ export const RaftGroup = observed(silenceable(PlainRaftGroup), (ctx) => {
 async function unreliably(callId: string | null, work: () => unknown): Promise<unknown> {
   const attempt = ++attempts;
   if (attempt % LATE_REQUEST_EVERY === 0) {
-    mishaps.lateRequests++;
+    faults.lateRequests++;
     await scheduler.wait(LATE_MS);
   }
-  if (callId !== null && callIds.has(callId)) mishaps.repeatedWrites++;
+  if (callId !== null && callIds.has(callId)) faults.repeatedWrites++;
   if (callId !== null) callIds.add(callId);
   const answer = await work();
   if (attempt % LOST_EVERY === 0) {
-    mishaps.lostAnswers++;
+    faults.lostAnswers++;
     throw new Error("Network connection lost.");
   }
   if (attempt % LATE_ANSWER_EVERY === 0) {
-    mishaps.lateAnswers++;
+    faults.lateAnswers++;
     await scheduler.wait(LATE_MS);
   }
   return answer;
@@ -73,12 +73,12 @@ async function unreliably(callId: string | null, work: () => unknown): Promise<u
 
 export default {
   async fetch(request: Request, env: object): Promise<Response> {
-    const [, action, name = ""] = /^\/(down|up|mishaps)\/?(.*)$/.exec(new URL(request.url).pathname) ?? [];
+    const [, action, name = ""] = /^\/(down|up|faults)\/?(.*)$/.exec(new URL(request.url).pathname) ?? [];
     if (action === undefined) return silenceRoute(request) ?? (await worker.fetch(request, env));
     if (action === "down") down.add(name);
     if (action === "up") down.delete(name);
     // Forget the member, so that its next start is not counted as a restart after an eviction.
     started.delete(name);
-    return Response.json(mishaps);
+    return Response.json(faults);
   },
 };

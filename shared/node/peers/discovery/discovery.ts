@@ -136,7 +136,7 @@ export class Discovery {
 
   /** Whether the peer list is still unusable because some address has not been tried. Such an address is contacted at once. */
   get isDiscovering(): boolean {
-    return this.#isUnfounded() && !this.#list.isAllTried && this.outside === null;
+    return this.#needsBootstrap() && !this.#list.isAllTried && this.outside === null;
   }
 
   /**
@@ -144,7 +144,7 @@ export class Discovery {
    * null.
    */
   get outside(): PeerRefusal | null {
-    if (!this.#isUnfounded()) return null;
+    if (!this.#needsBootstrap()) return null;
     return this.#list.all.find(hasNoSlot)?.problem ?? null;
   }
 
@@ -161,18 +161,18 @@ export class Discovery {
   /** Records that no node responded at `address`. `asked` is the value of `discoveries` when the RPC began. */
   recordNoAnswer(address: string, asked = this.#discoveries): void {
     const listed = this.#list.at(address);
-    if (listed && (asked === this.#discoveries || !this.#isUnfounded())) listed.tried = true;
+    if (listed && (asked === this.#discoveries || !this.#needsBootstrap())) listed.tried = true;
   }
 
   /** Records that a peer was identified at a listed address for the first time. */
   recordDiscovery(): void {
-    if (!this.#isUnfounded()) return;
+    if (!this.#needsBootstrap()) return;
     this.#discoveries++;
     this.#list.resetUnanswered();
   }
 
   /** Whether this node has neither a cluster id nor a configuration in its log. */
-  #isUnfounded(): boolean {
+  #needsBootstrap(): boolean {
     return this.#own.clusterId === null && this.#known.configuration === null;
   }
 
@@ -298,11 +298,11 @@ export class Discovery {
   }
 
   /**
-   * Whether this node itself answers at all of its peers' addresses, for example behind a load balancer. If it founded
+   * Whether this node itself answers at all of its peers' addresses, for example behind a load balancer. If it bootstrapped
    * a cluster, each of the others would found one as well.
    */
   findsOnlyItself(): boolean {
-    return this.#isUnfounded() && this.#list.namesOnlySelf;
+    return this.#needsBootstrap() && this.#list.namesOnlySelf;
   }
 }
 

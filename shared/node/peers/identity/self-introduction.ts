@@ -29,7 +29,7 @@ export interface SelfOptions {
   readonly histories?: () => Histories;
   /** The version of this node's state machine. Default: 1. */
   readonly stateMachineVersion?: number;
-  /** The highest feature level that this node's state machine supports. */
+  /** The highest cluster version that this node's state machine supports. */
   readonly knownLevel?: number;
   /**
    * How this node joins an existing cluster; undefined for a node that bootstraps a new one. `PeerDirectory.setPlan` changes

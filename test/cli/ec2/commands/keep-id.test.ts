@@ -198,7 +198,7 @@ describe("`ec2 replace --keep-id` is refused before anything is changed", () => 
     await expectRefusal(d, "majority-in-danger", "ec2 authorize");
   });
 
-  test("`--keep-id` is refused if the cluster's feature level is below 5, the first level that can reuse a node id", async () => {
+  test("`--keep-id` is refused if the cluster version is below 5, the first that can reuse a node id", async () => {
     const d = await wiped();
     d.nodes.level = 3;
     await expectRefusal(d, "level-too-low", "the cluster is at level 3");

@@ -126,10 +126,7 @@ const REFUSALS: readonly Refusal[] = [
     name: "no capacity for instances in one zone",
     arrange: (d) => d.cloud.misbehaviour.withoutCapacity({ when: ({ input }) => input.DryRun !== true }),
     code: "no-capacity",
-    says: [
-      /no room at present for a t3\.small in us-east-1a/,
-      /run the same line again later|--instance-type/,
-    ],
+    says: [/no room at present for a t3\.small in us-east-1a/, /run the command again later|--instance-type/],
     leaves: [/./],
   },
   {

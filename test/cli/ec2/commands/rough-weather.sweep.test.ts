@@ -72,7 +72,7 @@ function roughDeployment(seed: number, random: Random) {
 }
 
 /** Reruns a command until it succeeds, and kills some of the runs at random. */
-async function insist(
+async function rerunUntilDone(
   d: Deployment,
   random: Random,
   command: () => Promise<Run>,
@@ -110,25 +110,25 @@ describe("`ec2` commands under random injected AWS failures", () => {
       };
       const hasNothingToDo = ({ stdout }: Run): boolean =>
         stdout.includes("nothing to do") && !wasDeathPending;
-      await insist(d, random, up, hasNothingToDo);
+      await rerunUntilDone(d, random, up, hasNothingToDo);
       d.comeBack();
       expectWhole(d);
       const node = random.pick(["A", "B", "C"]);
       const before = placesOf(d);
-      await insist(
+      await rerunUntilDone(
         d,
         random,
         () => d.replace(node),
         () => true,
       );
       // A kill during the last AWS request leaves no work undone, but a failed launch does, so run `up` again.
-      await insist(d, random, up, hasNothingToDo);
+      await rerunUntilDone(d, random, up, hasNothingToDo);
       d.comeBack();
       expectWhole(d);
       expect(placesOf(d)).toEqual(before);
       const secret = d.cloud.ssm.parameters.get("/raft-lite/raft-lite/secret")?.value ?? "";
       expect(leaks(d.cloud, secret)).toEqual([]);
-      await insist(
+      await rerunUntilDone(
         d,
         random,
         () => d.destroy({ deleteData: true }),

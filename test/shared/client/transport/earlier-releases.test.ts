@@ -48,7 +48,7 @@ test("the client stops sending call ids to a node that rejects them, and tries a
   expect(named()).toEqual([true, false, false, true, false]);
 });
 
-test("the client writes without a call id if the cluster's feature level does not support call ids", async () => {
+test("the client writes without a call id if the cluster version does not support call ids", async () => {
   const { client, named } = recorded(onlyPlain(problem(409, "older-members", { outcome: "none" })));
   await success(client.put("x", "5"));
   expect(named()).toEqual([true, false]);

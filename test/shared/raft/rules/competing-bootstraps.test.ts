@@ -11,7 +11,7 @@ import { held, leader, Solo, sent, spans } from "../support/solo.ts";
 
 const own = "cluster";
 const theirs = "theirs";
-const founding = (clusterId: string, term = 1): Entry =>
+const bootstrapEntry = (clusterId: string, term = 1): Entry =>
   configurationEntry(1, term, configurationOf(["N", "A", "B"], [], clusterId));
 
 /** A follower whose log begins with an entry of its own cluster in term 1. */
@@ -39,7 +39,7 @@ describe("a log that begins with a rival bootstrap entry of the same term", () =
 
   test("a follower's whole uncommitted log is replaced by the leader's rival bootstrap entry", () => {
     const node = follower([1, 1, 1]);
-    node.receive(fromA([0, 0], [founding(theirs)]));
+    node.receive(fromA([0, 0], [bootstrapEntry(theirs)]));
     expect(node.view).toMatchObject({ lastIndex: 1, configurationIndex: 1 });
     expect(clusterIdOf(node)).toBe(theirs);
     expect(node.work.trace).toContainEqual({ type: "truncated", from: 1, last: 3 });
@@ -76,7 +76,7 @@ describe("a log that is not replaced", () => {
 
   test("a rival bootstrap entry does not replace a log that has a committed entry", () => {
     const node = follower([1, 1], 1);
-    node.receive(fromA([0, 0], [founding(theirs)]));
+    node.receive(fromA([0, 0], [bootstrapEntry(theirs)]));
     expect(node.view).toMatchObject({ lastIndex: 2, commitIndex: 1, leader: null });
     expect(clusterIdOf(node)).toBe(own);
     expect(answersOf(node)).toEqual([]);
@@ -85,7 +85,7 @@ describe("a log that is not replaced", () => {
 
 test("an empty log accepts any bootstrap entry", () => {
   const node = new Solo({ log: [] });
-  node.receive(fromA([0, 0], [founding(theirs)]));
+  node.receive(fromA([0, 0], [bootstrapEntry(theirs)]));
   expect(clusterIdOf(node)).toBe(theirs);
 });
 

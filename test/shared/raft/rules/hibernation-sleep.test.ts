@@ -125,14 +125,14 @@ describe("a silent member", () => {
     expect(cluster.core("A").configuration).toMatchObject(raised);
   });
 
-  test("a cluster with an unresponsive member stays awake until its feature level has risen", () => {
+  test("a cluster with an unresponsive member stays awake until its cluster version has risen", () => {
     const cluster = evicted("ABC", "AB");
     cluster.step("A", command);
     cluster.run(60_000);
     expect(raisedAfterMs(cluster, level)).toBe(500);
   });
 
-  test("an unclaimed voter slot counts as a lagging member, and delays a feature level change by one election timeout", () => {
+  test("an unclaimed voter slot counts as a lagging member, and delays a cluster version change by one election timeout", () => {
     const cluster = evicted("AB", "");
     const log = [configurationEntry(1, 1, configurationOf(["A", "B"], ["C"]))];
     for (const { disk } of cluster.machines.values()) disk.image = { ...disk.image, log };

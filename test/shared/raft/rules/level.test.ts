@@ -3,7 +3,7 @@ import { ack } from "../support/messages.ts";
 import type { Solo } from "../support/solo.ts";
 import { leader, sent } from "../support/solo.ts";
 
-/** Tests that the cluster's feature level rises once every active member can read the entries of the new level. */
+/** Tests that the cluster version rises once every active member can read the entries of the new version. */
 
 const timeoutMs = 600_000;
 const raise = (node: Solo, ...knownBy: readonly string[]) =>
@@ -20,7 +20,7 @@ function beat(node: Solo, ms: number, ...alive: readonly string[]): void {
   }
 }
 
-test("the feature level rises once all members support it", () => {
+test("the cluster version rises once all members support it", () => {
   const node = leader();
   raise(node, "A");
   expect(levelOf(node)).toBe(undefined);
@@ -31,7 +31,7 @@ test("the feature level rises once all members support it", () => {
   expect(node.view.lastIndex).toBe(lastIndex);
 });
 
-test("the state machine version rises once all members support it, and the cluster's feature level stays unchanged", () => {
+test("the state machine version rises once all members support it, and the cluster version stays unchanged", () => {
   const node = leader();
   raise(node, "A", "B");
   node.persist();
@@ -44,7 +44,7 @@ test("the state machine version rises once all members support it, and the clust
   expect(node.view.configuration).toMatchObject({ level: 2, stateMachineVersion: 3 });
 });
 
-test("the feature level does not rise before the leader's first commit, or during a leadership transfer", () => {
+test("the cluster version does not rise before the leader's first commit, or during a leadership transfer", () => {
   const fresh = leader({}, false);
   raise(fresh, "A", "B");
   expect(levelOf(fresh)).toBe(undefined);
@@ -54,7 +54,7 @@ test("the feature level does not rise before the leader's first commit, or durin
   expect(levelOf(node)).toBe(undefined);
 });
 
-test("an unresponsive member blocks a feature level change for ten minutes, and no longer", () => {
+test("an unresponsive member blocks a cluster version change for ten minutes, and no longer", () => {
   const node = leader();
   beat(node, timeoutMs - 1000, "A");
   raise(node, "A");
@@ -64,7 +64,7 @@ test("an unresponsive member blocks a feature level change for ten minutes, and 
   expect(levelOf(node)).toBe(2);
 });
 
-test("a minority never raises the feature level, however long the other members are unreachable", () => {
+test("a minority never raises the cluster version, however long the other members are unreachable", () => {
   const node = leader({ peers: ["A", "B", "C", "D"] });
   beat(node, 2 * timeoutMs, "A", "B");
   raise(node, "A");
@@ -73,7 +73,7 @@ test("a minority never raises the feature level, however long the other members 
   expect(levelOf(node)).toBe(2);
 });
 
-test("a leader does not quiesce while it waits out a dead member's timeout in order to raise the feature level", () => {
+test("a leader does not quiesce while it waits out a dead member's timeout in order to raise the cluster version", () => {
   const node = leader({ settings: { quiesceAfterMs: 10_000 } });
   while (levelOf(node) === undefined && node.now < 2 * timeoutMs) {
     beat(node, 1, "A");
@@ -86,7 +86,7 @@ test("a leader does not quiesce while it waits out a dead member's timeout in or
 test.each([
   ["a member of an older release answers", ["A", "B", "C"], ["A", "B"]],
   ["no majority supports the new level", ["A", "B"], ["A"]],
-])("a pending feature level change does not keep the cluster awake when %s", (_when, alive, knownBy) => {
+])("a pending cluster version change does not keep the cluster awake when %s", (_when, alive, knownBy) => {
   const node = leader({ peers: ["A", "B", "C", "D"], settings: { quiesceAfterMs: 10_000 } });
   do {
     raise(node, ...knownBy);
@@ -95,7 +95,7 @@ test.each([
   expect(asksForQuiet(node)).toBe(true);
 });
 
-test("a feature level change also waits for learners, which may run an older release", () => {
+test("a cluster version change also waits for learners, which may run an older release", () => {
   const node = leader();
   raise(node, "A", "B");
   node.persist();

@@ -23,7 +23,7 @@ export interface SoloOptions {
   readonly term?: number;
   readonly votedFor?: NodeId;
   readonly commit?: number;
-  /** The cluster's feature level. Default: 1. */
+  /** The cluster version. Default: 1. */
   readonly level?: number;
   readonly settings?: SettingOverrides;
   readonly seed?: number;

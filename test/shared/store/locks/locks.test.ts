@@ -34,7 +34,7 @@ function withLock(): Bench {
   return bench;
 }
 
-test("session and transaction commands change nothing if the cluster's feature level is too low for them", () => {
+test("session and transaction commands change nothing if the cluster version is too low for them", () => {
   const bench = new Bench().atLevel(LEVEL_WITH_LOCKS - 1);
   for (const command of NEW_COMMANDS)
     expect(JSON.stringify(bench.execute(command))).toContain("unknown-schema");

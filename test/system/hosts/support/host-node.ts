@@ -45,20 +45,22 @@ export class HostNode extends TestNode {
 
   /** Returns the node's process id, or 0 if it is not running. */
   async mainPid(): Promise<number> {
-    return Number(await this.host.insist("systemctl", "show", "--property=MainPID", "--value", "raft-lite"));
+    return Number(
+      await this.host.outputOf("systemctl", "show", "--property=MainPID", "--value", "raft-lite"),
+    );
   }
 
   /** Kills the node with SIGKILL, and keeps systemd from restarting it. */
   override async kill(): Promise<void> {
-    await this.host.insist("systemctl", "kill", "--signal=KILL", "raft-lite");
-    await this.host.insist("systemctl", "stop", "raft-lite");
+    await this.host.outputOf("systemctl", "kill", "--signal=KILL", "raft-lite");
+    await this.host.outputOf("systemctl", "stop", "raft-lite");
     this.#running = false;
   }
 
   /** Kills the node with SIGKILL, and waits until systemd has restarted it. */
   async crash(): Promise<void> {
     const before = await this.mainPid();
-    await this.host.insist("systemctl", "kill", "--signal=KILL", "raft-lite");
+    await this.host.outputOf("systemctl", "kill", "--signal=KILL", "raft-lite");
     await until(`${this.id} is back`, async () => {
       const pid = await this.mainPid();
       return pid > 0 && pid !== before && (await this.status());
@@ -66,7 +68,7 @@ export class HostNode extends TestNode {
   }
 
   override async start(): Promise<void> {
-    await this.host.insist("systemctl", "start", "raft-lite");
+    await this.host.outputOf("systemctl", "start", "raft-lite");
     this.#running = true;
   }
 

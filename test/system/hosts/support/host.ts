@@ -93,7 +93,7 @@ export class Host {
   }
 
   /** Like `run`, but throws unless the exit code is 0. Resolves with the output. */
-  async insist(...command: string[]): Promise<string> {
+  async outputOf(...command: string[]): Promise<string> {
     const { code, output } = await this.run(...command);
     if (code !== 0) throw new Error(`${this.name}: ${command.join(" ")} ended with ${code}:\n${output}`);
     return output;
@@ -123,10 +123,10 @@ export class Host {
     const [major, minor] = volume.numbers.map(String) as [string, string];
     const number = volume.id.replace("-", "");
     const device = as === "name" ? "/dev/sdf" : `/dev/nvme-${number}`;
-    await this.insist("mknod", device, "b", major, minor);
+    await this.outputOf("mknod", device, "b", major, minor);
     if (as === "name") return;
-    await this.insist("mkdir", "-p", dirname(BY_ID));
-    await this.insist("ln", "-s", device, `${BY_ID}${number}`);
+    await this.outputOf("mkdir", "-p", dirname(BY_ID));
+    await this.outputOf("ln", "-s", device, `${BY_ID}${number}`);
   }
 
   /** Applies user data as cloud-init does at the first boot. Resolves with the outcome of the last command. */

@@ -53,14 +53,14 @@ export class ClusterSample {
   get leader(): NodeSample | null {
     const leader = this.nodes.find(({ state }) => state === "Leader");
     if (leader === undefined) return null;
-    const isLevel = this.nodes.every(
+    const isCaughtUp = this.nodes.every(
       (node) =>
         node.term === leader.term &&
         node.leader === leader.id &&
         node.clusterId !== null &&
         node.appliedIndex === leader.lastIndex,
     );
-    return isLevel ? leader : null;
+    return isCaughtUp ? leader : null;
   }
 
   /** The end of the longest log. */

@@ -55,7 +55,7 @@ export class Session {
   async take(step: Step): Promise<number | null> {
     let status: number | null = null;
     if (step.type === "pass") await this.#target.pass(Math.min(step.ms, this.#target.maxPassMs));
-    else if (step.type === "hand-over") await this.#handOver();
+    else if (step.type === "hand-over") await this.#transferLeadership();
     else status = await this.#request(step);
     await this.#readers.settle();
     const faults = this.#target.inside?.faults() ?? [];
@@ -264,7 +264,7 @@ export class Session {
 
   // ---- another leader ----
 
-  async #handOver(): Promise<void> {
+  async #transferLeadership(): Promise<void> {
     const { ids } = this.#target;
     if (ids.length === 1) return;
     const startedAt = this.#target.now();
