@@ -1,9 +1,10 @@
 import { Command } from "commander";
 import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
 import { checkId, readUrl } from "../../ec2-node/options/checks.ts";
-import { emptyDirectoryFor, hostOf, isLoopback, newId } from "../../ec2-node/restored/joiners.ts";
+import { emptyDirectoryFor, hostOf, newId } from "../../ec2-node/restored/joiners.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { isLoopback } from "../../shared/util/loopback.ts";
 import { openInputPipe } from "../backup/pipes.ts";
 import { exactLine } from "../node/node-line.ts";
 import { onStopSignals } from "../support/process/stop-signals.ts";

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { hostOf, isLoopback } from "../../ec2-node/restored/joiners.ts";
+import { hostOf } from "../../ec2-node/restored/joiners.ts";
+import { isLoopback } from "../../shared/util/loopback.ts";
 import { removalLine } from "../support/terminal/shell-text.ts";
 import type { ProcessSettings } from "./process-settings.ts";
 

@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 import { parsePeers } from "../../ec2-node/options/peers.ts";
 import type { Joiner } from "../../ec2-node/restored/joiners.ts";
-import { emptyDirectoryFor, hostOf, isLoopback } from "../../ec2-node/restored/joiners.ts";
+import { emptyDirectoryFor, hostOf } from "../../ec2-node/restored/joiners.ts";
 import { RestoredStartError } from "../../ec2-node/restored/restored-start.ts";
+import { isLoopback } from "../../shared/util/loopback.ts";
 import { print } from "../support/terminal/output.ts";
 import { whereItRuns } from "../support/terminal/shell-text.ts";
 import type { Changes } from "./node-line.ts";

@@ -3,6 +3,7 @@ import type { NetworkInterfaceInfo } from "node:os";
 import { networkInterfaces } from "node:os";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { warn } from "../../shared/text/warn.ts";
+import { isLoopback } from "../../shared/util/loopback.ts";
 import type { PeerAddress } from "./peers.ts";
 
 /** What a node knows of itself before it has connected to a peer. */
@@ -55,10 +56,6 @@ function boundTo(host: string, name: string, interfaces: readonly string[]): boo
   if (bound === "localhost") return name === "127.0.0.1" || name === "::1";
   if (!everywhere || (bound === "0.0.0.0" && !isIPv4(name))) return false;
   return isLoopback(name) || name === "0.0.0.0" || name === "::" || interfaces.includes(name);
-}
-
-function isLoopback(address: string): boolean {
-  return address === "::1" || (isIPv4(address) && address.startsWith("127."));
 }
 
 let hasWarned = false;

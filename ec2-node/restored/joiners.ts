@@ -3,6 +3,7 @@ import { BlockList, isIP } from "node:net";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
 import type { ListedPeer } from "../../shared/node/node-options.ts";
+import { isLoopback } from "../../shared/util/loopback.ts";
 import { LOCAL_HOST } from "../defaults.ts";
 import { ownAddresses, ownInterfaces } from "../options/self.ts";
 import type { RestoredCluster } from "./restored-cluster.ts";
@@ -118,10 +119,6 @@ function ownHostFor(machine: string, { host }: StartedNode): string {
 
 function urlOf({ tls, port }: StartedNode, host: string): string {
   return `${tls ? "https" : "http"}://${host.includes(":") ? `[${host}]` : host}:${port}`;
-}
-
-export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || (isIP(host) === 4 && host.startsWith("127."));
 }
 
 /** Returns a URL's host, without the brackets of an IPv6 address. */

@@ -3,10 +3,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { ListedPeer } from "../../shared/node/node-options.ts";
 import type { SqlStorage } from "../../shared/storage/port.ts";
+import { isLoopback } from "../../shared/util/loopback.ts";
 import { DEFAULT_NODES } from "../defaults.ts";
 import { ownAddresses, withoutSelf } from "../options/self.ts";
 import type { Joiner, StartedNode } from "./joiners.ts";
-import { emptyDirectoryFor, hostOf, isLoopback, isSamePlace, joinersFor, portOf } from "./joiners.ts";
+import { emptyDirectoryFor, hostOf, isSamePlace, joinersFor, portOf } from "./joiners.ts";
 import type { NamedAddress } from "./restored-cluster.ts";
 import { readRestoredCluster } from "./restored-cluster.ts";
 

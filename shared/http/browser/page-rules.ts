@@ -1,4 +1,5 @@
 import type { RaftLiteError } from "../../errors.ts";
+import { isLoopback } from "../../util/loopback.ts";
 import { httpError } from "../http-error.ts";
 import type { HttpRequest } from "../request.ts";
 import { isFromBrowser } from "./browser-request.ts";
@@ -93,10 +94,6 @@ function isMember(origin: string, host: URL, members: readonly URL[]): boolean {
   const isSameListener = ({ hostname, protocol, port }: URL) =>
     isLoopback(hostname) && protocol === page.protocol && port === page.port;
   return members.some((member) => member.origin === page.origin || (isHere && isSameListener(member)));
-}
-
-function isLoopback(hostname: string): boolean {
-  return hostname === "localhost" || hostname === "[::1]" || /^127(\.\d+){3}$/.test(hostname);
 }
 
 /** Whether `name` is localhost or an IP address, which DNS rebinding cannot redirect. */

@@ -1,5 +1,6 @@
 import { findNode, nodesOf } from "../../../raft/configuration.ts";
 import type { Configuration, LogIndex, Member, NodeId } from "../../../raft/types.ts";
+import { isLoopback } from "../../../util/loopback.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { Introduction } from "../../wire/messages.ts";
 import { announcedAddress, baseUrlOf } from "./announced-address.ts";
@@ -60,7 +61,7 @@ export async function correctionsFor(
   }
   const stored = nodes.find((node) => node.id === id)?.address ?? "";
   const likely = directory.likelyAddress;
-  const isTooLocal = (address: string) => isLoopback(address) && !isLoopback(reachedAt);
+  const isTooLocal = (address: string) => isLocal(address) && !isLocal(reachedAt);
   // The stored address may be the client port, because an earlier release stored `--advertise` even in that case.
   const isForClients = stored === options.advertise && stored !== likely;
   if (nodes.length > 1 && !isTooLocal(stored) && !isForClients) return [];
@@ -176,9 +177,9 @@ function isInDoubt({ failures }: AddressCheck): boolean {
 }
 
 function mayReplace(stored: string, address: string): boolean {
-  return stored !== address && (isLoopback(stored) || !isLoopback(address));
+  return stored !== address && (isLocal(stored) || !isLocal(address));
 }
 
-function isLoopback(address: string): boolean {
-  return /^https?:\/\/(localhost|127(\.\d+){3}|\[::1\])([:/]|$)/.test(address);
+function isLocal(address: string): boolean {
+  return /^https?:/.test(address) && URL.canParse(address) && isLoopback(new URL(address).hostname);
 }
