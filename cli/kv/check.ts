@@ -5,6 +5,7 @@ import type { ScanOptions } from "../../shared/client/calls/scan.ts";
 import { scanPages } from "../../shared/client/calls/scan.ts";
 import type { Caller } from "../../shared/client/transport/perform.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
+import { plural } from "../../shared/text/plural.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { endUnmet, print } from "../support/terminal/output.ts";
 import { isDotKey } from "./calls.ts";
@@ -36,14 +37,15 @@ export interface Comparison {
 /** `raft-lite kv check`. */
 export async function checkKeys(caller: Caller, prefix: string): Promise<void> {
   const { memberIds, keyCount, differences } = await compareMembers(caller, prefix);
-  const keys = (count: number) => `${count} ${count === 1 ? "key" : "keys"}`;
   const members = memberIds.join(", ");
   await new Output().writeLines(differences.slice(0, MAX_REPORTED));
   if (differences.length === 0)
-    print([`${keys(keyCount)} compared on ${members}: all agree`], process.stderr);
+    print([`${plural(keyCount, "key")} compared on ${members}: all agree`], process.stderr);
   else if (differences.length > MAX_REPORTED)
-    endUnmet(`${members} differ in more than ${keys(MAX_REPORTED)}; the first ${MAX_REPORTED} are listed`);
-  else endUnmet(`${members} differ in ${differences.length} of ${keys(keyCount)}`);
+    endUnmet(
+      `${members} differ in more than ${plural(MAX_REPORTED, "key")}; the first ${MAX_REPORTED} are listed`,
+    );
+  else endUnmet(`${members} differ in ${differences.length} of ${plural(keyCount, "key")}`);
 }
 
 /**

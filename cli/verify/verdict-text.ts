@@ -1,5 +1,6 @@
 import { shortStore } from "../../shared/recording/segment-name.ts";
 import type { ClusterSummary, Finding, RecordingSummary, Verdict } from "../../shared/recording/verdict.ts";
+import { plural } from "../../shared/text/plural.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { textTable } from "../support/terminal/text-table.ts";
 
@@ -19,8 +20,8 @@ export function verdictText(verdict: Verdict): string[] {
   const more = findingCount > findings.length ? `, of which the first ${findings.length} are shown` : "";
   lines.push(
     accepted
-      ? `Accepted: ${count(recordings.length, "recording")}, and nothing in them breaks a rule of Raft.`
-      : `Refused: ${count(findingCount, "finding")}${more}.`,
+      ? `Accepted: ${plural(recordings.length, "recording")}, and nothing in them breaks a rule of Raft.`
+      : `Refused: ${plural(findingCount, "finding")}${more}.`,
   );
   return lines.map(printable);
 }
@@ -45,7 +46,7 @@ function clusterText({ clusterId, leaders, commit }: ClusterSummary): string[] {
   const led = byNode.map(([node, own]) => `${node} ${rangesText(own.map(({ term }) => term))}`).join("; ");
   return [
     "",
-    `Cluster ${clusterId}: ${count(leaders.length, "leader")}, committed up to entry ${commit}`,
+    `Cluster ${clusterId}: ${plural(leaders.length, "leader")}, committed up to entry ${commit}`,
     `  terms led: ${led || "none that is told of"}`,
   ];
 }
@@ -73,8 +74,4 @@ function findingText({ rule, message, records }: Finding): string[] {
       `    ${text.length > MAX_RECORD_LENGTH ? `${text.slice(0, MAX_RECORD_LENGTH)}…` : text}`,
     ]),
   ];
-}
-
-function count(number: number, what: string): string {
-  return `${number} ${what}${number === 1 ? "" : "s"}`;
 }

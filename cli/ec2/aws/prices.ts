@@ -1,3 +1,4 @@
+import { plural } from "../../../shared/text/plural.ts";
 import type { ClusterRecord } from "../plan/model.ts";
 import { ROOT_GB } from "./image.ts";
 
@@ -78,7 +79,7 @@ export function estimateCost({ nodes, instanceType, dataGb, isPrivate, subnetAdd
   const addresses = isPrivate ? subnetAddresses : nodes;
   if (addresses > 0) {
     items.push({
-      what: `${addresses} public IPv4 ${addresses === 1 ? "address" : "addresses"}`,
+      what: plural(addresses, "public IPv4 address", "public IPv4 addresses"),
       usdPerMonth: addresses * PUBLIC_ADDRESS_HOUR * HOURS_PER_MONTH,
     });
   }

@@ -1,5 +1,6 @@
 import { availableParallelism } from "node:os";
 import { resolve } from "node:path";
+import { plural } from "../../../shared/text/plural.ts";
 import type { LabResult } from "../cluster/result.ts";
 import { ClassFiles } from "./class-files.ts";
 import type { ClassResult, ClassRow, Submission } from "./class-result.ts";
@@ -76,7 +77,7 @@ class ClassRun {
       this.#submissions.map(({ reportFolder }) => reportFolder),
       this.#result(),
     );
-    onProgress(`Judging ${total} ${total === 1 ? "submission" : "submissions"}, ${jobs} at a time.`);
+    onProgress(`Judging ${plural(total, "submission")}, ${jobs} at a time.`);
     for (const note of this.#notes) onProgress(note);
     const doubted: Submission[] = [];
     const waiting = this.#submissions.values();

@@ -1,3 +1,4 @@
+import { plural } from "../../../shared/text/plural.ts";
 import type { LabEvidence, LabFindings } from "../cluster/findings.ts";
 import type { LabResult, ScenarioResult } from "../cluster/result.ts";
 import type { PaperRule } from "./figure-2.ts";
@@ -50,6 +51,6 @@ export function summaryOf(
   const [first] = failed;
   if (first === undefined) return held;
   const codes = [...new Set(failed.map(({ failure }) => failure?.code))];
-  const faults = `${codes.length} ${codes.length === 1 ? "fault" : "faults"}: ${codes.join(", ")}.`;
+  const faults = `${plural(codes.length, "fault")}: ${codes.join(", ")}.`;
   return `${held} ${faults} "${first.title}" failed: ${first.failure?.evidence}`;
 }

@@ -1,4 +1,5 @@
 import type { StepDownCause } from "../../raft/types.ts";
+import { plural } from "../../text/plural.ts";
 import { printable } from "../../text/printable.ts";
 import { sizeText } from "../../text/size-text.ts";
 import type { AwaitedPeer, NodeEvent } from "./events.ts";
@@ -49,7 +50,7 @@ function rawText(id: string, trace: LoggedTrace): string {
     case "started":
       return `${node} Started${portsText(trace)}`;
     case "resumed": {
-      const state = `term ${trace.term}, ${trace.entries} ${trace.entries === 1 ? "entry" : "entries"}`;
+      const state = `term ${trace.term}, ${plural(trace.entries, "entry", "entries")}`;
       return `${node} Resumes from ${trace.directory} (${state})${trace.advice ? `. ${trace.advice}` : ""}`;
     }
     case "stopping":

@@ -1,5 +1,6 @@
 import { isMember, quorumValue, withoutOpenSlots } from "../../../raft/quorum.ts";
 import type { LogIndex, NodeId } from "../../../raft/types.ts";
+import { plural } from "../../../text/plural.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { LeaderNotes, RequestHead } from "../../wire/messages.ts";
 import type { KnownPeers } from "../discovery/known-peers.ts";
@@ -112,9 +113,7 @@ export class CommitWatch {
     const causes = late.map(({ id, matchIndex, contactMs }) => {
       const address = this.#known.addressOf(id) ?? "an unknown address";
       const lag = this.#context.lagOf(matchIndex);
-      const seen = isUnreached(contactMs)
-        ? "does not answer"
-        : `lacks ${lag} ${lag === 1 ? "entry" : "entries"}`;
+      const seen = isUnreached(contactMs) ? "does not answer" : `lacks ${plural(lag, "entry", "entries")}`;
       return `${id} at ${address} ${this.#health.problemAt(address) ?? seen}`;
     });
     return `no majority takes the entries of leader ${self}: ${causes.join(", ")}`;
