@@ -113,9 +113,6 @@ describe("forbidden imports", () => {
       "",
       "lies in no layer",
     ]),
-    ["cli/support/terminal/output.ts", type("../cluster/relay.ts"), "lies in a higher layer"],
-    ["cli/lab/cluster/cluster.ts", type("../failures/blame.ts"), "lies in a higher layer"],
-    ["cli/ec2/aws/account.ts", type("../apply/work.ts"), "lies in a higher layer of cli/ec2"],
     ["cli/ec2/commands/up.ts", value("../bundle/this-instance.ts"), "may not import"],
     ["shared/node/loose.ts", value("./ports.ts"), "lies in no layer"],
     // Peer admission is a separate layer of pure functions, so it must not import the node's context or ports.
@@ -165,8 +162,11 @@ describe("forbidden imports", () => {
 
 test.each([
   ["worker", "platform config http peers durable-object front groups ."],
-  ["cli", "support certs backup kv lock verify chaos node start service lab commands ."],
-  ["cli", "support certs start ec2 commands"],
+  ["cli", "support/cluster certs backup kv lock verify chaos node start service lab/evidence commands ."],
+  ["cli", "support/cluster certs start ec2/plan commands"],
+  ["cli/support", "terminal process arguments cluster"],
+  ["cli/lab", "evidence harness cluster scenarios failures report class"],
+  ["cli/ec2", "plan aws apply preflight context nodes lab commands"],
   ["shared/node", "log dedup state-machine"],
   ["shared/programs", ". objects"],
 ])("in %s, a folder may import only from folders that precede it in this order: %s", (parent, order) => {
