@@ -46,7 +46,7 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
   },
   "store/memory/dirty-keys": { SORT_COST: [0, 1], MAX_UNSORTED: [1, 3] },
   "store/memory/dropped-keys": { SEGMENT_IDS: [1, 2, 8], MAX_PREFIX_LENGTH: [1, 3] },
-  "store/memory/expiry-index": { DUE_KEYS: [1, 3] },
+  "store/memory/expiry-index": { DUE_KEYS: [1, 3], MAX_READ_ROWS: [1, 3], MAX_READS: [1, 2] },
   "store/memory/key-cache": { CHANGES_PER_STEP: [1], LONG_ROUND_KEYS: [2, 6] },
   "store/memory/key-index": { FIRST_SLOTS: [4] },
   "store/tables/batch-values": {
