@@ -5,7 +5,7 @@ import { parseSync } from "oxc-parser";
 
 /**
  * Describes the package's public API: every exported name of each entry point, with its kind and its members. `?` marks
- * optional items.
+ * optional items. A member that the package's types omit is followed by `(internal)`, and is not frozen.
  */
 export function publicApi(entries: Readonly<Record<string, string>>): string {
   return Object.entries(entries)
@@ -37,7 +37,7 @@ function exportsOf(file: string): string[] {
     return statement.specifiers.map(({ exported }) => {
       if (exported.type !== "Identifier") throw new Error(`${file} exports a name that is no identifier`);
       const { name } = exported;
-      return { name, line: describe(name, declarationIn(from, name), isType) };
+      return { name, line: describe(name, from, isType) };
     });
   });
   const byName = lines.sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -66,7 +66,17 @@ function declaredName(declaration: Declaration): string | undefined {
 }
 
 /** `isType`: only the type of a class is exported, so users cannot construct it. */
-function describe(name: string, declaration: Declaration, isType: boolean): string {
+function describe(name: string, file: string, isType: boolean): string {
+  const declaration = declarationIn(file, name);
+  const text = readFileSync(file, "utf8");
+  const membersOf = <Member extends { start: number; end: number }>(
+    { start, body }: { start: number; body: Member[] },
+    namesOf: (member: Member) => string[],
+  ): string[] =>
+    body.flatMap((member, at) => {
+      const isInternal = text.slice(body[at - 1]?.end ?? start, member.start).includes("@internal");
+      return namesOf(member).map((one) => (isInternal ? `${one} (internal)` : one));
+    });
   switch (declaration.type) {
     case "FunctionDeclaration":
     case "TSDeclareFunction":
@@ -74,10 +84,10 @@ function describe(name: string, declaration: Declaration, isType: boolean): stri
     case "ClassDeclaration":
       return withMembers(
         `${isType ? "type of class" : "class"} ${name}`,
-        declaration.body.body.flatMap(classMember),
+        membersOf(declaration.body, classMember),
       );
     case "TSInterfaceDeclaration":
-      return withMembers(`interface ${name}`, declaration.body.body.flatMap(signature));
+      return withMembers(`interface ${name}`, membersOf(declaration.body, signature));
     case "TSTypeAliasDeclaration":
       return `type ${name}`;
     case "VariableDeclaration":
