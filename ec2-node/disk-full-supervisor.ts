@@ -8,7 +8,8 @@ import { nodeHttpHost } from "./http/http-host.ts";
 import { isLivenessProbe } from "./http/liveness-route.ts";
 import type { HttpServer } from "./http/server.ts";
 import { listen } from "./http/server.ts";
-import type { NodeParts, NodeSettings, RunningNode } from "./run-node.ts";
+import type { NodeParts, NodeSettings } from "./node-settings.ts";
+import type { RunningNode } from "./run-node.ts";
 import { runNode } from "./run-node.ts";
 import { TlsListener } from "./tls/tls-listener.ts";
 

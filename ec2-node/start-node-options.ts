@@ -15,9 +15,9 @@ import { nodeIdProblem } from "../shared/protocol/ids.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import type { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { DEFAULT_PORT, LOCAL_HOST, TRACE_DIRECTORY } from "./defaults.ts";
+import type { NodeSettings } from "./node-settings.ts";
 import { checkPorts, readAutoJoin, readHost, readJoinOptions, readPeers, readUrl } from "./options/checks.ts";
 import { ownAddresses } from "./options/self.ts";
-import type { NodeSettings } from "./run-node.ts";
 import type { TlsSettings } from "./tls/settings.ts";
 
 /** Options for an embedded node. Only `id` and `dataDir` are required. */

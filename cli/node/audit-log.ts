@@ -6,15 +6,15 @@ import type { Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { makeDataDirectory } from "../../ec2-node/disk/data-directory.ts";
 import { ownerNote } from "../../ec2-node/disk/file-owner.ts";
-import type { NodeAudit } from "../../ec2-node/http/audited-routes.ts";
-import type { NodeSettings } from "../../ec2-node/run-node.ts";
+import type { AuditedRequest, NodeAudit } from "../../ec2-node/http/node-audit.ts";
+import type { NodeSettings } from "../../ec2-node/node-settings.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { AuditedAction } from "../../shared/http/context.ts";
 import type { CommandOutcome } from "../../shared/node/api.ts";
 import type { Metric } from "../../shared/node/observe/metrics.ts";
 import { counter } from "../../shared/node/observe/metrics.ts";
 import { warn } from "../../shared/text/warn.ts";
-import { completedLine, failedLine, replayedLine } from "./audit-lines.ts";
+import { completedLine, failedLine } from "./audit-lines.ts";
 
 /** Lines are collected for this long, so that many share one write. */
 const COLLECT_MS = 100;
@@ -75,24 +75,24 @@ export class AuditLog implements NodeAudit {
     }
   }
 
-  record(
-    token: string,
-    from: string,
-    action: AuditedAction,
-    outcome: Promise<unknown>,
-    appliedIndex: number,
-  ): void {
+  record({ token, from, lastEntry }: AuditedRequest, action: AuditedAction, outcome: Promise<unknown>): void {
     const source = { node: this.#node, token, from };
-    outcome.then(
-      (value) => {
-        const index = "bytes" in action ? (value as CommandOutcome).index : null;
-        // A retry gets the index of the first attempt. That was applied before the retry arrived, or is answered with it.
-        const isReplay = index !== null && (index <= appliedIndex || index === this.#lastIndex);
-        if (!isReplay) this.#lastIndex = index ?? this.#lastIndex;
-        this.#add(isReplay ? replayedLine(source, action, index) : completedLine(source, action, value));
-      },
-      (error: unknown) => this.#add(failedLine(source, action, error)),
-    );
+    const isReplay = ({ index, term }: CommandOutcome): boolean => {
+      // A retry gets the entry of the first attempt. That was in the log before the retry arrived, or answers both at once.
+      if ((index <= lastEntry.index && term <= lastEntry.term) || index === this.#lastIndex) return true;
+      this.#lastIndex = index;
+      return false;
+    };
+    outcome
+      .then(
+        (value) =>
+          completedLine(source, action, value, "bytes" in action && isReplay(value as CommandOutcome)),
+        (error: unknown) => failedLine(source, action, error),
+      )
+      .then(
+        (line) => this.#add(line),
+        () => this.#drop(1, "a command cannot be decoded"),
+      );
   }
 
   metrics(): Metric[] {

@@ -32,3 +32,16 @@ test("a command that the store refuses is logged with its index and code", () =>
   expect(JSON.parse(line)).toMatchObject({ outcome: "none", index: 7, code: "too-many-locks" });
   expect(line).not.toContain("swordfish");
 });
+
+test.each([
+  [true, {}],
+  [false, { ok: false }],
+])("the replay of a write whose result was %s shows only a failed precondition", (result, shown) => {
+  const { outcome, replayed, ops } = JSON.parse(completedLine(SOURCE, PUT, { index: 7, result }, true));
+  expect([outcome, replayed, ops]).toEqual(["none", true, [{ op: "put", key: "x", ...shown }]]);
+});
+
+test("a command of an unknown schema is not decoded as a batch", () => {
+  const line = completedLine(SOURCE, { ...PUT, schema: 77 }, { index: 7, result: null });
+  expect(JSON.parse(line)).toMatchObject({ outcome: "applied", index: 7, ops: [] });
+});

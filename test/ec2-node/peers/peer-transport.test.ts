@@ -40,7 +40,7 @@ class Harness {
     return transport;
   }
 
-  /** A node's server, as run-node.ts makes it. */
+  /** A node's server, as serve-node.ts makes it. */
   async node(exchange: Exchange, secret?: string | (() => string)): Promise<HttpServer> {
     const answer = async (way: "stream" | "plain", body: ExchangeBody) => {
       this.heard.push(way);

@@ -23,7 +23,11 @@ import { POLLING, until } from "../../support/until.ts";
 const TOKEN = "4f0c7d1e9b2a48c6a35e0d7f61b8c924";
 const VALUE = "swordfish";
 
-async function audited(sandbox: Sandbox, file = "data/audit.log") {
+async function audited(
+  sandbox: Sandbox,
+  file = "data/audit.log",
+  firstRequest?: (url: string) => Promise<Response>,
+) {
   const [port] = await sandbox.ports(1);
   writeFileSync(
     join(sandbox.directory, "tokens"),
@@ -43,6 +47,7 @@ async function audited(sandbox: Sandbox, file = "data/audit.log") {
   const url = `http://127.0.0.1:${port}`;
   const send = (method: string, path: string, body?: string, token = TOKEN) =>
     call(url + path, { method, headers: { authorization: `Bearer ${token}` }, ...(body && { body }) });
+  if (firstRequest) await until("its port is open", async () => (await firstRequest(url)).ok);
   await until("it serves", async () => (await send("GET", "/v1/kv/x")).status === 404);
   const path = join(sandbox.directory, file);
   const lines = () =>
@@ -202,8 +207,7 @@ test("a replayed idempotency key is not logged as a second change, even after a 
   await replay(first.url);
   await until("the lines are written", () => first.lines().length === 4);
   await first.node.kill();
-  const { url, lines } = await audited(sandbox);
-  await replay(url);
+  const { lines } = await audited(sandbox, undefined, replay);
   const { index } = lines()[0];
   const [applied, replayed] = [{ outcome: "applied" }, { outcome: "none", replayed: true, index }];
   await expect.poll(lines, POLLING).toMatchObject([applied, replayed, applied, replayed, replayed]);
