@@ -26,6 +26,13 @@ export function CommandForm({
   const [command, setCommand] = useState(lastCommand);
   lastCommand = command;
   const [receiver, setReceiver] = useState("");
+  const [isCommandMissing, setCommandMissing] = useState(false);
+  // The browser's own message for a required field disappears after a moment, and gives no example.
+  const askForCommand = (event: Event) => {
+    event.preventDefault();
+    setCommandMissing(true);
+    (event.currentTarget as HTMLInputElement).focus();
+  };
   const send = (event: Event) => {
     event.preventDefault();
     onSend(command, receiver);
@@ -38,13 +45,17 @@ export function CommandForm({
           id="command"
           required
           maxLength={maxLength}
-          placeholder="SET x=5"
+          placeholder="e.g. SET x=5"
           autocomplete="off"
           autocapitalize="off"
           spellcheck={false}
           aria-describedby="reply"
           value={command}
-          onInput={(event) => setCommand(event.currentTarget.value)}
+          onInvalid={askForCommand}
+          onInput={(event) => {
+            setCommand(event.currentTarget.value);
+            setCommandMissing(false);
+          }}
         />
         <select
           aria-label="Receiver"
@@ -63,7 +74,7 @@ export function CommandForm({
         </button>
       </div>
       <p id="reply" class="note" role="status">
-        {reply}
+        {isCommandMissing ? "Type a command first, for example SET x=5." : reply}
       </p>
       {children}
     </form>

@@ -20,6 +20,20 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     expect(await running.ended()).toMatchObject({ code: 0 });
   });
 
+  test("the command field marks its example, and Send asks for a command while the field is empty", async ({
+    sandbox,
+  }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    expect(await seen.page.getAttribute("#command", "placeholder")).toBe("e.g. SET x=5");
+    await seen.press("Send");
+    await seen.shows("Type a command first");
+    expect(await seen.page.evaluate("document.activeElement.id")).toBe("command");
+    await seen.send("SET x=5");
+    await seen.shows("committed SET x=5");
+    expect(await seen.page.innerText("#reply")).not.toContain("Type a command first");
+  });
+
   test("the page fits three screen sizes, and shows diagram, logs and faults on a laptop without scrolling", async ({
     sandbox,
   }) => {
