@@ -305,7 +305,7 @@ export class LabCluster {
   #giveUpWrites(why: string): null {
     this.findings.sender.obstacle = why;
     this.findings.hasGivenUpWrites = true;
-    this.findings.notes.add(`The lab could make no write: ${withPrintedError(why, this.observer)}.`);
+    this.findings.notes.add(`The lab could not write: ${withPrintedError(why, this.observer)}.`);
     return null;
   }
 
@@ -363,8 +363,7 @@ export class LabCluster {
       if (leader === null) {
         this.findings.timedOut.add("catches-up");
         throw this.#noted(
-          violation ??
-            new LabViolation("elects-leader", `no leader stays in office until ${seconds(this.now)}`),
+          violation ?? new LabViolation("elects-leader", `no stable leader by ${seconds(this.now)}`),
         );
       }
       if (violation === null) return this.#converged(leader);

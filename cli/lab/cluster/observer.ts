@@ -129,7 +129,7 @@ export class Observer implements HarnessEvents {
     // Wait briefly, because the node's last lines may still be in the pipe.
     setTimeout(() => {
       const line = this.journal.lastErrorOf(id) ?? this.journal.printedBy(id).at(-1);
-      const evidence = `node ${id} exited at ${seconds(atMs)} (${how})${line === undefined ? " without a word" : `: ${line}`}`;
+      const evidence = `node ${id} exited at ${seconds(atMs)} (${how})${line === undefined ? " and printed nothing" : `: ${line}`}`;
       this.fail(
         new LabViolation(this.last.has(id) ? "answers" : "starts", evidence, { node: id, symptom: "exit" }),
       );

@@ -107,5 +107,5 @@ function gapOf({ writes }: WrittenCluster, leader: Sample, node: Sample): string
   }
   const missing = entriesOf(leader).find((one) => lacks(node, ...one));
   if (missing === undefined) return null;
-  return `${missing[0] < logEnd(node) ? "has another entry in the place of" : "lacks"} ${entryText(missing[1])}`;
+  return `${missing[0] < logEnd(node) ? "has a different entry instead of" : "lacks"} ${entryText(missing[1])}`;
 }

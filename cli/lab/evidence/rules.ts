@@ -9,14 +9,14 @@ export const RULES = {
     hint: "Run the command by hand. It has to stay in the foreground, and listen on the given port of 127.0.0.1.",
   },
   answers: {
-    rule: "A node goes on running and answering, whatever the others do.",
+    rule: "A node keeps running and responding, even if other nodes fail.",
     section: "§5.5 (follower and candidate crashes)",
     hint: "Look at what the node was doing then: an error that is not caught, a lock that is taken twice or held over a call, a call or loop without a time limit.",
   },
   "elects-leader": {
-    rule: "A majority that can talk elects one leader, and the others follow it.",
+    rule: "A connected majority elects one leader, and the others follow it.",
     section: "§5.2 (leader election)",
-    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term frees the vote, and that a higher term makes any node a follower. A leader must go on calling a node that was away. If all stay followers, two leaders of one term may have deposed each other: check that a node votes only once.",
+    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term clears votedFor, and that a higher term makes any node a follower. A leader must keep calling a node that was unreachable. If all stay followers, two leaders of one term may have deposed each other: check that a node votes only once.",
   },
   "one-leader": {
     rule: "There is at most one leader in a term.",
@@ -26,7 +26,7 @@ export const RULES = {
   serves: {
     rule: "A leader with a majority commits a write and answers it.",
     section: "§5.3 (log replication)",
-    hint: "Check how the leader counts copies: its own counts, and it must not wait for a node that is away. If no answer came, look for a lock or a wait in the handler of the command.",
+    hint: "Check how the leader counts copies: its own counts, and it must not wait for an unreachable node. If no answer came, look for a lock or a wait in the handler of the command.",
   },
   "logs-match": {
     rule: "Two logs that have an entry of the same index and term are the same up to it.",
@@ -51,7 +51,7 @@ export const RULES = {
   "catches-up": {
     rule: "A follower gets all entries that it lacks, and learns that they are committed.",
     section: "§5.3 (log replication) and §5.5",
-    hint: "The leader must go on calling a node that was away, send from its nextIndex, and lower that when it refuses. Heartbeats carry commitIndex, and the follower replaces entries that conflict.",
+    hint: "The leader must keep calling a node that was unreachable, send from its nextIndex, and lower that when it refuses. Heartbeats carry commitIndex, and the follower replaces entries that conflict.",
   },
   "survives-restart": {
     rule: "Log, term and vote are on the disk before a node answers, and are there after a restart.",

@@ -118,7 +118,7 @@ function causeOfMissingWrite(cluster: LabCluster, missing: MissingWrite): Cause 
   if (last === undefined) {
     return {
       text: `Leader ${leader.id} has made no call that ${node.id} answered.`,
-      hint: "The leader must go on calling a node that was away. An exception that is not caught may have ended its thread: look for one in what the nodes printed.",
+      hint: "The leader must keep calling a node that was unreachable. An exception that is not caught may have ended its thread: look for one in what the nodes printed.",
     };
   }
   const { route, prevLogIndex } = last.request;

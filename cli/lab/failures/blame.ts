@@ -43,7 +43,7 @@ export class Blame {
             name,
             title,
             question,
-            sentences: [`This showed in "${earlier.title}".`, ...earlier.sentences],
+            sentences: [`The lab found this in "${earlier.title}".`, ...earlier.sentences],
           };
     if (final.failure !== null && !this.#known.has(final.failure.code))
       this.#known.set(final.failure.code, number);
@@ -66,7 +66,7 @@ export class Blame {
       return afterUnrelatedFault(result, progress, `the fault of "${TITLES[owner.name]}" (${code})`);
     }
     if (!this.excuses(result)) return result;
-    return afterUnrelatedFault(result, progress, `a fault that was not asked about (${code})`);
+    return afterUnrelatedFault(result, progress, `a fault outside the chosen scenarios (${code})`);
   }
 
   /** Whether a failure does not count, because the scenario for its rule was not chosen. If so, adds a note about it. */
@@ -83,12 +83,12 @@ function afterUnrelatedFault(
   progress: ScenarioProgress,
   fault: string,
 ): ScenarioResult {
-  if (progress !== "decided") return leftOut(result, `${fault} came in its way`);
+  if (progress !== "decided") return leftOut(result, `${fault} blocked this scenario`);
   return {
     ...result,
     result: "held",
     failure: null,
-    sentences: [...result.sentences, `After that, ${fault} showed.`],
+    sentences: [...result.sentences, `After that, ${fault} appeared.`],
   };
 }
 

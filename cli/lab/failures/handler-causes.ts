@@ -35,6 +35,6 @@ export function causeOfError({ observer }: LabCluster, rpc: EndedRpc, before: st
     rpcs: [rpc],
     hint: NO_ROUTE.includes(status ?? 0)
       ? `The caller uses ${request.route}, and the server has no such route. Compare the two spellings.`
-      : `The handler of ${request.route} throws or blocks before it answers. Give it the request of this report by hand, and read what the node prints.`,
+      : `The handler of ${request.route} throws or blocks before it answers. Send it the request from this report manually, and read what the node prints.`,
   };
 }

@@ -16,7 +16,7 @@ export function leaderThatStays({ observer: { traffic, last } }: LabCluster): Ca
     if (rpc === undefined) continue;
     const higher = rpc.from === id ? rpc.reply!.term : rpc.request.term;
     return {
-      text: `At ${seconds(rpc.endMs)} ${id} heard of term ${higher}, and stayed the leader${inTerm(term)}.`,
+      text: `At ${seconds(rpc.endMs)} ${id} saw term ${higher}, and stayed the leader${inTerm(term)}.`,
       rpcs: [rpc],
       hint: `A higher term must make every node a follower of that term, also a leader. Check that in the handler of ${rpc.request.route}, and where its reply is read.`,
     };

@@ -47,7 +47,7 @@ export function leaderWithoutVote({ observer: { traffic, last } }: LabCluster): 
   if (leader === undefined || traffic.votes.length === 0) return undefined;
   return {
     text: `No node gave ${leader.id} its vote${inTerm(leader.term)}.`,
-    hint: "Look where the candidate counts votes. It needs 2 of 3, so it must count against the whole cluster, and only replies that grant the vote in its present term.",
+    hint: "Look where the candidate counts votes. It needs 2 of 3, so it must count against the whole cluster, and only replies that grant the vote in its current term.",
   };
 }
 
@@ -68,7 +68,7 @@ export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | 
     return {
       text: `${connectedIds.join(", ")} have been candidates${inTerm(term)} since ${seconds(sinceMs)}. Each has voted for itself, so the vote is split.`,
       rpcs: [last],
-      hint: "Look at the election timer. A candidate that has not won must stand again in a new term: after a new random timeout it raises its term, votes for itself and asks again.",
+      hint: "Look at the election timer. A candidate that has not won must start a new election: after a new random timeout it raises its term, votes for itself and asks again.",
     };
   }
   const isRefusedByRival = ({ to, request, reply, endMs }: EndedRpc): boolean =>
@@ -82,7 +82,7 @@ export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | 
   return {
     text: "The nodes became candidates at the same time, term after term. Each had voted for itself, so the votes were split.",
     rpcs: earlier.slice(-1),
-    hint: "Look at the election timer. Each node must draw a new random timeout before it stands again in a new term, from a range that is much longer than a call.",
+    hint: "Look at the election timer. Each node must draw a new random timeout before it starts a new election, from a range that is much longer than a call.",
   };
 }
 
@@ -95,7 +95,7 @@ export function failedElections({ observer: { traffic, safety } }: LabCluster): 
   if (wasted.length > 2) {
     const { from, to, request } = wasted[0]!;
     return {
-      text: `${to} gave ${from} its vote${inTerm(request.term)}, which made a majority, but ${from} was not seen to lead.`,
+      text: `${to} gave ${from} its vote${inTerm(request.term)}, which made a majority, but ${from} was never seen as the leader.`,
       rpcs: [wasted[0]!],
       hint: `Look where the candidate counts the replies of ${route}: its own vote counts, and 2 of 3 are enough. Then it must send heartbeats at once, and more often than the shortest election timeout.`,
     };
@@ -105,7 +105,7 @@ export function failedElections({ observer: { traffic, safety } }: LabCluster): 
     text: `The last ${requests.length} requests for a vote were refused, the last by ${last.to}${inTerm(last.request.term)}.`,
     rpcs: [last],
     hint: requests.every(({ request, reply }) => (reply!.term ?? 0) > request.term!)
-      ? `The voters had a higher term, so they were right to refuse. Look where the candidate reads the reply of ${route}: it must take over a higher term.`
+      ? `The voters had a higher term, so they were right to refuse. Look where the candidate reads the reply of ${route}: it must adopt a higher term.`
       : `In the handler of ${route}, a higher term must clear votedFor before the vote is decided, and a log that equals the node's own is new enough. Election timeouts must be random.`,
   };
 }

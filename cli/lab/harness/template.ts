@@ -74,7 +74,7 @@ export function readTemplate(template: string, form?: PeerForm): (place: NodePla
 export function templateNotes(template: string): string[] {
   const notes: string[] = [];
   if (!template.includes("{port}"))
-    notes.push("The command has no {port}, so a node cannot know where the lab asks it.");
+    notes.push("The command has no {port}, so a node cannot know which port to listen on.");
   if (formOf(template) === null)
     notes.push("The command has no {peers}, so a node cannot know where the others are.");
   return notes;

@@ -26,8 +26,8 @@ export interface OverviewRow {
   readonly heading: string | null;
 }
 
-const EXCHANGES_TITLE = "The last requests and replies that matter";
-const POLLING_NOTE = `The lab looked at every node again ${ASK_EVERY_MS} ms after each look. So times may be late by that much, and shorter states may be missing.`;
+const EXCHANGES_TITLE = "The last relevant requests and replies";
+const POLLING_NOTE = `The lab paused ${ASK_EVERY_MS} ms between polls of each node, so times may be late by that much, and shorter states may be missing.`;
 
 const text = (sentence: string): ReportBlock => ({ type: "text", text: sentence });
 const labelled = ([label, part]: [string, string]): ReportBlock => ({ type: "text", label, text: part });
@@ -91,7 +91,7 @@ export function listsUnchecked({ verdict, instances }: LabResult): boolean {
 }
 
 export function uncheckedLine({ unchecked }: LabResult): string {
-  return `A pass is no proof: ${unchecked.length} rules of the Raft paper's Figure 2 are unchecked. The report lists them at its end.`;
+  return `A pass is not a proof: ${unchecked.length} rules of the Raft paper's Figure 2 are unchecked. The report lists them at its end.`;
 }
 
 function uncheckedBlocks({ unchecked }: LabResult): ReportBlock[] {

@@ -79,7 +79,7 @@ export function logsPicture(nodes: readonly NodeResult[]): string {
     axisLabel(LEFT + at * column, `index ${first + at}`),
   );
   const caption =
-    "The logs at the end, each entry with its term. Filled entries are those that the node calls committed.";
+    "The logs at the end, each entry with its term. Filled entries are those that the node reports as committed.";
   return picture(
     caption,
     nodes.map(({ id }) => id),

@@ -34,7 +34,8 @@ export function summaryOf(
   scenarios: readonly ScenarioResult[],
   { unseen, hasJudgedWrite }: LabFindings,
 ): string {
-  if (unseen !== null) return `Not judged, because the lab never saw the program run Raft: ${unseen.why}`;
+  if (unseen !== null)
+    return `The program cannot be judged, because the lab never saw it run Raft: ${unseen.why}`;
   const count = (result: ScenarioResult["result"]) => scenarios.filter((one) => one.result === result).length;
   const rest = (["left out", "not run"] as const).map((result) =>
     count(result) > 0 ? `, ${count(result)} ${result}` : "",
@@ -45,7 +46,7 @@ export function summaryOf(
       ? 'the lab saw only the lengths of the logs. Show the entries as "log" in /status, with their commands as plain text'
       : "the lab could not follow a write to the nodes";
     const why = count("held") === 0 ? "no chosen scenario could be checked" : gap;
-    return `${held} Not judged: nothing failed, but ${why}.`;
+    return `${held} Nothing failed, but the program cannot be judged: ${why}.`;
   }
   const failed = scenarios.filter(({ failure }) => failure !== null);
   const [first] = failed;

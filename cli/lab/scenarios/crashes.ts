@@ -45,7 +45,7 @@ export const replication: Scenario = {
 export const leaderFailure: Scenario = {
   name: "leader-failure",
   about: ["elects-leader", "one-leader"],
-  question: "The leader crashes. How long is there none, and who leads then?",
+  question: "The leader crashes. How long is the cluster without a leader, and which node takes over?",
   async *run(cluster) {
     const old = await cluster.leader();
     cluster.showStatuses();
@@ -86,7 +86,7 @@ function hasFreedVote(cluster: LabCluster, winner: Sample, down: string): boolea
 export const followerFailure: Scenario = {
   name: "follower-failure",
   about: ["catches-up", "logs-match"],
-  question: "A follower crashes and misses a write. Does the cluster go on, and does the follower catch up?",
+  question: "A follower crashes and misses a write. Do writes continue, and does the follower catch up?",
   withoutWrites: "A follower crashes. Does the leader stay, and does the follower follow it again?",
   async *run(cluster, program) {
     const old = IDS.find((id) => cluster.observer.journal.phaseOf(id).state === "Down");
@@ -104,7 +104,7 @@ export const followerFailure: Scenario = {
     requireSeenWrites(cluster);
     const later = `${duration(cluster.now - startedMs)} later`;
     yield write
-      ? `${follower} was started again, and had caught up ${later}. A leader goes on calling a follower, and sends all after the last entry that they share.`
+      ? `${follower} was started again, and had caught up ${later}. A leader keeps calling a follower, and sends every entry after the last one that they share.`
       : `${follower} was started again, and followed the leader ${later}.`;
     if (old === undefined || program.isOwn) return;
     yield* untilSeen(cluster, async function* (round) {
@@ -214,5 +214,5 @@ function agreement({ findings }: LabCluster, { log, commitIndex, isLogInferred }
   const isCommitSame = commitIndex !== null && !findings.hasCommitLag;
   const shown = [log && `the log ${logText(log)}`, isCommitSame && `commitIndex ${commitIndex}`];
   const text = shown.filter(Boolean).join(" and ");
-  return text === "" ? "What the nodes hold cannot be seen." : `All nodes show ${text}.`;
+  return text === "" ? "The lab cannot see the nodes' logs." : `All nodes show ${text}.`;
 }

@@ -64,7 +64,7 @@ export function electionText(
         );
   const votes =
     voters.length === 0
-      ? `It needed the vote of ${others.join(" or ")} beside its own; the lab could not see whose it got.`
+      ? `It needed the vote of ${others.join(" or ")} as well as its own; the lab could not see which node voted for it.`
       : `The vote of ${voters.join(" and ")} and its own made a majority of the ${IDS.length} nodes.`;
   return `${id} won the election${inTerm(term)}. ${why} ${votes}`;
 }

@@ -70,7 +70,7 @@ async function* cutFollowerOff(cluster: LabCluster, hasStood: Map<string, boolea
     if (!alone.isRoleInferred)
       yield alone.role === "Follower" && alone.term === leader.term
         ? `${id} started no election, and stayed a follower${inTerm(alone.term)}. That is what pre-vote does: a node raises its term only if a majority would vote for it.`
-        : `${id} heard no heartbeat and started elections, the last${inTerm(alone.term)}. It won none: its own vote is no majority.`;
+        : `${id} heard no heartbeat and started elections, the last${inTerm(alone.term)}. It won none: its own vote is not a majority.`;
     cluster.showStatuses();
     const healedMs = cluster.now;
     const after = await cluster.heal(id);
@@ -134,7 +134,7 @@ function checkNotLeading(cluster: LabCluster, id: string, cutMs: number): void {
   if (alone.role === "Leader" && !othersKnowTerm) {
     throw new LabViolation(
       "one-leader",
-      `leader without a majority: ${id} leads${inTerm(alone.term)} at ${seconds(alone.atMs)}, although it reaches no other node`,
+      `leader without a majority: ${id} leads${inTerm(alone.term)} at ${seconds(alone.atMs)}, although it cannot reach another node`,
       { node: id },
     );
   }

@@ -17,7 +17,7 @@ export async function* untilSeen(cluster: LabCluster, round: (count: number) => 
     if (yield* round(count)) return true;
     const isWorthIt = count === 0 || cluster.now < endMs || cluster.observer.pausedMs >= fromMs;
     if (!isWorthIt || count + 1 === MAX_ROUNDS) return false;
-    yield "The lab did not see the deciding situation, and repeated the round.";
+    yield "The situation under test did not occur, so the lab repeated the round.";
   }
 }
 

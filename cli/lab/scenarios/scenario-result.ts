@@ -71,7 +71,7 @@ export function nodeResult(
   const end = observer.safety.committedEnd(sample);
   if (end === null && sample.commitIndex !== null && !sample.isLogInferred) {
     notes.add(
-      "Left out, because commitIndex counts entries that the log does not show: which entries the nodes call committed.",
+      "Left out, because commitIndex counts entries that the log does not show: which entries the nodes report as committed.",
     );
   }
   const log = entriesOf(sample).map(([index, entry]) => ({

@@ -70,6 +70,6 @@ describe.concurrent("the lab", () => {
     expect(code).toBe(3);
     const left = scenarios.filter(({ result }) => result === "left out").map(({ title }) => title);
     expect(left).toEqual(["Replication", "Reads", "A candidate with an old log", "Restart of all nodes"]);
-    expect(markdown).toMatch(/no "log".*no "commitIndex".*could make no write/s);
+    expect(markdown).toMatch(/no "log".*no "commitIndex".*could not write/s);
   });
 });

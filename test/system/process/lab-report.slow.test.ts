@@ -63,10 +63,10 @@ describe.concurrent("`raft-lite lab`", () => {
         template,
       );
       expect({ code, failure }).toEqual({ code: 3, failure: undefined });
-      expect(summary.replace(/^Not judged, .*?: /, "")).toMatch(evidence);
+      expect(summary.replace(/^The program cannot be judged, .*?: /, "")).toMatch(evidence);
       expect(notes[0]).toContain("no {port}");
       expect(html).not.toContain("<img>");
-      expect(html).toMatch(/not judged<\/h1>.*never saw the program run Raft: node.*class="overview"/s);
+      expect(html).toMatch(/not judged<\/h1>.*never saw it run Raft: node.*class="overview"/s);
     },
   );
 

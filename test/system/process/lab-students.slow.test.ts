@@ -125,7 +125,7 @@ describe.concurrent("the lab", () => {
     const { code, notes } = await judge(sandbox, PLAIN, source, "--scenarios", "1,2", "--patience", "3");
     expect([code, notes.join()]).toEqual([
       3,
-      expect.stringMatching(/could make no write: it only guessed.*HTTP 500.*printed: KeyError/),
+      expect.stringMatching(/could not write: it only guessed.*HTTP 500.*printed: KeyError/),
     ]);
   });
 

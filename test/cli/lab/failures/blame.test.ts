@@ -49,3 +49,12 @@ test("if a node with a stale log wins an election in an earlier scenario, the st
   // If the host cannot run the stale-candidate scenario, the earlier scenario fails instead.
   expect(results([early])).toEqual(["leader-is-complete"]);
 });
+
+test("a scenario that another scenario's bug interrupts names that bug", () => {
+  const blame = new Blame([replication, reads], [], new Set());
+  const failed = { number: 2, sentences: [], failure: { code: "catches-up" } } as unknown as ScenarioResult;
+  blame.assign(replication, failed, "playing");
+  expect(blame.assign(reads, failed, "playing").sentences).toEqual([
+    "Left out, because the fault of scenario 2 (catches-up) blocked this scenario.",
+  ]);
+});

@@ -66,7 +66,7 @@ test("the lab's diagnosis ignores errors logged before a restart, broken-pipe er
 });
 
 test.each([
-  [[1], 12_000, /must stand again in a new term/],
+  [[1], 12_000, /must start a new election/],
   [[1, 2, 3], 0, /must draw a new random timeout/],
 ])("split votes in the terms %j give a hint about the election timer", (terms, laterMs, hint) => {
   const { at, refuse, lead } = staged();

@@ -283,7 +283,7 @@ export const FAULTS = {
       ['if request["term"] < self.term:', 'if request["term"] < self.term or self.state == "Leader":'],
     ],
     rule: "elects-leader",
-    told: /heard of term \d+, and stayed the leader.*also a leader/,
+    told: /saw term \d+, and stayed the leader.*also a leader/,
     // Two candidates of different terms can meet in any election.
     fails: [1, 3, 4, 6],
   },

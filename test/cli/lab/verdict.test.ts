@@ -1,0 +1,20 @@
+import { expect, test } from "vitest";
+import type { LabFindings } from "../../../cli/lab/findings.ts";
+import { summaryOf } from "../../../cli/lab/verdict.ts";
+
+// `lab --each` prints the summary right after the verdict.
+test.for([
+  [
+    { why: "node A exited" },
+    "The program cannot be judged, because the lab never saw it run Raft: node A exited",
+  ],
+  [
+    null,
+    "0 of 0 scenarios held. Nothing failed, but the program cannot be judged: no chosen scenario could be checked.",
+  ],
+] as const)(
+  "the summary of `not judged` gives the reason without repeating the verdict: %j",
+  ([unseen, text]) => {
+    expect(summaryOf("not judged", [], { unseen } as LabFindings)).toBe(text);
+  },
+);
