@@ -82,12 +82,18 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
   // A has every acknowledged write, because a two-node cluster needs both nodes for a majority.
   await second!.loseDisk();
   await stop(site.node("A"));
-  expect(await site.follow(manual.steps("Recover from a lost majority"))).toMatch(threeVoters);
+  await site.follow(manual.steps("Recover from a lost majority"));
+  const restore = manual.steps("Restore");
+  const recover = restore.map(({ command, address }) => ({
+    command: command.replace("monday.backup", "A.backup").replace("restored/", "recovered/"),
+    address,
+  }));
+  expect(await site.follow(recover)).toMatch(threeVoters);
   await expectSoundUnderAnyLeader(site, "ABC");
 
   await Promise.all(site.nodes.map(stop));
   await site.goBackTo(inBackup);
-  expect(await site.follow(manual.steps("Restore"))).toMatch(threeVoters);
+  expect(await site.follow(restore)).toMatch(threeVoters);
   await expectSoundUnderAnyLeader(site, "ABC");
 
   expect(manual.left, "blocks that were not run").toEqual([]);

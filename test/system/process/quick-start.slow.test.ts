@@ -1,6 +1,5 @@
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { expect } from "vitest";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import { BIN, CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
@@ -12,7 +11,6 @@ import { until } from "../../support/until.ts";
  */
 
 const PAGE = readFileSync(join(CHECKOUT, "docs/start/quick-start.md"), "utf8");
-const CLIENT = pathToFileURL(join(CHECKOUT, "exports/client-node.ts")).href;
 
 /** Expects the lines that the page shows, where "…" at the end of a line stands for the rest of it. */
 function expectShown(lines: readonly string[], shown: readonly string[]): void {
@@ -29,7 +27,7 @@ function anonymous(lines: readonly string[]): string[] {
   return lines.map((line) => line.replace(/\b([ABC]|\d+)\b(?! of| nodes)/g, "_").replace(/ +/g, " ")).sort();
 }
 
-test.skipIf(IS_WINDOWS)("the quick start's commands and program print what it shows", async ({ sandbox }) => {
+test.skipIf(IS_WINDOWS)("the quick start's commands print what it shows", async ({ sandbox }) => {
   const ports = await sandbox.ports(3);
   const page = PAGE.replace(/(?<=127\.0\.0\.1:)800([012])/g, (_, at) => String(ports[at]));
   const blocksOfStep = (step: number) => {
@@ -83,17 +81,10 @@ test.skipIf(IS_WINDOWS)("the quick start's commands and program print what it sh
   );
   expectShown(await outputOf(wait!), linesOf(turn!));
 
-  const [expire, expired] = blocksOfStep(5);
-  expectShown(await outputOf(expire!), linesOf(expired!));
-
-  const [kill, status, restart] = blocksOfStep(6);
+  const [kill, status, restart] = blocksOfStep(5);
   const afterKill = await outputOf(kill!);
   // A follower may show the put a moment later, which changes only numbers.
   expectShown(anonymous(afterKill), anonymous(linesOf(status!)));
   const RAFT_ADDRESS = /RAFT_ADDRESS=(\S+)/.exec(kill!)![1];
   expect(await outputOf(restart!, { RAFT_ADDRESS })).toEqual([expect.stringMatching(/^[ABC] is started$/)]);
-
-  const [program, run, printed] = blocksOfStep(7);
-  writeFileSync(join(sandbox.directory, "app.mjs"), program!.replace("raft-lite/client/node", CLIENT));
-  expectShown(await outputOf(run!), linesOf(printed!));
 });

@@ -1,15 +1,15 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
+import { withClientSetup } from "../../support/client-examples.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { blocksOf } from "./blocks-of.ts";
 import { pack, run } from "./project.ts";
 
-const PAGE = "docs/start/quick-start.md";
 /** The oldest Node that the manual promises for the client. The sources and the other tests use a far newer one. */
 const OLDEST_NODE = "20.3.0";
 
-test("the first programs of the quick start and the lock guide run with the installed package on the oldest Node", async ({
+test("programs from the client and lock guides run with the installed package on the oldest Node", async ({
   sandbox,
 }) => {
   const project = sandbox.folder("hello");
@@ -31,8 +31,11 @@ test("the first programs of the quick start and the lock guide run with the inst
     expect(await app.ended(60_000)).toEqual({ code: 0, signal: null });
     return app.lines;
   };
-  expect(await outputOf(blocksOf(PAGE, "js")[0]!)).toEqual(
-    blocksOf(PAGE, "text").at(-1)!.trimEnd().split("\n"),
-  );
+  const [keys, ...others] = withClientSetup(blocksOf("docs/guides/client.md", "ts"));
+  expect(await outputOf(keys!)).toEqual(["hello", "true", "true", "false", "[ 'dir/a', 'dir/b' ]", "null"]);
+  expect(await outputOf(others.find((program) => program.includes("client.watch("))!)).toEqual([
+    "red",
+    "blue",
+  ]);
   expect(await outputOf(blocksOf("docs/guides/locks.md", "ts")[0]!)).toEqual(["null", "true", "null"]);
 });
