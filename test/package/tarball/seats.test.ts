@@ -15,7 +15,7 @@ import { pack, run } from "./project.ts";
 const TUTORIAL = "docs/start/first-object.md";
 const [firstWorker] = blocksOf(TUTORIAL, "ts") as [string];
 const [settings] = blocksOf(TUTORIAL, "jsonc") as [string];
-const [, storesWorker, onNode] = blocksOf("docs/guides/groups.md", "ts") as [string, string, string];
+const [storesWorker, onNode] = blocksOf("docs/guides/groups.md", "ts") as [string, string];
 const TOKEN = "the-admins-token";
 
 const home = mkdtempSync(join(tmpdir(), "raft-lite-seats-"));
