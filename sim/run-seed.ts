@@ -55,6 +55,7 @@ const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
 /** The store's limits are small, so that even a short run flushes the table of keys while nodes are crashing. */
 const storeLimits = { dirtyKeys: 5, dirtyChanges: 30, keysPerFlush: 1, deletedKeys: 1, trimmedBytes: 0 };
+const createStore = (): KeyValueStore => new KeyValueStore(storeLimits);
 
 /**
  * A store that tests the `prepare` hook, with which a state machine spreads slow work over several loop turns before
@@ -130,10 +131,7 @@ export function runObject(seed: number, { trace, watched }: ScriptOptions = {}):
  * @internal
  */
 export function runExpiry(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
-  return resultOfSecond(
-    seed,
-    simulateExpiry(seed, () => new KeyValueStore(storeLimits), { trace, watched }),
-  );
+  return resultOfSecond(seed, simulateExpiry(seed, createStore, { trace, watched }));
 }
 
 /**
@@ -142,10 +140,7 @@ export function runExpiry(seed: number, { trace, watched }: ScriptOptions = {}):
  * @internal
  */
 export function runChanges(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
-  return resultOfSecond(
-    seed,
-    simulateChanges(seed, () => new KeyValueStore(storeLimits), { trace, watched }),
-  );
+  return resultOfSecond(seed, simulateChanges(seed, createStore, { trace, watched }));
 }
 
 /**

@@ -48,7 +48,6 @@ export class ScriptedCluster {
     { ids, lowPriority, quota }: ClusterShape,
   ) {
     const { scheduler } = this;
-    const text = (details: unknown) => (typeof details === "string" ? details : JSON.stringify(details));
     // This cluster's events are counted separately from the events of the same seed's main simulation.
     const counts = new Counts();
     const network = new SimulatedNetwork(scheduler, random.fork("network"), counts, {
@@ -57,15 +56,7 @@ export class ScriptedCluster {
     });
     network.deliversOnce = objects;
     this.network = network;
-    this.#monitor = new Monitor(ids, {
-      now: () => scheduler.now,
-      counts,
-      trace: trace
-        ? (id, what, details) =>
-            trace(`${scheduler.now.toFixed(3).padStart(11)} ${id} ${what} ${text(details)}`)
-        : null,
-      watched: watched ?? null,
-    });
+    this.#monitor = new Monitor(ids, { now: () => scheduler.now, counts, trace, watched });
     const world = {
       scheduler,
       network,

@@ -3,6 +3,7 @@ import type { SimulatedMachine } from "../cluster/machine.ts";
 import type { Cut } from "../cluster/network.ts";
 import type { ScriptOptions } from "../cluster/scripted-cluster.ts";
 import { ScriptedCluster } from "../cluster/scripted-cluster.ts";
+import { isolated } from "../faults/partitions.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { SimulationReport } from "../simulate.ts";
@@ -62,7 +63,7 @@ async function loseLargeMessages(
   victim: SimulatedMachine,
   random: Random,
 ): Promise<void> {
-  const links: Cut = random.chance(0.7) ? linksOf(victim) : (from) => from === victim.id;
+  const links: Cut = random.chance(0.7) ? isolated(victim.id) : (from) => from === victim.id;
   cluster.network.maxBytes = (from, to) => (links(from, to) ? MTU_BYTES : Number.POSITIVE_INFINITY);
   const hasLed = victim.isLeader;
   put(cluster, random.chance(0.8) ? 2000 : random.int(2000, 1_000_000));
@@ -80,7 +81,7 @@ async function hangDisk(cluster: ScriptedCluster, victim: SimulatedMachine): Pro
 }
 
 async function cutOffFromPeers(cluster: ScriptedCluster, victim: SimulatedMachine): Promise<void> {
-  cluster.network.cuts.add(linksOf(victim));
+  cluster.network.cuts.add(isolated(victim.id));
   await keepWriting(cluster, 10, FAILOVER_BOUND_MS);
   cluster.network.cuts.clear();
 }
@@ -109,7 +110,7 @@ async function slowDownLinks(
   network.bytesPerMs = random.between(16, 32);
   put(cluster, Math.round(transferMs * network.bytesPerMs));
   await cluster.idle(random.between(0, transferMs));
-  if (random.chance(0.5)) network.reject(linksOf(victim))();
+  if (random.chance(0.5)) network.reject(isolated(victim.id))();
   await cluster.idle(transferMs);
   // A leader of low priority may hand over at any time.
   if (leader?.options.electionPriority === "normal" && cluster.leader?.node?.status(0).term !== term)
@@ -149,8 +150,4 @@ function put({ machines }: Pick<ScriptedCluster, "machines">, bytes: number, onC
   const command = encodeOperations({ atomic: false, operations: [operation] });
   for (const { node } of machines.filter(({ isLeader }) => isLeader))
     node?.execute(OPERATIONS_SCHEMA, command, { timeoutMs: 2000, forward: false }).then(onCommit, () => {});
-}
-
-function linksOf({ id }: SimulatedMachine): Cut {
-  return (from, to) => from === id || to === id;
 }

@@ -33,16 +33,7 @@ export function createGroup(
     longDelayMs: 1000,
   });
   network.deliversOnce = true;
-  const text = (details: unknown) => (typeof details === "string" ? details : JSON.stringify(details));
-  const monitor = new Monitor(MEMBER_IDS, {
-    now: () => scheduler.now,
-    counts,
-    trace: trace
-      ? (id, what, details) =>
-          trace(`${scheduler.now.toFixed(3).padStart(11)} ${id} ${what} ${text(details)}`)
-      : null,
-    watched: watched ?? null,
-  });
+  const monitor = new Monitor(MEMBER_IDS, { now: () => scheduler.now, counts, trace, watched });
   const cluster: SimulatedCluster = {
     ...{ scheduler, network, monitor, counts },
     ...{ recordings: null, faultsHaveEnded: false, machines: [] },

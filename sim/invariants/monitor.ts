@@ -43,10 +43,10 @@ const countedAs: Partial<Record<NodeEvent["trace"]["type"], string>> = {
 interface MonitorOptions {
   readonly now: () => number;
   readonly counts: Counts;
-  /** Receives every event, to print one line for each. */
-  readonly trace: ((id: NodeId, what: string, details: unknown) => void) | null;
-  /** The invariants whose violations are reported, or null for all invariants. */
-  readonly watched: readonly InvariantName[] | null;
+  /** Receives one line for every event. */
+  readonly trace?: ((line: string) => void) | undefined;
+  /** The invariants whose violations are reported. Default: all. */
+  readonly watched?: readonly InvariantName[] | undefined;
 }
 
 /** Receives what a machine reports of its node, its disk and its state machine. */
@@ -352,7 +352,10 @@ export class Monitor {
    * node.
    */
   does(id: NodeId, what: string, details: unknown = {}): void {
-    this.#options.trace?.(id, what, details);
+    const { trace, now } = this.#options;
+    trace?.(
+      `${now().toFixed(3).padStart(11)} ${id} ${what} ${typeof details === "string" ? details : JSON.stringify(details)}`,
+    );
   }
 
   /**

@@ -13,7 +13,7 @@ const disk = (id: string, ...more: StoredEntry[]) =>
 
 function watch(tell: (leader: InstanceObserver, monitor: Monitor) => void): string | undefined {
   const counts = new Counts();
-  const monitor = new Monitor(["A", "B", "C"], { now: () => 0, counts, trace: null, watched: null });
+  const monitor = new Monitor(["A", "B", "C"], { now: () => 0, counts });
   committedCluster(monitor, log);
   tell(new InstanceObserver("A", { monitor, counts }), monitor);
   return monitor.violation?.invariant;

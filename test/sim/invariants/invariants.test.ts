@@ -12,8 +12,6 @@ function watch(tell: (monitor: Monitor) => void): InvariantName | undefined {
   const monitor = new Monitor(["A", "B", "C"], {
     now: () => 0,
     counts: new Counts(),
-    trace: null,
-    watched: null,
   });
   tell(monitor);
   return monitor.violation?.invariant;

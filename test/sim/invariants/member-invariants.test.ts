@@ -17,8 +17,6 @@ function elected(voters: string, holders = "AB"): Monitor {
   const monitor = new Monitor([..."ABCDE"], {
     now: () => 0,
     counts: new Counts(),
-    trace: null,
-    watched: null,
   });
   const log = [1, 2].map((term) => ({ ...entry(term), configuration: configurationOf("ABD") }));
   for (const id of "ABCDE") {
