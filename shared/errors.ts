@@ -60,3 +60,7 @@ export class InvariantViolation extends Error {
 export function invariant(condition: boolean, rule: string, detail: () => string): asserts condition {
   if (!condition) throw new InvariantViolation(rule, detail());
 }
+
+export function hasCode(error: unknown, code: ErrorCode): error is RaftLiteError {
+  return error instanceof RaftLiteError && error.code === code;
+}

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { withDirectory } from "../../ec2-node/disk/data-directory.ts";
 import type { NodeStorage } from "../../ec2-node/disk/storage.ts";
 import { DATABASE_FILE, openNodeStorage } from "../../ec2-node/disk/storage.ts";
-import { RaftLiteError } from "../../shared/errors.ts";
+import { hasCode, RaftLiteError } from "../../shared/errors.ts";
 import { applyAll, openApplier } from "../../shared/node/snapshots/offline.ts";
 import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
 import { hasSqlState } from "../../shared/node/state-machine/open-state-machine.ts";
@@ -84,7 +84,7 @@ function openStorage(directory: string): NodeStorage {
   try {
     return openNodeStorage(directory);
   } catch (error) {
-    if (!(error instanceof RaftLiteError && error.code === "directory-in-use")) throw error;
+    if (!hasCode(error, "directory-in-use")) throw error;
     const { holder } = error.details;
     const who = typeof holder === "number" ? `process ${holder}` : "another process";
     const message = `The node of ${directory} runs (${who}): stop it first, or back it up with --url`;

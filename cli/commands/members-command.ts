@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { RaftLiteError } from "../../shared/errors.ts";
+import { hasCode } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { callingCommand, clusterUrls, givenToken } from "../support/cluster/cluster-flags.ts";
 import { chooseNode, chosenFirst, firstReached } from "../support/cluster/http-json.ts";
@@ -56,7 +56,7 @@ function removeCommand(): Command {
       const members = await remove().catch((error: unknown) => {
         // Retry once: a Cloudflare Worker may have routed the request to the very Durable Object that was removed, which
         // then did not respond. The retry is safe, because a removal is idempotent.
-        if (error instanceof RaftLiteError && error.code === "node-unreachable") return remove();
+        if (hasCode(error, "node-unreachable")) return remove();
         throw error;
       });
       if (!flags.json) print([`${id} is removed`]);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { holderOf } from "../../ec2-node/disk/data-directory.ts";
 import { lockDirectory } from "../../ec2-node/disk/directory-lock.ts";
-import { RaftLiteError } from "../../shared/errors.ts";
+import { hasCode, RaftLiteError } from "../../shared/errors.ts";
 import { listenError } from "../support/process/free-ports.ts";
 import type { StartLine } from "./start-line.ts";
 import type { StartOptions } from "./start-options.ts";
@@ -80,7 +80,7 @@ function isInUse(directory: string): boolean {
     lockDirectory(directory)();
     return false;
   } catch (error) {
-    return error instanceof RaftLiteError && error.code === "directory-in-use";
+    return hasCode(error, "directory-in-use");
   }
 }
 

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../shared/errors.ts";
+import { hasCode } from "../../shared/errors.ts";
 import type { Verdict } from "../../shared/recording/verdict.ts";
 import { verifyRecordings } from "../../shared/recording/verify.ts";
 import { findRecordings } from "./find-recordings.ts";
@@ -22,7 +22,7 @@ export async function checkRecordings(
     try {
       return await verifyRecordings(files);
     } catch (error) {
-      const isGone = error instanceof RaftLiteError && error.code === "recording-gone";
+      const isGone = hasCode(error, "recording-gone");
       if (!isGone || attempt === MAX_ATTEMPTS) throw error;
     }
   }

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../errors.ts";
+import { hasCode, RaftLiteError } from "../errors.ts";
 
 const CODE = "wrong-usage";
 
@@ -11,5 +11,5 @@ export function usageError(message: string): RaftLiteError {
 }
 
 export function isUsageError(error: unknown): error is RaftLiteError {
-  return error instanceof RaftLiteError && error.code === CODE;
+  return hasCode(error, CODE);
 }

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../shared/errors.ts";
+import { hasCode } from "../../shared/errors.ts";
 import type { CompactionLimits, Timings } from "../../shared/node/defaults.ts";
 import { RaftNode } from "../../shared/node/node.ts";
 import type { ListedPeer, NodeOptions } from "../../shared/node/node-options.ts";
@@ -437,7 +437,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   #onFatal(process: SimulatedProcess<Machine>, error: unknown): void {
     if (!process.isAlive || process.givenUp) return;
     process.givenUp = true;
-    const isRemoved = error instanceof RaftLiteError && error.code === REMOVED;
+    const isRemoved = hasCode(error, REMOVED);
     if (process !== this.process) {
       if (!isRemoved && !process.storageFailed) this.#observer.failed(this.id, error);
       return;

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../shared/errors.ts";
+import { hasCode } from "../../shared/errors.ts";
 import type { Configuration, LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
 import type { DurableStorage, SqlStorage } from "../../shared/storage/port.ts";
 import type { CrashingStorage } from "./crashing-storage.ts";
@@ -137,7 +137,7 @@ export class ObservedDisk implements DurableStorage {
 
   /** Reports a storage failure to the observer. Ignores errors thrown by the caller's own code. */
   #noteFailure(error: unknown): void {
-    if (error instanceof RaftLiteError && error.code === "storage-failed") this.#observer.failed();
+    if (hasCode(error, "storage-failed")) this.#observer.failed();
   }
 
   setAlarm(scheduledTime: number): Promise<void> {

@@ -1,5 +1,5 @@
 import type { ErrorCode } from "../../shared/error-codes.ts";
-import { RaftLiteError } from "../../shared/errors.ts";
+import { hasCode, RaftLiteError } from "../../shared/errors.ts";
 import { limitError } from "../../shared/groups/platform-error.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import type { AlarmReason, NodeOptions } from "../../shared/node/node-options.ts";
@@ -315,7 +315,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     this.#options.onEnded?.("has failed");
     const error =
       limitError(thrown) ?? (this.identity.group === undefined ? thrown : withGroupAdvice(thrown));
-    if (error instanceof RaftLiteError && error.code === REMOVED) return this.#recordRemoval();
+    if (hasCode(error, REMOVED)) return this.#recordRemoval();
     // `failed` tells callers that nothing was changed, so that they try another node.
     const refusal =
       error instanceof RaftLiteError && error.code !== "storage-unavailable" ? error : this.#failed();

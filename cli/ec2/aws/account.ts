@@ -4,7 +4,7 @@ import type { IAM } from "@aws-sdk/client-iam";
 import type { S3 } from "@aws-sdk/client-s3";
 import type { ServiceQuotas } from "@aws-sdk/client-service-quotas";
 import type { SSM } from "@aws-sdk/client-ssm";
-import { RaftLiteError } from "../../../shared/errors.ts";
+import { hasCode, RaftLiteError } from "../../../shared/errors.ts";
 import type { Ec2Line, ResourceNames } from "../plan/names.ts";
 import { ec2Line, resourceNames } from "../plan/names.ts";
 import type { AwsClients } from "./clients.ts";
@@ -75,8 +75,7 @@ export class Account {
   static async open(clients: AwsClients, pace: Pace, cluster: string): Promise<Account> {
     const sts = withRetries(clients.sts, "sts", { cluster, region: clients.region }, pace);
     const identity = await sts.getCallerIdentity().catch(async (error: unknown) => {
-      if (error instanceof RaftLiteError && error.code === "region-unknown")
-        await requireRegion(clients.region);
+      if (hasCode(error, "region-unknown")) await requireRegion(clients.region);
       throw error;
     });
     return new Account(clients, pace, cluster, identity.Account ?? "", identity.Arn ?? "");

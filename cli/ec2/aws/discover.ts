@@ -10,6 +10,7 @@ import type {
 } from "@aws-sdk/client-ec2";
 import type { GetParameterRequest } from "@aws-sdk/client-ssm";
 import { certificatesOf, endOf, hostsOf, keyText, privateKeyOf } from "../../../ec2-node/tls/pem-files.ts";
+import { hasCode } from "../../../shared/errors.ts";
 import type { Issued } from "../../certs/issue.ts";
 import type {
   ClusterRecord,
@@ -35,7 +36,7 @@ import {
 } from "../plan/names.ts";
 import { readRecord } from "../plan/record.ts";
 import type { Account } from "./account.ts";
-import { awsCode, httpStatus, isDenied } from "./explain.ts";
+import { awsCode, httpStatus } from "./explain.ts";
 import { poll } from "./pace.ts";
 
 const TAGS_WITHIN_MS = 30_000;
@@ -94,7 +95,9 @@ export async function discover(account: Account, givenProfile?: string): Promise
  * reason, while other services say that a lab's session has ended.
  */
 async function allLookups<const T extends readonly Promise<unknown>[]>(lookups: T) {
-  await Promise.all(lookups.map((one) => one.catch((error) => isDenied(error) || Promise.reject(error))));
+  await Promise.all(
+    lookups.map((one) => one.catch((error) => hasCode(error, "not-permitted") || Promise.reject(error))),
+  );
   return Promise.all(lookups);
 }
 
@@ -204,7 +207,7 @@ async function findIdentity(account: Account): Promise<FoundIdentity> {
     const [role, profile] = await allLookups([findRole(account), findProfile(account)]);
     return { role: role.own, profile: profile.own, foreign: [...role.foreign, ...profile.foreign] };
   } catch (error) {
-    if (!isDenied(error)) throw error;
+    if (!hasCode(error, "not-permitted")) throw error;
     return { ...NO_IDENTITY, iamRefusal: error };
   }
 }

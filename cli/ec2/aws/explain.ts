@@ -47,11 +47,6 @@ export function isFailing(error: unknown): boolean {
   return TRANSIENT_AWS_ERRORS.test(awsCode(error)) || httpStatus(error) >= 500;
 }
 
-/** Whether `explain` has found a missing permission. */
-export function isDenied(error: unknown): error is RaftLiteError {
-  return error instanceof RaftLiteError && error.code === "not-permitted";
-}
-
 export const PROFILE_ADVICE =
   "if the account may create no role, start the cluster with --instance-profile NAME, an existing profile (in a Learner Lab: LabInstanceProfile)";
 

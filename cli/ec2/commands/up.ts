@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../../shared/errors.ts";
+import { hasCode, RaftLiteError } from "../../../shared/errors.ts";
 import { firstWriteLines } from "../../support/terminal/shell-text.ts";
 import { CHANGED_MEANWHILE } from "../apply/identity.ts";
 import { discover } from "../aws/discover.ts";
@@ -46,7 +46,7 @@ export function up(options: UpOptions, tools: Tools): Promise<number> {
       try {
         return await bringUp(context, options, given);
       } catch (error) {
-        const changed = error instanceof RaftLiteError && error.code === CHANGED_MEANWHILE;
+        const changed = hasCode(error, CHANGED_MEANWHILE);
         if (!changed || attempt === PLANS) throw error;
       }
     }

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../errors.ts";
+import { hasCode } from "../../errors.ts";
 import type { Metric, MetricFamily } from "../../node/api.ts";
 import { gauge } from "../../node/observe/metrics.ts";
 import type { RouteContext, RouteHandler, StoreReader } from "../context.ts";
@@ -47,7 +47,7 @@ async function lockMetrics(store: StoreReader | null, pacer: Pacer): Promise<Met
     ];
   } catch (error) {
     // Omit the lock metrics while the node restarts from a snapshot, because the store is closed then.
-    if (error instanceof RaftLiteError && error.code === "starting") return [];
+    if (hasCode(error, "starting")) return [];
     throw error;
   }
 }

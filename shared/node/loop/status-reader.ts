@@ -1,3 +1,4 @@
+import { hasCode } from "../../errors.ts";
 import { KNOWN_LEVEL } from "../../raft/level.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { RELEASE } from "../../release.ts";
@@ -13,7 +14,6 @@ import type { Peers } from "../peers/peers.ts";
 import type { DiskSpace } from "../ports.ts";
 import type { ClientRequests } from "../requests/client-requests.ts";
 import { CHECKS } from "../requests/conditions.ts";
-import { isLogChanged } from "../requests/refusals.ts";
 import { expiriesOf } from "../state-machine/hooks.ts";
 
 type StatusContext = Uses<
@@ -127,7 +127,7 @@ export class StatusReader {
         yield { term, cmd: summarize?.(data.schema, data.bytes) ?? reporter.describe(entry) };
       }
     } catch (error) {
-      if (!isLogChanged(error)) this.#context.fail(error);
+      if (!hasCode(error, "log-changed")) this.#context.fail(error);
       throw error;
     }
   }

@@ -113,10 +113,6 @@ export function commitUnknownError(): RaftLiteError {
   return new RaftLiteError("commit-unknown", message, { status: 503, details: { outcome: "none" } });
 }
 
-export function isLogChanged(error: unknown): boolean {
-  return error instanceof RaftLiteError && error.code === "log-changed";
-}
-
 /**
  * Returns the error for an expired call id. The outcome `none` covers only this attempt: an earlier attempt may have taken
  * effect and been forgotten. `time` is the log's current timestamp, from which the client can compute a new expiry time

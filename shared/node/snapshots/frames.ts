@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../errors.ts";
+import { hasCode, RaftLiteError } from "../../errors.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
 import { crc32c } from "../../storage/crc32c.ts";
 import type { SnapshotStart } from "../../storage/log-start.ts";
@@ -142,9 +142,7 @@ function readFrame(content: Uint8Array): Frame {
     if (kind === "head") return { kind, head: readHead(parseObject(reader.text())) };
     if (kind === "end") return { kind, end: readEnd(parseObject(reader.text())) };
   } catch (error) {
-    throw error instanceof RaftLiteError && error.code === "bad-message"
-      ? damagedSnapshot(error.message)
-      : error;
+    throw hasCode(error, "bad-message") ? damagedSnapshot(error.message) : error;
   }
   throw damagedSnapshot("it has a part that this release does not know");
 }
