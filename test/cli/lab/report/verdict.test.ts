@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { LabFindings } from "../../../cli/lab/findings.ts";
-import { summaryOf } from "../../../cli/lab/verdict.ts";
+import type { LabFindings } from "../../../../cli/lab/cluster/findings.ts";
+import { summaryOf } from "../../../../cli/lab/report/verdict.ts";
 
 // `lab --each` prints the summary right after the verdict.
 test.for([
