@@ -10,6 +10,13 @@ export class Counts {
     return this.#counts.get(what) ?? 0;
   }
 
+  /** Returns only the counts of `names`, under new names. */
+  select(names: readonly string[], rename: (what: string) => string): Counts {
+    const selected = new Counts();
+    for (const what of names) for (let n = this.get(what); n > 0; n--) selected.add(rename(what));
+    return selected;
+  }
+
   /** Returns the counts, sorted by name. */
   entries(): [what: string, times: number][] {
     return [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));

@@ -6,7 +6,7 @@ import { checkCoverage, checkObjectCoverage } from "./checkers/coverage.ts";
 import { Recordings } from "./checkers/recordings.ts";
 import { runSeeds } from "./pool.ts";
 import type { SeedResult } from "./run-seed.ts";
-import { runObject, runSeed } from "./run-seed.ts";
+import { runScenario, runSeed } from "./run-seed.ts";
 import { evidenceLine, objectLines, seedLines, totalsTable } from "./summary.ts";
 import type { HistoryFigures } from "./workloads/store/figures.ts";
 
@@ -40,7 +40,11 @@ async function main(args: readonly string[]): Promise<number> {
   const recordings = traceDirectory === undefined ? undefined : new Recordings(first);
   const print = (line: string) => console.log(line);
   if (trace)
-    take(await (objects ? runObject(first, { trace: print }) : runSeed(first, { trace: print, recordings })));
+    take(
+      await (objects
+        ? runScenario("object", first, { trace: print })
+        : runSeed(first, { trace: print, recordings })),
+    );
   else await runSeeds(first, count, jobs, take, objects);
 
   if (traceDirectory !== undefined) await recordings?.write(traceDirectory);

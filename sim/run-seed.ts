@@ -96,75 +96,42 @@ export async function runSeed(seed: number, seedOptions: SeedOptions = {}): Prom
   const options = { objects, ...given };
   const hasGroup = group ?? (options.objects && new Random(seed, "groups").chance(shareOfGroups));
   let result = await runFaults(seed, options);
-  for (const run of [
-    ...(space ? [runSpace] : []),
-    ...(hasGroup ? [runGroup] : []),
-    ...(hasProgram ? [runObject] : []),
-    ...(hasExpiry ? [runExpiry] : []),
-    ...(hasChanges ? [runChanges] : []),
-    ...(hasGray ? [runGray] : []),
-  ]) {
-    if (result.failure !== null) break;
-    const { counts, failure } = await run(seed, options);
+  const chosen = {
+    space,
+    group: hasGroup,
+    object: hasProgram,
+    expiry: hasExpiry,
+    changes: hasChanges,
+    gray: hasGray,
+  };
+  for (const name of Object.keys(SCENARIOS) as ScenarioName[]) {
+    if (!chosen[name] || result.failure !== null) continue;
+    const { counts, failure } = await runScenario(name, seed, options);
     result = { ...result, counts: [...result.counts, ...counts], failure };
   }
   return result;
 }
 
-/**
- * Runs only the seed's simulation of a Raft group. Never rejects.
- *
- * @internal
- */
-export function runGroup(seed: number, options: ScriptOptions = {}): Promise<SeedResult> {
-  return resultOfSecond(seed, simulateGroup(seed, options));
-}
+type ScenarioName = "space" | "group" | "object" | "expiry" | "changes" | "gray";
 
-/** Runs only the seed's simulation of a `defineObject` program. Never rejects. */
-export function runObject(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
-  return resultOfSecond(seed, simulateObject(seed, { trace, watched }));
-}
+/** The simulations that a seed may add, each on a cluster of its own. */
+const SCENARIOS: Record<ScenarioName, typeof simulateSpace> = {
+  space: simulateSpace,
+  group: simulateGroup,
+  object: (seed, { trace, watched }) => simulateObject(seed, { trace, watched }),
+  expiry: (seed, { trace, watched }) => simulateExpiry(seed, createStore, { trace, watched }),
+  changes: (seed, { trace, watched }) => simulateChanges(seed, createStore, { trace, watched }),
+  gray: (seed, { trace, watched }) => simulateGray(seed, { trace, watched }),
+};
 
-/**
- * Runs only the seed's simulation of keys that expire. Never rejects.
- *
- * @internal
- */
-export function runExpiry(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
-  return resultOfSecond(seed, simulateExpiry(seed, createStore, { trace, watched }));
-}
-
-/**
- * Runs only the seed's simulation of mirrors by `client.changes`. Never rejects.
- *
- * @internal
- */
-export function runChanges(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
-  return resultOfSecond(seed, simulateChanges(seed, createStore, { trace, watched }));
-}
-
-/**
- * Runs only the seed's simulation of a disk quota. Never rejects.
- *
- * @internal
- */
-export function runSpace(seed: number, options: ScriptOptions = {}): Promise<SeedResult> {
-  return resultOfSecond(seed, simulateSpace(seed, options));
-}
-
-/**
- * Runs only the seed's simulation of gray failures. Never rejects.
- *
- * @internal
- */
-export function runGray(seed: number, { trace, watched }: ScriptOptions = {}): Promise<SeedResult> {
-  return resultOfSecond(seed, simulateGray(seed, { trace, watched }));
-}
-
-/** Converts the report of a seed's additional cluster to a result. Its history does not count in the seed's figures. */
-async function resultOfSecond(seed: number, report: ReturnType<typeof simulateSpace>): Promise<SeedResult> {
+/** Runs only one of the seed's additional simulations. Its history does not count in the seed's figures. Never rejects. */
+export async function runScenario(
+  name: ScenarioName,
+  seed: number,
+  options: ScriptOptions = {},
+): Promise<SeedResult> {
   try {
-    return resultOf(await report, [], figuresOf([], 0));
+    return resultOf(await SCENARIOS[name](seed, options), [], figuresOf([], 0));
   } catch (error) {
     return noResult(seed, `the simulator failed: ${(error as Error)?.stack ?? error}`);
   }

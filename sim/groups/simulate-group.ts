@@ -2,7 +2,6 @@ import { FIRST_CATCH_UP_MS } from "../../worker/config/defaults.ts";
 import type { Outcome } from "../checkers/history.ts";
 import type { SimulatedMachine } from "../cluster/machine.ts";
 import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
-import { Counts } from "../counts.ts";
 import { evictDurableObjects } from "../faults/evictions.ts";
 import { Faults } from "../faults/faults.ts";
 import { ROLLBACK_EVENTS, rollBackDurableObjects } from "../faults/rollbacks.ts";
@@ -89,8 +88,7 @@ export async function simulateGroup(
     if (!(error instanceof Violation)) throw error;
     if (options.watched?.includes(error.invariant) !== false) violation = error;
   }
-  const counts = new Counts();
-  for (const what of COUNTED) for (let n = cluster.counts.get(what); n > 0; n--) counts.add(inGroups(what));
+  const counts = cluster.counts.select(COUNTED, inGroups);
   return {
     seed,
     violation,

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { Clients, Operation, SimulationOptions } from "../../exports/sim.ts";
 import { simulate } from "../../exports/sim.ts";
 import { defineObject } from "../../shared/programs/objects/define-object.ts";
-import { runObject } from "../../sim/run-seed.ts";
+import { runScenario } from "../../sim/run-seed.ts";
 
 const holds = defineObject({
   initial: () => ({ id: crypto.randomUUID(), holds: new Map<number, number>() }),
@@ -43,6 +43,6 @@ test("`simulate` runs a `defineObject` program on simulated clocks, and passes t
 test.each([0, 1, 3])("`sim --objects` passes with seed %i and is deterministic", async (seed) => {
   const traces: string[][] = [[], []];
   for (const lines of traces)
-    expect((await runObject(seed, { trace: (line) => lines.push(line) })).failure).toBeNull();
+    expect((await runScenario("object", seed, { trace: (line) => lines.push(line) })).failure).toBeNull();
   expect(traces[0]!.join("\n") === traces[1]!.join("\n")).toBe(true);
 });

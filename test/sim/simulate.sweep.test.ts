@@ -3,7 +3,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import type { Clients, Operation } from "../../sim/checkers/history.ts";
-import { runSeed, runSpace } from "../../sim/run-seed.ts";
+import { runScenario, runSeed } from "../../sim/run-seed.ts";
 import { simulate } from "../../sim/simulate.ts";
 
 async function traced(seed: number): Promise<string> {
@@ -45,7 +45,7 @@ test("a simulation of Durable Objects covers evictions, replaced instances and a
 });
 
 test.each([0, 1, 3])("quiet Durable Objects reclaim the space of deleted data: seed %i", async (seed) => {
-  expect((await runSpace(seed, { objects: true })).failure).toBeNull();
+  expect((await runScenario("space", seed, { objects: true })).failure).toBeNull();
 });
 
 /** A custom state machine that sums numbers. Each subclass adds one bug. */

@@ -1,6 +1,5 @@
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { Clients } from "../../checkers/history.ts";
-import { Counts } from "../../counts.ts";
 import { textWrite } from "../../faults/rollbacks.ts";
 import { Random } from "../../random.ts";
 import type { WorkloadScenario } from "../../scenario.ts";
@@ -48,9 +47,7 @@ export async function simulateChanges(
   };
   const clients = writers(random.int(2, 4));
   const report = await simulateScenario(createStore, clients, options, mirrors(random));
-  const counts = new Counts();
-  for (const what of COUNTED)
-    for (let n = report.counts.get(what); n > 0; n--) counts.add(`changes: ${what}`);
+  const counts = report.counts.select(COUNTED, (what) => `changes: ${what}`);
   return { ...report, seed, counts };
 }
 

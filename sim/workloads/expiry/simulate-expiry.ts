@@ -1,5 +1,4 @@
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
-import { Counts } from "../../counts.ts";
 import { Random } from "../../random.ts";
 import type { SimulationOptions, SimulationReport } from "../../simulate.ts";
 import { simulateScenario } from "../../simulate.ts";
@@ -56,8 +55,6 @@ export async function simulateExpiry(
   };
   const report = await simulateScenario(createStore, scenario.clients, options, scenario);
   report.counts.add(options.objects ? OBJECTS : PROCESSES);
-  const counts = new Counts();
-  for (const what of REQUIRED)
-    for (let n = report.counts.get(what); n > 0; n--) counts.add(inExpiryRuns(what));
+  const counts = report.counts.select(REQUIRED, inExpiryRuns);
   return { ...report, seed, counts };
 }

@@ -3,27 +3,13 @@ import type { Recordings } from "../../../sim/checkers/recordings.ts";
 import { hasIdlePeriods } from "../../../sim/faults/idle-periods.ts";
 import { repeatsCalls } from "../../../sim/faults/repeated-calls.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
-import type {
-  runChanges,
-  runExpiry,
-  runGray,
-  runGroup,
-  runObject,
-  runSeed,
-  runSpace,
-  SeedResult,
-} from "../../../sim/run-seed.ts";
+import type { runScenario, runSeed, SeedResult } from "../../../sim/run-seed.ts";
 import { asksLeader } from "../../../sim/workloads/client-loop.ts";
 
 /** The simulator of this tree, or of a mutant's copy. */
 export interface Simulator {
   readonly runSeed: typeof runSeed;
-  readonly runSpace: typeof runSpace;
-  readonly runGroup: typeof runGroup;
-  readonly runObject: typeof runObject;
-  readonly runExpiry: typeof runExpiry;
-  readonly runChanges: typeof runChanges;
-  readonly runGray: typeof runGray;
+  readonly runScenario: typeof runScenario;
   readonly Recordings: typeof Recordings;
 }
 
@@ -189,7 +175,8 @@ function breaksWithQuota(mutant: string, invariant: InvariantName): PinnedCase {
   return {
     name: `${mutant} breaks ${invariant}`,
     mutant,
-    isShownBy: async (seed, { runSpace }) => (await runSpace(seed)).failure?.invariant === invariant,
+    isShownBy: async (seed, { runScenario }) =>
+      (await runScenario("space", seed)).failure?.invariant === invariant,
   };
 }
 
@@ -197,8 +184,8 @@ function breaksExpiry(mutant: string, invariant: InvariantName): PinnedCase {
   return {
     name: `${mutant} breaks ${invariant}`,
     mutant,
-    isShownBy: async (seed, { runExpiry }) =>
-      (await runExpiry(seed, { watched: [invariant] })).failure?.invariant === invariant,
+    isShownBy: async (seed, { runScenario }) =>
+      (await runScenario("expiry", seed, { watched: [invariant] })).failure?.invariant === invariant,
   };
 }
 
@@ -206,8 +193,8 @@ function breaksMirror(mutant: string, invariant: InvariantName): PinnedCase {
   return {
     name: `${mutant} breaks ${invariant}`,
     mutant,
-    isShownBy: async (seed, { runChanges }) =>
-      (await runChanges(seed, { watched: [invariant] })).failure?.invariant === invariant,
+    isShownBy: async (seed, { runScenario }) =>
+      (await runScenario("changes", seed, { watched: [invariant] })).failure?.invariant === invariant,
   };
 }
 
@@ -215,7 +202,8 @@ function breaksWithGrayFaults(mutant: string, invariant: InvariantName): PinnedC
   return {
     name: `${mutant} breaks ${invariant}`,
     mutant,
-    isShownBy: async (seed, { runGray }) => (await runGray(seed)).failure?.invariant === invariant,
+    isShownBy: async (seed, { runScenario }) =>
+      (await runScenario("gray", seed)).failure?.invariant === invariant,
   };
 }
 
@@ -223,8 +211,8 @@ function breaksObject(mutant: string, invariant: InvariantName): PinnedCase {
   return {
     name: `${mutant} breaks ${invariant}`,
     mutant,
-    isShownBy: async (seed, { runObject }) =>
-      (await runObject(seed, { watched: [invariant] })).failure?.invariant === invariant,
+    isShownBy: async (seed, { runScenario }) =>
+      (await runScenario("object", seed, { watched: [invariant] })).failure?.invariant === invariant,
   };
 }
 
@@ -232,7 +220,8 @@ function breaksInGroup(mutant: string, invariant: InvariantName): PinnedCase {
   return {
     name: `${mutant} breaks ${invariant}`,
     mutant,
-    isShownBy: async (seed, { runGroup }) => (await runGroup(seed)).failure?.invariant === invariant,
+    isShownBy: async (seed, { runScenario }) =>
+      (await runScenario("group", seed)).failure?.invariant === invariant,
   };
 }
 
@@ -336,8 +325,8 @@ const LATE_BOOTSTRAP: PinnedCase = {
 const INITIAL_MEMBERS_IN_TURN: PinnedCase = {
   name: "all holds with the seed in which two objects without a cluster restarted each other",
   mutant: null,
-  async isShownBy(seed, { runExpiry }) {
-    passed(await runExpiry(seed));
+  async isShownBy(seed, { runScenario }) {
+    passed(await runScenario("expiry", seed));
     return true;
   },
 };
