@@ -1,4 +1,5 @@
 import type { NodeId } from "../../raft/types.ts";
+import { isSameBytes } from "../../util/same-bytes.ts";
 import type { MessageFields } from "./fields.ts";
 import { badMessage, parseObject } from "./fields.ts";
 import { decodeMessage, packMessage, unpackMessage } from "./message-forms.ts";
@@ -88,7 +89,7 @@ export class KnownHeads {
   readonly #heads: { readonly bytes: Uint8Array; readonly head: Introduction }[] = [];
 
   find(bytes: Uint8Array): Introduction | undefined {
-    for (const known of this.#heads) if (areEqual(known.bytes, bytes)) return known.head;
+    for (const known of this.#heads) if (isSameBytes(known.bytes, bytes)) return known.head;
     return undefined;
   }
 
@@ -107,12 +108,6 @@ export class KnownHeads {
 const maxKnownHeads = 16;
 /** The size of the largest header that is cached. Names and addresses take a few hundred bytes. */
 const maxKnownHeadBytes = 4096;
-
-function areEqual(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false;
-  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
-  return true;
-}
 
 function unpack(
   bytes: Uint8Array,

@@ -1,3 +1,4 @@
+import { isSameBytes } from "../../util/same-bytes.ts";
 import type { Kind } from "./kinds.ts";
 import { ARRAY, BARE_FIELDS, BYTES, DATE, FIELDS, MAP, PROTOTYPES, SET } from "./kinds.ts";
 
@@ -89,7 +90,7 @@ export function sizeOfItems(items: readonly unknown[], from = 0, to = items.leng
  * because every command calls it for every part.
  */
 export function isUnchanged({ kind, items, live, decoded }: Part): boolean {
-  if (decoded !== null) return hasBytes(live as Uint8Array, decoded);
+  if (decoded !== null) return isSameBytes(live as Uint8Array, decoded);
   if (Object.getPrototypeOf(live) !== PROTOTYPES[kind] || !Object.isExtensible(live)) return false;
   if (kind === FIELDS || kind === BARE_FIELDS) return hasFields(live as Record<string, unknown>, items);
   if (kind === ARRAY) return hasElements(live as unknown[], items);
@@ -125,10 +126,4 @@ function hasElements(live: readonly unknown[], items: readonly unknown[]): boole
   // Detect extra fields on a long array by counting its values. That is cheaper than counting its keys, which creates a
   // string for each index.
   return Object.values(live).length === items.length && Object.getOwnPropertySymbols(live).length === 0;
-}
-
-function hasBytes(live: Uint8Array, decoded: Uint8Array): boolean {
-  if (live.length !== decoded.length) return false;
-  for (let at = 0; at < live.length; at++) if (live[at] !== decoded[at]) return false;
-  return true;
 }
