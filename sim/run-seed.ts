@@ -6,7 +6,7 @@ import { simulateGroup } from "./groups/simulate-group.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { simulateObject } from "./objects/simulate-object.ts";
 import { Random } from "./random.ts";
-import type { SimulationOptions, SimulationReport } from "./simulate.ts";
+import type { ScenarioReport, SimulationOptions } from "./simulate.ts";
 import { simulate } from "./simulate.ts";
 import { simulateSpace } from "./space/simulate-space.ts";
 import { simulateChanges } from "./workloads/changes/simulate-changes.ts";
@@ -166,11 +166,7 @@ async function runFaults(
   }
 }
 
-function resultOf(
-  report: Omit<SimulationReport, "history" | "leaderChanges">,
-  kinds: readonly string[],
-  figures: HistoryFigures,
-): SeedResult {
+function resultOf(report: ScenarioReport, kinds: readonly string[], figures: HistoryFigures): SeedResult {
   const { seed, violation, counts, events, virtualMs } = report;
   for (const kind of kinds) counts.add(kind);
   const failure = violation && {

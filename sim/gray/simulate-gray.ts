@@ -6,7 +6,7 @@ import { ScriptedCluster } from "../cluster/scripted-cluster.ts";
 import { isolated } from "../faults/partitions.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
-import type { SimulationReport } from "../simulate.ts";
+import type { ScenarioReport } from "../simulate.ts";
 
 type GrayFault = (cluster: ScriptedCluster, victim: SimulatedMachine, random: Random) => Promise<void>;
 
@@ -33,7 +33,7 @@ const MTU_BYTES = 1450;
 export async function simulateGray(
   seed: number,
   options: Omit<ScriptOptions, "objects">,
-): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
+): Promise<ScenarioReport> {
   const random = new Random(seed, "gray");
   const ids = [...(random.chance(0.7) ? "ABC" : "ABCDE")];
   const lowPriority = random.shuffle(ids).slice(0, random.pick([0, 0, 1, ids.length - 1]));

@@ -8,7 +8,7 @@ import { ROLLBACK_EVENTS, rollBackDurableObjects } from "../faults/rollbacks.ts"
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { WorkloadScenario } from "../scenario.ts";
-import type { SimulationReport } from "../simulate.ts";
+import type { ScenarioReport } from "../simulate.ts";
 import { DATA_MARK, GroupClients } from "./group-clients.ts";
 import type { GroupOptions } from "./group-cluster.ts";
 import { createGroup } from "./group-cluster.ts";
@@ -65,7 +65,7 @@ export async function simulateGroup(
   seed: number,
   options: GroupOptions,
   scenario: (WorkloadScenario & { readonly registers: Registers }) | null = null,
-): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
+): Promise<ScenarioReport> {
   const random = new Random(seed, "group");
   const registers = scenario?.registers ?? random.pick(REGISTERS);
   const cluster = createGroup(random.fork("cluster"), registers, options);

@@ -1,7 +1,7 @@
 import { Counts } from "../counts.ts";
 import { simulateGroup } from "../groups/simulate-group.ts";
 import { Random } from "../random.ts";
-import type { SimulationOptions, SimulationReport } from "../simulate.ts";
+import type { ScenarioReport, SimulationOptions } from "../simulate.ts";
 import { simulateScenario } from "../simulate.ts";
 import { registerClients } from "./object-clients.ts";
 import { ALARM_FAULTS, ObjectScenario } from "./object-scenario.ts";
@@ -51,7 +51,7 @@ export const mustOccurWithObjects: readonly string[] = REQUIRED.map(inObjectRuns
 export async function simulateObject(
   seed: number,
   given: Pick<SimulationOptions, "trace" | "watched">,
-): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
+): Promise<ScenarioReport> {
   const random = new Random(seed, "defineObject");
   const host = HOSTS[seed % HOSTS.length]!;
   const scenario = new ObjectScenario(random.fork("scenario"));

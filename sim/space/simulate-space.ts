@@ -3,7 +3,7 @@ import type { ScriptOptions } from "../cluster/scripted-cluster.ts";
 import { ScriptedCluster } from "../cluster/scripted-cluster.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
-import type { SimulationReport } from "../simulate.ts";
+import type { ScenarioReport } from "../simulate.ts";
 
 export const mustOccurWithQuota: readonly string[] = [
   "quota: filled",
@@ -33,10 +33,7 @@ const FREED_WITHIN_MS = 5000;
  * for part of the time, and measures the real sizes of the databases. One small value of each batch is never deleted, to
  * check that it does not keep the whole batch's log entry on disk.
  */
-export async function simulateSpace(
-  seed: number,
-  options: ScriptOptions,
-): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
+export async function simulateSpace(seed: number, options: ScriptOptions): Promise<ScenarioReport> {
   const random = new Random(seed, "space");
   const cluster = new ScriptedCluster(random, options, { ids: ["A", "B", "C"], quota: QUOTA });
   const { counts, machines, scheduler } = cluster;

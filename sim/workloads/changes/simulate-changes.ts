@@ -3,7 +3,7 @@ import type { Clients } from "../../checkers/history.ts";
 import { textWrite } from "../../faults/rollbacks.ts";
 import { Random } from "../../random.ts";
 import type { WorkloadScenario } from "../../scenario.ts";
-import type { SimulationOptions, SimulationReport } from "../../simulate.ts";
+import type { ScenarioReport, SimulationOptions } from "../../simulate.ts";
 import { simulateScenario } from "../../simulate.ts";
 import { dumpKeys } from "../store/clients.ts";
 import { compareWithLog, replay } from "../store/compare.ts";
@@ -35,7 +35,7 @@ export async function simulateChanges(
   seed: number,
   createStore: () => KeyValueStore,
   given: Pick<SimulationOptions, "trace" | "watched">,
-): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
+): Promise<ScenarioReport> {
   const random = new Random(seed, "changes");
   const options = {
     ...given,

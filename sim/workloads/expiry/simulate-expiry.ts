@@ -1,6 +1,6 @@
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { Random } from "../../random.ts";
-import type { SimulationOptions, SimulationReport } from "../../simulate.ts";
+import type { ScenarioReport, SimulationOptions } from "../../simulate.ts";
 import { simulateScenario } from "../../simulate.ts";
 import { ExpiryScenario } from "./expiry-scenario.ts";
 
@@ -40,7 +40,7 @@ export async function simulateExpiry(
   seed: number,
   createStore: () => KeyValueStore,
   given: Pick<SimulationOptions, "trace" | "watched">,
-): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
+): Promise<ScenarioReport> {
   const random = new Random(seed, "expiry");
   // One seed in five has an expiry run, and in every other of those the leader's clock goes ahead and back.
   const clockFaults = seed % 10 === 5 ? new Random(seed, "leader's clock") : null;
