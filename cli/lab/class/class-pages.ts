@@ -1,5 +1,5 @@
 import { RULES } from "../evidence/rules.ts";
-import { escapeHtml } from "../evidence/words.ts";
+import { escapeHtml, htmlPage } from "../evidence/words.ts";
 import { excelCsv } from "./class-csv.ts";
 import type { ClassResult, ClassRow } from "./class-result.ts";
 
@@ -73,14 +73,5 @@ function table(head: readonly string[], rows: readonly string[]): string {
 }
 
 function page(title: string, parts: readonly string[]): string {
-  return `<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>${escapeHtml(title)}</title>
-<style>${STYLE}</style>
-<h1>${escapeHtml(title)}</h1>
-${parts.join("\n")}
-</html>
-`;
+  return htmlPage(title, STYLE, [`<h1>${escapeHtml(title)}</h1>`, ...parts]);
 }

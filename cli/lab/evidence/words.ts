@@ -35,3 +35,16 @@ export function logText(log: readonly LabEntry[]): string {
 export function rolesText(samples: readonly Sample[]): string {
   return samples.map(({ id, role, term }) => `${id} is ${role}${inTerm(term)}`).join(", ");
 }
+
+/** Returns a self-contained HTML page. `parts` are HTML. */
+export function htmlPage(title: string, style: string, parts: readonly string[]): string {
+  return `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>${escapeHtml(title)}</title>
+<style>${style}</style>
+${parts.join("\n")}
+</html>
+`;
+}

@@ -1,5 +1,5 @@
 import { printable } from "../../../shared/text/printable.ts";
-import { escapeHtml } from "../evidence/words.ts";
+import { escapeHtml, htmlPage } from "../evidence/words.ts";
 import type { OverviewRow, ReportBlock } from "./blocks.ts";
 
 const OVERVIEW_HEAD = ["Scenario", "Result", "Why"];
@@ -42,15 +42,7 @@ svg, tr { break-inside: avoid; }
 /** Renders the report as a self-contained HTML page. */
 export function toHtml(blocks: readonly ReportBlock[]): string {
   const name = blocks.find((block) => block.type === "byline")?.name;
-  return `<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>Raft lab report${name ? `: ${escapeHtml(name)}` : ""}</title>
-<style>${STYLE}</style>
-${blocks.map(blockHtml).join("\n")}
-</html>
-`;
+  return htmlPage(`Raft lab report${name ? `: ${name}` : ""}`, STYLE, blocks.map(blockHtml));
 }
 
 function blockHtml(block: ReportBlock): string {
