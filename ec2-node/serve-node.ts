@@ -10,7 +10,7 @@ import { HostMetrics } from "./http/host-metrics.ts";
 import { nodeExchange, nodeHttpHost } from "./http/http-host.ts";
 import { livenessRoute } from "./http/liveness-route.ts";
 import { PeerConnections } from "./http/peer-connections.ts";
-import type { HttpServer } from "./http/server.ts";
+import type { HttpServer, ListenOptions } from "./http/server.ts";
 import { listen } from "./http/server.ts";
 import { withWatchStreams } from "./http/watch/stream-route.ts";
 import { UnsentLines } from "./http/watch/unsent-lines.ts";
@@ -47,7 +47,7 @@ export async function serveNode(
   { stateMachine, auditLog, ...parts }: NodeParts,
   { report, secure, onStream }: ServerWiring,
 ): Promise<NodeServer> {
-  const { host, tls } = settings;
+  const { host, port, clientPort, tls } = settings;
   const secret = settings.secret ?? undefined;
   const watch = new PeerWatch(
     () => knownLeader(node),
@@ -105,23 +105,14 @@ export async function serveNode(
     metrics.close();
     await Promise.all(servers.map((server) => server.close(graceMs)));
   };
+  const open = async (clientsOnly: boolean, options: Omit<ListenOptions, "host" | "handler">) => {
+    const hasFastPath = store !== null;
+    servers.push(await listen({ host, handler: withPage(handler(clientsOnly)), hasFastPath, ...options }));
+  };
   try {
-    const both = { host, hasFastPath: store !== null };
-    servers.push(
-      await listen({
-        ...both,
-        port: settings.port,
-        handler: withPage(handler(false)),
-        tls: listener,
-        streams,
-      }),
-    );
-    if (settings.clientPort !== null) {
-      const forClients = { handler: withPage(handler(true)), tls: tls && new TlsListener(tls, "clients") };
-      servers.push(
-        await listen({ ...both, ...forClients, port: settings.clientPort, portFlag: "--client-port" }),
-      );
-    }
+    await open(false, { port, tls: listener, streams });
+    const forClients = () => ({ portFlag: "--client-port", tls: tls && new TlsListener(tls, "clients") });
+    if (clientPort !== null) await open(true, { port: clientPort, ...forClients() });
     const ports = { port: servers[0]!.port, clientPort: servers[1]?.port ?? null };
     const certificate = tls?.isOptional === false ? tls.identity.pem.cert : undefined;
     const addresses = ownPeerAddresses({ ...settings, ...ports, certificate, interfaces: ownAddresses() });
