@@ -64,3 +64,7 @@ export function invariant(condition: boolean, rule: string, detail: () => string
 export function hasCode(error: unknown, code: ErrorCode): error is RaftLiteError {
   return error instanceof RaftLiteError && error.code === code;
 }
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../errors.ts";
+import { messageOf, RaftLiteError } from "../errors.ts";
 import { fieldsOf } from "../util/json.ts";
 
 /**
@@ -34,7 +34,6 @@ export function provesDamage(error: unknown): boolean {
 
 /** Creates the error for a storage failure that says nothing about the data. */
 export function storageUnavailable(cause: unknown): RaftLiteError {
-  const problem = cause instanceof Error ? cause.message : String(cause);
-  const message = `The storage is unavailable for now (${problem}). Keep the data: the node continues with it at its next start.`;
+  const message = `The storage is unavailable for now (${messageOf(cause)}). Keep the data: the node continues with it at its next start.`;
   return new RaftLiteError("storage-unavailable", message, { status: 503, cause });
 }

@@ -1,3 +1,4 @@
+import { messageOf } from "../../shared/errors.ts";
 import { authorization } from "../../shared/http/access/auth.ts";
 import { parseSecrets } from "../../shared/http/access/credentials.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
@@ -113,8 +114,7 @@ function withDeadline<Reply>(address: string, timeoutMs: number, rpc: Promise<Re
 
 function broken(address: string, error: unknown): TransportError {
   if (error instanceof TransportError) return error;
-  const message = error instanceof Error ? error.message : String(error);
-  return new TransportError("broken", `${address}: ${message}`, { cause: error });
+  return new TransportError("broken", `${address}: ${messageOf(error)}`, { cause: error });
 }
 
 /** Copies a view of a larger buffer, because an RPC would send the whole buffer. */

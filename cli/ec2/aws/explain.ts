@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../../shared/errors.ts";
+import { messageOf, RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { ec2Line } from "../plan/names.ts";
 import { NO_SOURCE } from "./credentials.ts";
@@ -234,7 +234,7 @@ function limitReached(code: string, { region, subject = "it" }: ErrorContext): E
 
 /** The first line of an AWS error's message, without the encoded blob that some have. */
 function firstLine(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = messageOf(error);
   const line = text.split("\n", 1)[0] ?? "";
   return printable(line.replace(/ ?Encoded authorization failure message: \S+/, "").trim());
 }

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../../shared/errors.ts";
+import { messageOf, RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { textTable } from "../../support/terminal/text-table.ts";
 import type { Account } from "../aws/account.ts";
@@ -79,6 +79,6 @@ async function consoleTail(account: Account, InstanceId: string): Promise<string
     const lines = text.split(/\r?\n/).filter((line) => line.trim() !== "");
     return lines.length === 0 ? ["(nothing yet)"] : lines.slice(-CONSOLE_LINES).map(printable);
   } catch (error) {
-    return [`(${error instanceof Error ? error.message : String(error)})`];
+    return [`(${messageOf(error)})`];
   }
 }

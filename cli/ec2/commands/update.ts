@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../../shared/errors.ts";
+import { messageOf, RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { setTag } from "../apply/instances.ts";
 import { poll } from "../aws/pace.ts";
@@ -195,11 +195,10 @@ function stopped(
   done: readonly NodeName[],
   error: unknown,
 ): RaftLiteError {
-  const message = error instanceof Error ? error.message : String(error);
   const before = done.length === 0 ? "no node was changed before it" : `${done.join(", ")} had been updated`;
   return new RaftLiteError(
     "update-stopped",
-    `stopped at ${id} (${before}): ${message}. \`${context.commandLine("update")}\` goes on with it, ` +
+    `stopped at ${id} (${before}): ${messageOf(error)}. \`${context.commandLine("update")}\` goes on with it, ` +
       `\`${context.commandLine("update --rollback")}\` goes back`,
     { cause: error },
   );

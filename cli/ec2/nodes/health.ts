@@ -1,3 +1,4 @@
+import { messageOf } from "../../../shared/errors.ts";
 import { advisesReplacing } from "../../../shared/protocol/released-texts.ts";
 import { parseJson } from "../../../shared/util/json.ts";
 import type { ClusterView } from "../../support/cluster/cluster-view.ts";
@@ -87,7 +88,7 @@ async function askNode(
     if (status !== null) return { url, status, healthy: health.trim() === "200" };
     return { url, status, reason: "its node does not answer on the instance either" };
   } catch (error) {
-    return { url, status: null, reason: error instanceof Error ? error.message : String(error) };
+    return { url, status: null, reason: messageOf(error) };
   }
 }
 

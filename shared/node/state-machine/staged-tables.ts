@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../errors.ts";
+import { messageOf, RaftLiteError } from "../../errors.ts";
 import type { SqlStorage } from "../../storage/port.ts";
 import { isTransientSqlError, storageUnavailable } from "../../storage/sql-failure.ts";
 import { foldCase, quoteName, SCRATCH_PREFIX } from "../../storage/table-names.ts";
@@ -94,7 +94,7 @@ export function installSome(sql: SqlStorage): boolean {
   } catch (cause) {
     if (cause instanceof RaftLiteError) throw cause;
     if (isTransientSqlError(cause)) throw storageUnavailable(cause);
-    throw notInstalledError(cause instanceof Error ? cause.message : String(cause), cause);
+    throw notInstalledError(messageOf(cause), cause);
   }
   return true;
 }

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../errors.ts";
+import { messageOf, RaftLiteError } from "../../errors.ts";
 import type { Command } from "../../node/state-machine/command.ts";
 import type { FrozenFailure } from "../../node/state-machine/hooks.ts";
 import { FAILED_ON_FROZEN } from "../../node/state-machine/hooks.ts";
@@ -75,8 +75,7 @@ export class LegacyState {
       this.problem =
         "This data was written with defineStateMachine, and is not converted yet: give defineObject that definition as `legacy`";
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      this.problem = `The definition in \`legacy\` cannot read ${what} (${reason}): it must be the one that wrote this data`;
+      this.problem = `The definition in \`legacy\` cannot read ${what} (${messageOf(error)}): it must be the one that wrote this data`;
     }
     return undefined;
   }

@@ -1,3 +1,4 @@
+import { messageOf } from "../../errors.ts";
 import { stateToText } from "../../util/state-text.ts";
 import type { Moment } from "../deterministic-run.ts";
 import type { LegacyProgram } from "./legacy-state.ts";
@@ -47,7 +48,7 @@ export function migrate(state: unknown, { tag, up }: Migration): void {
     if (before !== null && isReplacement(result, state, before))
       throw new TypeError("it has returned a new state, and must change the one that it is given");
   } catch (cause) {
-    throw new Error(`the migration "${tag}" failed: ${cause instanceof Error ? cause.message : cause}`, {
+    throw new Error(`the migration "${tag}" failed: ${messageOf(cause)}`, {
       cause,
     });
   }
