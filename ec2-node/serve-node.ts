@@ -60,6 +60,7 @@ export async function serveNode(
   const listener = tls && new TlsListener(tls, "nodes");
   const metrics = new HostMetrics(auditLog);
   const store = stateMachine instanceof KeyValueStore ? stateMachine : null;
+  const hasFastPath = store !== null;
   const unsentLines = new UnsentLines();
   const routes = (context: RouteContext, table: readonly Route[]) => [
     ...[
@@ -105,10 +106,8 @@ export async function serveNode(
     metrics.close();
     await Promise.all(servers.map((server) => server.close(graceMs)));
   };
-  const open = async (clientsOnly: boolean, options: Omit<ListenOptions, "host" | "handler">) => {
-    const hasFastPath = store !== null;
+  const open = async (clientsOnly: boolean, options: Omit<ListenOptions, "host" | "handler">) =>
     servers.push(await listen({ host, handler: withPage(handler(clientsOnly)), hasFastPath, ...options }));
-  };
   try {
     await open(false, { port, tls: listener, streams });
     const forClients = () => ({ portFlag: "--client-port", tls: tls && new TlsListener(tls, "clients") });

@@ -38,13 +38,8 @@ async function main(args: readonly string[]): Promise<number> {
     return 2;
   }
   const recordings = traceDirectory === undefined ? undefined : new Recordings(first);
-  const print = (line: string) => console.log(line);
-  if (trace)
-    take(
-      await (objects
-        ? runScenario("object", first, { trace: print })
-        : runSeed(first, { trace: print, recordings })),
-    );
+  const options = { trace: (line: string) => console.log(line), recordings };
+  if (trace) take(await (objects ? runScenario("object", first, options) : runSeed(first, options)));
   else await runSeeds(first, count, jobs, take, objects);
 
   if (traceDirectory !== undefined) await recordings?.write(traceDirectory);

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { readHost } from "../../ec2-node/options/checks.ts";
-import { localHost } from "../../ec2-node/options/self.ts";
+import { localAddress } from "../../ec2-node/options/self.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { readHostNames, readOrigins } from "../../shared/config/page-settings.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
@@ -44,10 +44,9 @@ export function readStartOptions(flags: StartFlags): StartOptions {
   const allowOrigins = readOrigins("--allow-origin", flags.allowOrigin ?? []);
   const hostNames = readHostNames("--host-name", flags.hostName ?? []);
   const host = readHost(flags.host);
-  const dialled = localHost(host);
   const places = Array.from({ length: count }, (_, position) => {
     const port = first + position;
-    const url = `http://${dialled.includes(":") ? `[${dialled}]` : dialled}:${port}`;
+    const url = `http://${localAddress(host, port)}`;
     return { id: String.fromCharCode(65 + position), port, url };
   });
   const nodes = places.map(({ id, port, url }) => {

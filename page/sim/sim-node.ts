@@ -66,10 +66,8 @@ export class SimNode {
     );
     const restored = { hardState, runs, lastIndex: entries.length, configurations, commitIndex };
     this.raft = Raft.restore(settings, restored, seed, now + this.#aheadMs);
-    this.step(
-      { type: "discovered", configuration: configurations.length === 0 ? initialMembers : null },
-      now,
-    );
+    const configuration = configurations.length === 0 ? initialMembers : null;
+    this.step({ type: "discovered", configuration }, now);
   }
 
   reaches(other: SimNode): boolean {

@@ -95,9 +95,8 @@ export async function discover(account: Account, givenProfile?: string): Promise
  * reason, while other services say that a lab's session has ended.
  */
 async function allLookups<const T extends readonly Promise<unknown>[]>(lookups: T) {
-  await Promise.all(
-    lookups.map((one) => one.catch((error) => hasCode(error, "not-permitted") || Promise.reject(error))),
-  );
+  const ignoreDenial = (error: unknown) => hasCode(error, "not-permitted") || Promise.reject(error);
+  await Promise.all(lookups.map((one) => one.catch(ignoreDenial)));
   return Promise.all(lookups);
 }
 

@@ -234,8 +234,7 @@ function limitReached(code: string, { region, subject = "it" }: ErrorContext): E
 
 /** The first line of an AWS error's message, without the encoded blob that some have. */
 function firstLine(error: unknown): string {
-  const text = messageOf(error);
-  const line = text.split("\n", 1)[0] ?? "";
+  const line = messageOf(error).split("\n", 1)[0] ?? "";
   return printable(line.replace(/ ?Encoded authorization failure message: \S+/, "").trim());
 }
 
