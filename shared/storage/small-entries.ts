@@ -41,38 +41,22 @@ export function smallEntriesAt(sql: SqlStorage, indexes: readonly LogIndex[]): L
     const { body, rows } = sql.exec<{ body: ArrayBuffer; rows: string }>(SELECT, ...places).one();
     let end = 0;
     return (JSON.parse(rows) as PackedRow[]).map((row) => {
-      const [
-        idx,
-        term,
-        kind,
-        schema,
-        time,
-        ordinal,
-        origin_node,
-        origin_boot,
-        origin_sequence,
-        origin_floor,
-        checksum,
-        size,
-      ] = row;
-      const bytes = new Uint8Array(body, end, size);
-      end += size;
-      return entryWithBody(
-        {
-          idx,
-          term,
-          kind,
-          schema,
-          time,
-          ordinal,
-          origin_node,
-          origin_boot,
-          origin_sequence,
-          origin_floor,
-          checksum,
-        },
-        bytes,
-      );
+      const bytes = new Uint8Array(body, end, row[11]);
+      end += bytes.length;
+      const columns = {
+        idx: row[0],
+        term: row[1],
+        kind: row[2],
+        schema: row[3],
+        time: row[4],
+        ordinal: row[5],
+        origin_node: row[6],
+        origin_boot: row[7],
+        origin_sequence: row[8],
+        origin_floor: row[9],
+        checksum: row[10],
+      };
+      return entryWithBody(columns, bytes);
     });
   } catch {
     return [];
