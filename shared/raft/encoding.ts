@@ -31,12 +31,15 @@ const moments = new Set([
 const periodEnds = new Set([
   "leaderLostUntil",
   "leaderAskedUntil",
-  "transferAt",
+  "handOverAt",
   "hasClientsUntil",
   "avoidsLeadingUntil",
 ]);
 
-/** Serializes the state with all times relative to now, so that the same situation at another time gives the same text. */
+/**
+ * Serializes the state with all times relative to now, so that the same situation at another time gives the same text. The
+ * text includes the fields' names, and links to the web simulator carry its hash.
+ */
 export function encodeState(state: RaftState): string {
   const { now } = state;
   return JSON.stringify(state, (key, value: unknown) => {

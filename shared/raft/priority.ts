@@ -22,15 +22,15 @@ export function considerTransfer(core: Core, leader: LeaderState): void {
   const { state } = core;
   if (!isLowPriority(core) || leader.transfer || state.stalled) return;
   const caughtUp = Math.min(state.commitIndex, leader.beatCommit);
-  if (state.commitIndex < leader.firstIndex || state.now < state.transferAt) return;
+  if (state.commitIndex < leader.firstIndex || state.now < state.handOverAt) return;
   const successor = leader.progress.find((progress) => mayLead(core, progress, caughtUp));
   if (successor === undefined) return;
   // Double the backoff if leadership came back soon after the last transfer, so that a slow or unstable successor gets more
   // time to recover.
-  const isSoon = state.now < state.transferAt + 2 * state.transferWaitMs;
+  const isSoon = state.now < state.handOverAt + 2 * state.handOverWaitMs;
   const minWaitMs = minWaitTimeouts * electionTimeoutMinMs(core);
-  state.transferWaitMs = isSoon ? Math.min(maxWaitMs, 2 * state.transferWaitMs) : minWaitMs;
-  state.transferAt = state.now + state.transferWaitMs;
+  state.handOverWaitMs = isSoon ? Math.min(maxWaitMs, 2 * state.handOverWaitMs) : minWaitMs;
+  state.handOverAt = state.now + state.handOverWaitMs;
   startTransfer(core, successor.id);
 }
 
@@ -40,7 +40,7 @@ export function considerTransfer(core: Core, leader: LeaderState): void {
  */
 export function deferTransfer(core: Core): void {
   const { state } = core;
-  state.transferAt = Math.max(state.transferAt, state.now + minWaitTimeouts * electionTimeoutMinMs(core));
+  state.handOverAt = Math.max(state.handOverAt, state.now + minWaitTimeouts * electionTimeoutMinMs(core));
 }
 
 function mayLead({ state, settings }: Core, progress: Progress, caughtUp: LogIndex): boolean {

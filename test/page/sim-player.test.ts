@@ -4,6 +4,7 @@ import { MAX_LINK, MAX_RUN_MS, readLink, writeLink } from "../../page/sim/link.t
 import { Player } from "../../page/sim/player.ts";
 import { SCENARIOS } from "../../page/sim/scenarios.ts";
 import { headlineOf } from "../../page/sim/shown-simulation.ts";
+import { Simulation } from "../../page/sim/simulation.ts";
 import { PAGE_HTML, SIM_HTML } from "../../shared/http/page-html.ts";
 import { played, statesOf } from "./sim-support.ts";
 
@@ -229,4 +230,8 @@ test("a client whose node has crashed gets no OK, although another node commits 
   player.goTo(6000);
   expect(player.simulation.leader).toMatchObject({ commitIndex: 3 });
   expect(player.simulation.clients.reply).toContain("waiting for an OK");
+});
+
+test("a state has the digest that it had in release 0.9, so that its links open without a warning", () => {
+  expect(new Simulation({ seed: 7, nodes: 3 }).digest).toBe("8tk70w1vb3");
 });

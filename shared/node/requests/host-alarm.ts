@@ -46,7 +46,7 @@ export class HostAlarm {
   readonly #context: HostAlarmContext;
   readonly #times: DueTimes;
   /** The entries that set a time and are not applied yet, and how far the log was searched for them. */
-  #unapplied: { readonly index: LogIndex; readonly fireAt: number }[] = [];
+  #unapplied: { readonly index: LogIndex; readonly ringAt: number }[] = [];
   #searchedTo: LogIndex = 0;
   /** When the newest entry was appended, rounded down to a multiple of `FOLLOWER_STEP_MS`. */
   #leaderActiveAt = 0;
@@ -59,18 +59,18 @@ export class HostAlarm {
 
   /** Whether the earliest time at which to wake has come. */
   get isDue(): boolean {
-    const fireAt = this.#fireAt;
-    return fireAt !== null && fireAt <= this.#context.clock.wallTime();
+    const ringAt = this.#ringAt;
+    return ringAt !== null && ringAt <= this.#context.clock.wallTime();
   }
 
   /**
    * The earliest time at which to wake, or null. Unapplied entries may or may not be committed, so this errs towards waking:
    * an unapplied entry that sets a time counts, and one that clears it does not.
    */
-  get #fireAt(): number | null {
+  get #ringAt(): number | null {
     const applied = this.#times.applied() ?? Number.POSITIVE_INFINITY;
-    const fireAt = this.#unapplied.reduce((soonest, one) => Math.min(soonest, one.fireAt), applied);
-    return fireAt === Number.POSITIVE_INFINITY ? null : fireAt;
+    const ringAt = this.#unapplied.reduce((soonest, one) => Math.min(soonest, one.ringAt), applied);
+    return ringAt === Number.POSITIVE_INFINITY ? null : ringAt;
   }
 
   /** Reports the time to the host. Called at the end of a turn, so that the host writes its alarm together with the turn's entries. */
@@ -78,13 +78,13 @@ export class HostAlarm {
     const { options, raft } = this.#context;
     if (options.onAlarmTime === undefined) return;
     this.#searchUnapplied();
-    const fireAt = this.#fireAt;
+    const ringAt = this.#ringAt;
     // A follower wakes only in case the leader is gone. So its delay counts from the leader's newest entry, if that is later
     // than the due time. Otherwise it would keep waking while the leader works through what is overdue.
     const time =
-      fireAt === null || raft.role === "Leader"
-        ? fireAt
-        : Math.max(fireAt, this.#leaderActiveAt) + FOLLOWER_DELAY_MS;
+      ringAt === null || raft.role === "Leader"
+        ? ringAt
+        : Math.max(ringAt, this.#leaderActiveAt) + FOLLOWER_DELAY_MS;
     if (time === this.#reported) return;
     this.#reported = time;
     options.onAlarmTime(time);
@@ -98,8 +98,8 @@ export class HostAlarm {
       this.#leaderActiveAt = time - (time % FOLLOWER_STEP_MS);
     }
     for (const entry of tail.range(Math.max(applier.applied, this.#searchedTo) + 1, tail.lastIndex)) {
-      const fireAt = entry.kind === "command" ? this.#times.setBy(entry) : null;
-      if (fireAt !== null) this.#unapplied.push({ index: entry.index, fireAt });
+      const ringAt = entry.kind === "command" ? this.#times.setBy(entry) : null;
+      if (ringAt !== null) this.#unapplied.push({ index: entry.index, ringAt });
     }
     this.#searchedTo = tail.lastIndex;
     this.#unapplied = this.#unapplied.filter(({ index }) => index > applier.applied);
