@@ -10,7 +10,7 @@ export class Counts {
     return this.#counts.get(what) ?? 0;
   }
 
-  /** Returns only the counts of `names`, under new names. */
+  /** @internal Returns only the counts of `names`, under new names. */
   select(names: readonly string[], rename: (what: string) => string): Counts {
     const selected = new Counts();
     for (const what of names) for (let n = this.get(what); n > 0; n--) selected.add(rename(what));
