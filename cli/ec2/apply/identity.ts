@@ -51,7 +51,7 @@ async function requireUnchanged({ account, found }: ApplyContext): Promise<void>
 export function changedMeanwhile({ cluster }: Account): RaftLiteError {
   return new RaftLiteError(
     CHANGED_MEANWHILE,
-    `somebody else has changed the cluster ${cluster} meanwhile: run the command again`,
+    `cluster ${cluster} was changed concurrently: run the command again`,
   );
 }
 

@@ -176,7 +176,7 @@ function requireMajority(context: DeployContext, health: ClusterHealth, node: No
   if ((health.nodes.length - 1 - ill.length) * 2 > health.nodes.length && health.view.quorum) return;
   const why = health.isUnreachable
     ? `no node answers here. If your own address has changed, \`${context.commandLine("authorize")}\` lets it in`
-    : `${ill.join(", ") || health.view.summary}. Mend those first: \`${context.commandLine("up")}\` brings back every node that has its volume`;
+    : `${ill.join(", ") || health.view.summary}. Repair those nodes first: \`${context.commandLine("up")}\` brings back every node that has its volume`;
   throw new RaftLiteError(
     "majority-in-danger",
     `${node} can come back only while the others have a majority, and ${why}`,

@@ -89,6 +89,6 @@ export function refuseSecondReplacement(
   const words = `replace ${other.id}${other.rejoin?.stage === "asked" ? " --keep-id" : ""}`;
   throw new RaftLiteError(
     "replacement-under-way",
-    `${other.id} is being replaced: wait for it, go on with \`${context.commandLine(words)}\` if that was interrupted, or say --force`,
+    `${other.id} is being replaced: wait for it, resume with \`${context.commandLine(words)}\` if that was interrupted, or use --force`,
   );
 }

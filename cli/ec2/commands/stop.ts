@@ -53,7 +53,7 @@ function requireMajority(context: DeployContext, health: ClusterHealth, node: No
     "majority-in-danger",
     health.isUnreachable
       ? `it is unknown whether a majority is left without ${node} (${unreachableText(context)}). --force stops it anyway`
-      : `without ${node} there is no majority (${behind.join(", ")}): run \`${context.commandLine("start")}\` first, or say --force`,
+      : `without ${node} there is no majority (${behind.join(", ")}): run \`${context.commandLine("start")}\` first, or use --force`,
   );
 }
 

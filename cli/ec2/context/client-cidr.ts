@@ -60,7 +60,7 @@ function readCidr(text: string): string {
   const canonical = `${firstOf(address, bits)}/${bits}`;
   if (!canonical.startsWith(`${address}/`)) {
     throw usageError(
-      `--client-cidr: "${text}" is not the first address of its block: say ${canonical} for the block, ${address} for the one`,
+      `--client-cidr: "${text}" is not the first address of its block: use ${canonical} for the block, or ${address} for one address`,
     );
   }
   return canonical;
@@ -107,7 +107,7 @@ function reasonOf(error: unknown): string {
 function unknown(why: string, cause?: unknown): RaftLiteError {
   return new RaftLiteError(
     "operator-address-unknown",
-    `your own address is not known (${why}): say --client-cidr ADDRESS, the address or block that may talk to the nodes`,
+    `your own address is not known (${why}): use --client-cidr ADDRESS, the address or block that may talk to the nodes`,
     { cause },
   );
 }

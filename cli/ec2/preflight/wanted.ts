@@ -174,7 +174,7 @@ export async function recordOfNew(
     throw new RaftLiteError(
       "data-volumes-kept",
       `an earlier cluster of this name has left the data volumes ${list}, and a cluster of ${nodes} nodes needs all of its own or none: ` +
-        `${kept.size === 3 || kept.size === 5 ? `say --nodes ${kept.size}, ` : ""}delete them with \`${account.commandLine("destroy --delete-data")}\`, or choose another --name`,
+        `${kept.size === 3 || kept.size === 5 ? `use --nodes ${kept.size}, ` : ""}delete them with \`${account.commandLine("destroy --delete-data")}\`, or choose another --name`,
     );
   }
   const instanceType = requested.instanceType ?? DEFAULT_INSTANCE_TYPE;

@@ -199,7 +199,7 @@ describe("`ec2 update`", () => {
       parameter.value = parameter.value.replace("t3.small", "t3.medium");
     };
     const { error } = await d.update({ yes: false });
-    expect(error?.message).toMatch(/somebody else has changed the cluster raft-lite meanwhile/);
+    expect(error?.message).toMatch(/cluster raft-lite was changed concurrently/);
     expect(parameter.value).toContain("t3.medium");
     expect((await d.update()).code).toBe(0);
     expect(parameter.value).toContain("t3.medium");

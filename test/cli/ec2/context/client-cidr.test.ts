@@ -19,10 +19,10 @@ describe("--client-cidr", () => {
   test.each([
     [
       "10.1.2.3/8",
-      /"10\.1\.2\.3\/8" is not the first address of its block: say 10\.0\.0\.0\/8 for the block, 10/,
+      /"10\.1\.2\.3\/8" is not the first address of its block: use 10\.0\.0\.0\/8 for the block, or 10/,
     ],
-    ["203.0.113.255/25", /say 203\.0\.113\.128\/25 for the block/],
-    ["1.2.3.4/0", /say 0\.0\.0\.0\/0 for the block/],
+    ["203.0.113.255/25", /use 203\.0\.113\.128\/25 for the block/],
+    ["1.2.3.4/0", /use 0\.0\.0\.0\/0 for the block/],
     ["2001:db8::/32", /"2001:db8::\/32" is IPv6, and the nodes have IPv4 addresses only/],
     ["::1", /is IPv6/],
     ["", /"" is not a block of IPv4 addresses: say for example/],
@@ -96,7 +96,7 @@ describe("the operator's address", () => {
       );
       expect(error).toMatchObject({ code: "operator-address-unknown" });
       expect(error.message).toMatch(reason);
-      expect(error.message).toMatch(/^your own address is not known .*: say --client-cidr ADDRESS/);
+      expect(error.message).toMatch(/^your own address is not known .*: use --client-cidr ADDRESS/);
       expect(error.message).not.toMatch(/\n|html/);
     },
   );
