@@ -23,3 +23,20 @@ test.skipIf(firstReleaseMissing !== null)(
     expect(await ask("friday/count")).toBe(2001);
   },
 );
+
+test.skipIf(firstReleaseMissing !== null)(
+  "0.10 and the current release import each other's exports, also in a mixed group",
+  async ({ sandbox }) => {
+    const [now, old] = [PRESENT.folder, unpackRelease("tenth").folder];
+    const { ask, deploy } = await openCopiesSite(sandbox);
+    await deploy({ folders: [old, old, old, old] });
+    await ask("friday/book/20");
+    await ask("friday/save");
+    await deploy({ folders: [now, now, now, old] });
+    expect([await ask("copy/restore"), await ask("copy/equals")]).toEqual(["done", true]);
+    expect(await ask("copy/book/1")).toBe(21);
+    await ask("copy/save");
+    await deploy({ folders: [old, old, old, old] });
+    expect([await ask("friday/restore"), await ask("friday/count")]).toEqual(["done", 21]);
+  },
+);

@@ -55,7 +55,7 @@ describe.each([
   ["b6b6f25", third],
   ["c6d1566b", fourth],
   ["cdc629a4", fifth],
-  ["b603a5b0, ce0712b0, ad2534f6 or 11843636", sixth],
+  ["b603a5b0, ce0712b0, ad2534f6, 11843636 or 9ba31c63", sixth],
 ])("interfaces implemented as commit %s defined them", (_commit, written) => {
   test("custom implementations of an earlier release's interfaces still serve keys, application routes and peer RPCs", async () => {
     const { bench, client, ask, stop } = await cluster(written, () => new KeyValueStore());

@@ -17,6 +17,7 @@ const WRITERS: Record<ObjectFormat, ReleaseName> = {
   "8-ce0712b0": "seventh",
   "8-ad2534f6": "eighth",
   "8-11843636": "ninth",
+  "8-9ba31c63": "tenth",
 };
 
 /**

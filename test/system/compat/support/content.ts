@@ -1,6 +1,6 @@
 /**
  * The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9; 5 to 7 by b6b6f25; 7 also by
- * c6d1566b, cdc629a4, b603a5b0, ce0712b0, ad2534f6 and 11843636. The last four write 9 once a key has had an expiry.
+ * c6d1566b, cdc629a4, b603a5b0, ce0712b0, ad2534f6, 11843636 and 9ba31c63. The last five write 9 once a key has had an expiry.
  */
 export const FORMATS = [
   2,
@@ -15,10 +15,12 @@ export const FORMATS = [
   "7-ce0712b0",
   "7-ad2534f6",
   "7-11843636",
+  "7-9ba31c63",
   9,
   "9-ce0712b0",
   "9-ad2534f6",
   "9-11843636",
+  "9-9ba31c63",
 ] as const;
 export type Format = (typeof FORMATS)[number];
 
@@ -30,6 +32,7 @@ export const OBJECT_FORMATS = [
   "8-ce0712b0",
   "8-ad2534f6",
   "8-11843636",
+  "8-9ba31c63",
 ] as const;
 export type ObjectFormat = (typeof OBJECT_FORMATS)[number];
 
@@ -59,10 +62,12 @@ export const BACKUP_FORMATS: readonly Format[] = [
   "7-ce0712b0",
   "7-ad2534f6",
   "7-11843636",
+  "7-9ba31c63",
   9,
   "9-ce0712b0",
   "9-ad2534f6",
   "9-11843636",
+  "9-9ba31c63",
 ];
 
 /**
