@@ -14,11 +14,18 @@ function run(sandbox: Sandbox, args: readonly string[], failing = "") {
   write(join(checkout, ".ci/as-stranger"), 'exec "$@"');
   write(join(bin, "node"), 'shift; exec "$@"');
   for (const name of ["npm", "apt-get", "micromamba", "actionlint"])
-    write(join(bin, name), `echo "${name} $*"; [ "$*" != "run ${failing}" ]`);
+    write(join(bin, name), `echo "${name} $*"; echo "$TEST_TOOLS" >tools; [ "$*" != "run ${failing}" ]`);
   const PATH = `${bin}:${process.env.PATH}`;
   const { status, stdout, stderr } = spawnSync(join(checkout, ".ci/run"), args, {
     encoding: "utf8",
-    env: { ...process.env, PATH, TMPDIR: sandbox.folder("tmp"), TEST_SEED: "7", MOTO_PYTHON: "true" },
+    env: {
+      ...process.env,
+      PATH,
+      TMPDIR: sandbox.folder("tmp"),
+      TEST_SEED: "7",
+      TEST_TOOLS: undefined,
+      MOTO_PYTHON: "true",
+    },
   });
   return { status, stdout, stderr, scripts: stdout.match(/(?<=^npm run ).*/gm) ?? [] };
 }
@@ -50,6 +57,15 @@ describe.runIf(process.platform === "linux")("`.ci/run`", { tags: "long" }, () =
       stdout: expect.stringMatching(/\n\d+ passed, 1 failed, 0 skipped\n$/),
       scripts: ["check"],
     });
+  });
+
+  test("tells the tests which programs it installs", ({ sandbox }) => {
+    run(sandbox, ["old sqlite"]);
+    const tools = readFileSync(join(sandbox.folder("checkout"), "tools"), "utf8")
+      .trim()
+      .split(" ");
+    expect(tools).toEqual(expect.arrayContaining(["strace", "script", "logrotate"]));
+    expect(tools).not.toContain("chromium");
   });
 
   test("checks the bundle sizes right after `check`", ({ sandbox }) => {

@@ -1,7 +1,7 @@
-import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { hasTool } from "./process/find-tool.ts";
 
 /** What tests must know of the machine that they run on. */
 
@@ -13,7 +13,7 @@ export const IS_WINE: boolean = process.env.TEST_WINE === "1";
 
 /** Whether git is installed. A downloaded copy of the sources must work without it. */
 export function hasGit(): boolean {
-  return spawnSync("git", ["--version"]).status === 0;
+  return hasTool("git", ["--version"]);
 }
 
 /** Whether a link to a directory can be made, on Windows as a junction. Some file systems have none. */

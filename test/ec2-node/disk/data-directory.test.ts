@@ -13,6 +13,7 @@ import { LogStore } from "../../../shared/storage/log-store.ts";
 import { command } from "../../shared/storage/entries.ts";
 import { SHORT_WAL, withDirectory } from "../../shared/storage/support.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
+import { hasTool } from "../../support/process/find-tool.ts";
 
 const WRITER = fileURLToPath(new URL("./writer-process.ts", import.meta.url));
 const A = { id: "A", mintStoreId: () => "store-1" };
@@ -192,7 +193,7 @@ describe("kill -9", () => {
 async function mounted(path: string, options: string, work: () => Promise<void>): Promise<boolean> {
   mkdirSync(path);
   if (process.platform !== "linux" || process.getuid?.() !== 0) return false;
-  if (spawnSync("/bin/mount", ["-t", "tmpfs", "-o", options, "tmpfs", path]).status !== 0) return false;
+  if (!hasTool("mount", ["-t", "tmpfs", "-o", options, "tmpfs", path])) return false;
   try {
     await work();
   } finally {

@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import fs, { closeSync, mkdirSync, openSync, readFileSync, realpathSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { basename, join, resolve } from "node:path";
@@ -7,6 +7,7 @@ import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
 import { realSyncs } from "../../../ec2-node/disk/write-ahead-log.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { withDirectory } from "../../shared/storage/support.ts";
+import { hasTool } from "../../support/process/find-tool.ts";
 
 /**
  * These tests check the order of the real writes and syncs, including SQLite's. A power cut misses some of them, because on
@@ -46,69 +47,63 @@ function parseTrace(trace: string, root: string): Map<string, string[]> {
   return steps;
 }
 
-describe.runIf(spawnSync("strace", [...STRACE, "true"]).status === 0)(
-  "system calls",
-  { tags: "long" },
-  () => {
-    let steps: Map<string, string[]>;
+describe.runIf(hasTool("strace", [...STRACE, "true"]))("system calls", { tags: "long" }, () => {
+  let steps: Map<string, string[]>;
 
-    beforeAll(() =>
-      withDirectory(async (directory) => {
-        const path = (name: string) => join(realpathSync(directory), name);
-        const node = await startNode({ id: "A", port: 0, dataDir: path("A") });
-        await node.execute("SET x=1");
-        await node.stop();
-        await backUpDirectory(path("source"), path("A"), { replace: false });
-        mkdirSync(path("root"));
-        const stdout = openSync(path("root/stdout"), "w");
-        const program = [process.execPath, join(import.meta.dirname, "traced-process.ts"), path("source")];
-        execFileSync("strace", [...STRACE, "--output", path("trace"), ...program], {
-          cwd: path("root"),
-          // strace cannot see the operations of io_uring.
-          env: { ...process.env, UV_USE_IO_URING: "0" },
-          stdio: ["ignore", stdout, "pipe"],
-          timeout: 120_000,
-        });
-        closeSync(stdout);
-        steps = parseTrace(readFileSync(path("trace"), "utf8"), path("root"));
-      }),
-    );
+  beforeAll(() =>
+    withDirectory(async (directory) => {
+      const path = (name: string) => join(realpathSync(directory), name);
+      const node = await startNode({ id: "A", port: 0, dataDir: path("A") });
+      await node.execute("SET x=1");
+      await node.stop();
+      await backUpDirectory(path("source"), path("A"), { replace: false });
+      mkdirSync(path("root"));
+      const stdout = openSync(path("root/stdout"), "w");
+      const program = [process.execPath, join(import.meta.dirname, "traced-process.ts"), path("source")];
+      execFileSync("strace", [...STRACE, "--output", path("trace"), ...program], {
+        cwd: path("root"),
+        // strace cannot see the operations of io_uring.
+        env: { ...process.env, UV_USE_IO_URING: "0" },
+        stdio: ["ignore", stdout, "pipe"],
+        timeout: 120_000,
+      });
+      closeSync(stdout);
+      steps = parseTrace(readFileSync(path("trace"), "utf8"), path("root"));
+    }),
+  );
 
-    const CHECKPOINT = "write db, await db, write wal, await wal";
-    const CLOSE = "sync wal, write db, sync db, unlink wal";
+  const CHECKPOINT = "write db, await db, write wal, await wal";
+  const CLOSE = "sync wal, write db, sync db, unlink wal";
 
-    test.each([
-      ["directory", "mkdir parent, mkdir data, sync parent, sync root"],
-      [
-        "create",
-        "sync data, (write db, sync db, )+write wal, .*, write wal, write db, sync wal, sync db, sync data",
-      ],
-      ["reopen", "write db, sync wal, sync db, sync data"],
-      ["commit", "write wal, await wal"],
-      ["unsynced limit", "write wal, sync wal, write wal, await wal"],
-      ["checkpoint", `write wal, await wal, ${CHECKPOINT}`],
-      ["overdue checkpoint", `write wal, .*, sync wal, ${CHECKPOINT}`],
-      [
-        "lock",
-        "write wal, (sync wal, ){2}write db, sync db, sync wal, unlink wal, (sync data, write db, sync db, ){2}sync data",
-      ],
-      ["close", `.*write wal, await wal, ${CLOSE}`],
-      ["exit", CLOSE],
-      ["backup", "write backup.unfinished, await backup.unfinished, rename backup.unfinished, sync root"],
-      ["redirected backup", "write stdout, sync stdout"],
-      ["restore", `mkdir restored, sync root, .*, ${CLOSE}, rename db, sync restored`],
-    ])("of the step %j", (step, pattern) => {
-      expect(steps.get(step)?.join(", ")).toMatch(new RegExp(`^${pattern}$`));
-    });
+  test.each([
+    ["directory", "mkdir parent, mkdir data, sync parent, sync root"],
+    [
+      "create",
+      "sync data, (write db, sync db, )+write wal, .*, write wal, write db, sync wal, sync db, sync data",
+    ],
+    ["reopen", "write db, sync wal, sync db, sync data"],
+    ["commit", "write wal, await wal"],
+    ["unsynced limit", "write wal, sync wal, write wal, await wal"],
+    ["checkpoint", `write wal, await wal, ${CHECKPOINT}`],
+    ["overdue checkpoint", `write wal, .*, sync wal, ${CHECKPOINT}`],
+    [
+      "lock",
+      "write wal, (sync wal, ){2}write db, sync db, sync wal, unlink wal, (sync data, write db, sync db, ){2}sync data",
+    ],
+    ["close", `.*write wal, await wal, ${CLOSE}`],
+    ["exit", CLOSE],
+    ["backup", "write backup.unfinished, await backup.unfinished, rename backup.unfinished, sync root"],
+    ["redirected backup", "write stdout, sync stdout"],
+    ["restore", `mkdir restored, sync root, .*, ${CLOSE}, rename db, sync restored`],
+  ])("of the step %j", (step, pattern) => {
+    expect(steps.get(step)?.join(", ")).toMatch(new RegExp(`^${pattern}$`));
+  });
 
-    test("of a write that interrupts a checkpoint", () => {
-      const blocking = steps.get("interrupted checkpoint")!.filter((call) => !call.startsWith("await"));
-      expect(blocking.join(", ")).toMatch(
-        /^write wal, write db, sync db, write wal, sync wal(, write wal)+$/,
-      );
-    });
-  },
-);
+  test("of a write that interrupts a checkpoint", () => {
+    const blocking = steps.get("interrupted checkpoint")!.filter((call) => !call.startsWith("await"));
+    expect(blocking.join(", ")).toMatch(/^write wal, write db, sync db, write wal, sync wal(, write wal)+$/);
+  });
+});
 
 test("a failed fdatasync is reported, and each kind of sync uses its own descriptor", async () => {
   onTestFinished(() => {

@@ -8,6 +8,7 @@ import { expect, vi } from "vitest";
 import { createCa } from "../../../cli/certs/issue.ts";
 import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { TlsListener } from "../../../ec2-node/tls/tls-listener.ts";
+import { hasTool } from "../../support/process/find-tool.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { writeSet } from "./support.ts";
@@ -54,7 +55,7 @@ test("a handshake that OpenSSL refuses is reported at once", async ({ sandbox })
   expect(said).toEqual([expect.stringContaining("The TLS handshake with a caller at 127.0.0.1 failed")]);
 });
 
-test.runIf(/OpenSSL/.test(String(spawnSync("curl", ["--version"]).stdout)))(
+test.runIf(hasTool("curl") && /OpenSSL/.test(String(spawnSync("curl", ["--version"]).stdout)))(
   "a TLS alert from curl is logged immediately, with the caller's address",
   { tags: "long" },
   async ({ sandbox }) => {

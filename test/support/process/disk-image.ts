@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { until } from "../until.ts";
+import { hasTool } from "./find-tool.ts";
 import type { Sandbox } from "./sandbox.ts";
 
 /** Keeps ext4 from saving what was not synced: by default it commits every 5 s, and flushes a file that replaces another. */
@@ -16,6 +17,7 @@ function run(command: string, ...args: string[]): string {
 /** Whether this user may mount an image through a loop device. */
 export function canMountImages(): boolean {
   if (process.platform !== "linux" || process.getuid?.() !== 0) return false;
+  if (!hasTool("mkfs.ext4") || !hasTool("mount")) return false;
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-image-"));
   const trial = "mkfs.ext4 -q image 4M && mkdir disk && mount -o loop image disk && umount disk";
   const { status } = spawnSync("sh", ["-c", trial], { cwd: directory });

@@ -2,11 +2,13 @@ import { spawn, spawnSync } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, rmdirSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { hasTool } from "./find-tool.ts";
 import type { Running } from "./running.ts";
 import type { Sandbox } from "./sandbox-test.ts";
 
 /** Whether strace is there and may attach to this user's processes. */
 export async function canInject(): Promise<boolean> {
+  if (!hasTool("strace")) return false;
   const target = spawn("sleep", ["60"], { stdio: "ignore" });
   const strace = spawn("strace", [...straceArgs("error=EIO"), "-p", String(target.pid)]);
   try {
@@ -36,7 +38,7 @@ export async function injectSyncs(sandbox: Sandbox, target: Running, fault: stri
 /** Whether this user may mount file systems. */
 export function canMount(): boolean {
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-mount-"));
-  const mounted = spawnSync("mount", ["-t", "tmpfs", "-o", "size=64k", "tmpfs", directory]).status === 0;
+  const mounted = hasTool("mount", ["-t", "tmpfs", "-o", "size=64k", "tmpfs", directory]);
   if (mounted) spawnSync("umount", [directory]);
   rmdirSync(directory);
   return mounted;

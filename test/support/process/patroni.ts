@@ -2,6 +2,7 @@ import { execFile, spawnSync } from "node:child_process";
 import { chmodSync, chownSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { hasTool } from "./find-tool.ts";
 import { call } from "./http.ts";
 import type { Running } from "./running.ts";
 import type { Sandbox } from "./sandbox.ts";
@@ -18,7 +19,7 @@ const FILES = {
 
 /** The required Debian packages that are not installed. */
 export const missingPackages: readonly string[] = Object.entries(FILES).flatMap(([name, path]) =>
-  existsSync(path) ? [] : [name],
+  hasTool(path) ? [] : [name],
 );
 
 /** An environment without the user's CONSUL_HTTP_ADDR, PGHOST and proxies, which would point to other servers. */

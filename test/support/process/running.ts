@@ -1,7 +1,8 @@
 import type { ChildProcess } from "node:child_process";
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { IS_WINDOWS } from "../machine.ts";
 import { LIMIT_MS, until } from "../until.ts";
+import { hasTool } from "./find-tool.ts";
 
 export interface Ending {
   readonly code: number | null;
@@ -20,7 +21,7 @@ export interface RunOptions {
  * aborted test run leaves no nodes behind.
  */
 const LEASH = ["setpriv", "--pdeathsig", "KILL"];
-const leash = spawnSync(LEASH[0]!, [...LEASH.slice(1), "true"]).status === 0 ? LEASH : [];
+const leash = hasTool(LEASH[0]!, [...LEASH.slice(1), "true"]) ? LEASH : [];
 
 /** A test's child process. It has its own process group, as if started from a terminal. */
 export class Running {

@@ -8,8 +8,9 @@ import { realSyncs } from "../../../ec2-node/disk/write-ahead-log.ts";
 import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
 import type { TlsSettings } from "../../../ec2-node/tls/settings.ts";
 import { KeyExpiry } from "../../../shared/node/requests/key-expiry.ts";
-import { has, runTool } from "../../cli/ec2/support/tool.ts";
+import { runTool } from "../../cli/ec2/support/tool.ts";
 import { writeSet } from "../../ec2-node/tls/support.ts";
+import { hasTool } from "../../support/process/find-tool.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
@@ -229,7 +230,7 @@ test("every alert rule has a test case in which it fires", () => {
   expect(new Set(RULES.match(/(?<=alert: )\S+/g))).toEqual(new Set(tested));
 });
 
-describe.skipIf(!has("promtool"))("promtool", () => {
+describe.skipIf(!hasTool("promtool"))("promtool", () => {
   for (const [name, one] of Object.entries(CASES)) {
     test(`Prometheus alerts for ${name}: ${one.fires.join(", ") || "no alert"}`, async ({ sandbox }) => {
       const tls = one.certificateDays ? await certificate(sandbox, one.certificateDays) : undefined;

@@ -214,6 +214,7 @@ test("a replayed idempotency key is not logged as a second change, even after a 
 });
 
 const MANUAL = "docs/operating/security.md";
+const LOGROTATE = findTool("logrotate");
 
 test.skipIf(findTool("jq") === null)("the manual's search continues after a torn line", ({ sandbox }) => {
   const line = blocksOf(MANUAL, "json").find((block) => block.includes("delete-prefix"))!;
@@ -226,30 +227,27 @@ test.skipIf(findTool("jq") === null)("the manual's search continues after a torn
   );
 });
 
-test.skipIf(!existsSync("/usr/sbin/logrotate"))(
-  "the manual's logrotate stanza loses no line",
-  async ({ sandbox }) => {
-    const { node, client, path } = await audited(sandbox);
-    const { uid, gid } = userInfo();
-    const stanza = blocksOf(MANUAL, "logrotate")[0]!
-      .replace("/var/lib/raft-lite", sandbox.directory)
-      .replace("su raft-lite raft-lite", `su ${uid} ${gid}`)
-      .replace("systemctl reload raft-lite", `kill -HUP ${readFileSync(join(path, "../raft.pid"), "utf8")}`);
-    writeFileSync(join(sandbox.directory, "stanza"), stanza, { mode: 0o644 });
-    const run = (line: string) =>
-      execFileSync("sh", ["-c", line], { cwd: sandbox.directory, encoding: "utf8" });
-    for (const key of "abc") {
-      await client.put(key, VALUE);
-      run("/usr/sbin/logrotate --force --state state stanza");
-      await until("the node has reopened the file", () => existsSync(path));
-    }
-    node.signal("SIGTERM");
-    await node.ended();
-    expect(existsSync(`${path}.3.gz`)).toBe(true);
-    expect(
-      run("gzip -dcf data/audit.log*")
-        .match(/(?<="key":")./g)!
-        .sort(),
-    ).toEqual([..."abc"]);
-  },
-);
+test.skipIf(LOGROTATE === null)("the manual's logrotate stanza loses no line", async ({ sandbox }) => {
+  const { node, client, path } = await audited(sandbox);
+  const { uid, gid } = userInfo();
+  const stanza = blocksOf(MANUAL, "logrotate")[0]!
+    .replace("/var/lib/raft-lite", sandbox.directory)
+    .replace("su raft-lite raft-lite", `su ${uid} ${gid}`)
+    .replace("systemctl reload raft-lite", `kill -HUP ${readFileSync(join(path, "../raft.pid"), "utf8")}`);
+  writeFileSync(join(sandbox.directory, "stanza"), stanza, { mode: 0o644 });
+  const run = (line: string) =>
+    execFileSync("sh", ["-c", line], { cwd: sandbox.directory, encoding: "utf8" });
+  for (const key of "abc") {
+    await client.put(key, VALUE);
+    run(`${LOGROTATE} --force --state state stanza`);
+    await until("the node has reopened the file", () => existsSync(path));
+  }
+  node.signal("SIGTERM");
+  await node.ended();
+  expect(existsSync(`${path}.3.gz`)).toBe(true);
+  expect(
+    run("gzip -dcf data/audit.log*")
+      .match(/(?<="key":")./g)!
+      .sort(),
+  ).toEqual([..."abc"]);
+});

@@ -1,6 +1,6 @@
-import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { expect } from "vitest";
+import { hasTool } from "../../support/process/find-tool.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
@@ -25,7 +25,7 @@ test.concurrent("after the leader is killed, a follower logs that it lost the le
   );
 });
 
-const hasScript = spawnSync("script", ["--version"]).status === 0;
+const hasScript = hasTool("script", ["--version"]);
 
 test
   .runIf(hasScript)

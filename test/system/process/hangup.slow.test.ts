@@ -1,8 +1,8 @@
-import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { startCluster } from "../../support/process/cluster-page.ts";
+import { hasTool } from "../../support/process/find-tool.ts";
 import { call } from "../../support/process/http.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
@@ -68,7 +68,7 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-test.runIf(spawnSync("script", ["--version"]).status === 0)(
+test.runIf(hasTool("script", ["--version"]))(
   "a node on a terminal stops when the terminal is closed",
   async ({ sandbox }) => {
     const [port] = await sandbox.ports(1);

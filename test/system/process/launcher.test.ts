@@ -1,5 +1,5 @@
 import type { ChildProcess } from "node:child_process";
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {
   copyFileSync,
@@ -14,6 +14,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { IS_WINDOWS, removeTemporary } from "../../support/machine.ts";
+import { hasTool } from "../../support/process/find-tool.ts";
 import { oldNode } from "../../support/process/sandbox-test.ts";
 
 /**
@@ -166,7 +167,7 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", { tags:
   });
 
   const AS_PROCESS_1 = ["--pid", "--fork"];
-  const canBeProcess1 = spawnSync("unshare", [...AS_PROCESS_1, "true"]).status === 0;
+  const canBeProcess1 = hasTool("unshare", [...AS_PROCESS_1, "true"]);
   test.runIf(canBeProcess1)("as PID 1, the launcher exits with 137 when the program is killed", async () => {
     const words = [...AS_PROCESS_1, process.execPath, join(home, "bin/raft-lite.js"), "be-killed"];
     expect(await once(run("unshare", words, "--no-strip-types").process, "close")).toEqual([137, null]);

@@ -1,9 +1,9 @@
-import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { expect } from "vitest";
+import { hasTool } from "../../support/process/find-tool.ts";
 import { call } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
@@ -189,7 +189,7 @@ test("CTRL+C while `restore` waits for a pipe leaves no files behind", async ({ 
   expect(readdirSync(sandbox.directory)).toEqual(["fifo"]);
 });
 
-test.skipIf(spawnSync("script", ["--version"]).status !== 0)(
+test.skipIf(!hasTool("script", ["--version"]))(
   "`backup` and `restore` refuse to use a terminal for the backup data",
   async ({ sandbox }) => {
     for (const words of ["backup - --data-dir A", "restore - --id A --data-dir A"]) {

@@ -1,13 +1,13 @@
-import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
+import { hasTool } from "../../support/process/find-tool.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 
 /** Checks that only the `ec2` command loads the AWS SDK, by tracing which files each command opens. */
 
-const hasStrace = spawnSync("strace", ["-f", "--seccomp-bpf", "-o", "/dev/null", "true"]).status === 0;
+const hasStrace = hasTool("strace", ["-f", "--seccomp-bpf", "-o", "/dev/null", "true"]);
 
 /**
  * The SDK files opened by a command line and by all that it starts. PORT is the first of three free ports; NOBODY is an

@@ -4,6 +4,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
+import { hasTool } from "../../support/process/find-tool.ts";
 import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
@@ -63,7 +64,7 @@ function isRefused(port: number): Promise<boolean> {
   });
 }
 
-const hasCurl = spawnSync("curl", ["--version"]).status === 0;
+const hasCurl = hasTool("curl");
 
 describe.concurrent("`start`", () => {
   test("`start` prints the nodes' URLs, commands to try, and how to delete the data", async ({ sandbox }) => {
@@ -194,7 +195,7 @@ describe.concurrent("`start`", () => {
     );
   });
 
-  const hasScript = spawnSync("script", ["--version"]).status === 0;
+  const hasScript = hasTool("script", ["--version"]);
   test.runIf(hasScript)("`start` shows a live status table on a terminal", async ({ sandbox }) => {
     const { port, words } = await place(sandbox);
     const words_ = ["start", ...words].map((word) => `'${word}'`).join(" ");

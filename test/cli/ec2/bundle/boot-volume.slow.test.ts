@@ -1,7 +1,7 @@
 import { createCipheriv } from "node:crypto";
 import { describe, expect, test } from "vitest";
+import { hasTool } from "../../../support/process/find-tool.ts";
 import { BootMachine } from "../support/boot-machine.ts";
-import { has } from "../support/tool.ts";
 
 /** These tests check which data volumes an instance's boot script formats. */
 
@@ -10,7 +10,7 @@ const ZEROS = Buffer.alloc(4 * MIB);
 const NOISE = createCipheriv("aes-128-ctr", Buffer.alloc(16, 7), Buffer.alloc(16)).update(ZEROS);
 
 const lacks = (...tools: string[]): boolean =>
-  process.platform !== "linux" || !tools.every((tool) => has(tool) || has(`/sbin/${tool}`));
+  process.platform !== "linux" || !tools.every((tool) => hasTool(tool));
 
 /** Returns a copy of `content` with hexadecimal bytes at the given offsets. */
 function patched(content: Buffer, patches: Record<number, string>): Buffer {

@@ -2,9 +2,10 @@ import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { hasTool } from "../../../support/process/find-tool.ts";
 import { CHECKOUT } from "../../../support/process/sandbox-test.ts";
 import type { ToolRun } from "../support/tool.ts";
-import { canAnalyzeUnits, has, runTool } from "../support/tool.ts";
+import { canAnalyzeUnits, runTool } from "../support/tool.ts";
 
 /** These tests check an EC2 instance's scripts with shellcheck, and its systemd unit with systemd-analyze. */
 
@@ -12,7 +13,7 @@ const SOURCES = join(CHECKOUT, "cli/ec2/bundle");
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-unit-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
-describe.skipIf(!has("shellcheck"))("shellcheck reports no findings", () => {
+describe.skipIf(!hasTool("shellcheck"))("shellcheck reports no findings", () => {
   test.each([
     ...["backup", "boot", "fetch", "fetch-secret", "install.sh", "raft-lite"].map(
       (name) => `cli/ec2/bundle/${name}`,

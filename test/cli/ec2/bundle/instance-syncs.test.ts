@@ -5,12 +5,12 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { thisInstance } from "../../../../cli/ec2/bundle/this-instance.ts";
 import { withDirectory } from "../../../shared/storage/support.ts";
 import { IS_WINDOWS } from "../../../support/machine.ts";
+import { hasTool } from "../../../support/process/find-tool.ts";
 import { BootMachine } from "../support/boot-machine.ts";
-import { has } from "../support/tool.ts";
 
 /** These tests check what an instance syncs outside its node's data directory. */
 
-describe.runIf(has("strace") && has("/sbin/mkfs.ext4"))("an instance's scripts", { tags: "long" }, () => {
+describe.runIf(hasTool("strace") && hasTool("mkfs.ext4"))("an instance's scripts", { tags: "long" }, () => {
   /** Returns a machine that lists each start of these programs, and their syncs, in the file `calls`. */
   function tracing(...programs: string[]): BootMachine {
     const machine = new BootMachine(Buffer.alloc(4 << 20));

@@ -9,9 +9,10 @@ import type { NodeLaunch } from "../../../../cli/ec2/plan/user-data.ts";
 import { installLine, USER_DATA_LIMIT_BYTES, userData } from "../../../../cli/ec2/plan/user-data.ts";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import { IS_WINDOWS } from "../../../support/machine.ts";
+import { hasTool } from "../../../support/process/find-tool.ts";
 import type { CloudConfig } from "../support/launch.ts";
 import { launchOf, SHA256 } from "../support/launch.ts";
-import { has, runTool } from "../support/tool.ts";
+import { runTool } from "../support/tool.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-user-data-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -133,14 +134,18 @@ describe("the user data as a cloud-init document", () => {
     }
   });
 
-  test.skipIf(!has("cloud-init"))("the user data passes cloud-init's schema check", { tags: "long" }, () => {
-    for (const launch of [launchOf("A", 5), launchOf()]) {
-      const file = join(directory, "user-data");
-      writeFileSync(file, userData(launch));
-      const { status, output } = runTool("cloud-init", ["schema", "--config-file", file]);
-      expect([status, output]).toEqual([0, expect.stringMatching(/^Valid (cloud-config|schema)/)]);
-    }
-  });
+  test.skipIf(!hasTool("cloud-init"))(
+    "the user data passes cloud-init's schema check",
+    { tags: "long" },
+    () => {
+      for (const launch of [launchOf("A", 5), launchOf()]) {
+        const file = join(directory, "user-data");
+        writeFileSync(file, userData(launch));
+        const { status, output } = runTool("cloud-init", ["schema", "--config-file", file]);
+        expect([status, output]).toEqual([0, expect.stringMatching(/^Valid (cloud-config|schema)/)]);
+      }
+    },
+  );
 });
 
 describe("the size of the user data", () => {

@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { resolve } from "node:path";
 import { CLIENT_PORT } from "../../../../cli/ec2/plan/names.ts";
+import { hasTool } from "../../../support/process/find-tool.ts";
 import { Running } from "../../../support/process/running.ts";
 import type { Tap } from "./tap.ts";
 import { openTap } from "./tap.ts";
@@ -48,6 +49,7 @@ const PYTHON = process.env.MOTO_PYTHON ?? "python3";
 /** Returns why moto is unavailable on this machine, or null if it is available. */
 export function whyNoMoto(): string | null {
   if (process.platform !== "linux") return "only Linux has all of 127.0.0.0/8";
+  if (!hasTool(PYTHON)) return `${PYTHON} is not installed`;
   const { status, error, stderr } = spawnSync(PYTHON, ["-c", "import moto.server"], { encoding: "utf8" });
   if (status === 0) return null;
   return `no moto on this machine (pip install 'moto[server]'): ${error?.message ?? stderr.trim().split("\n").at(-1)}`;

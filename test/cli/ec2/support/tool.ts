@@ -1,4 +1,5 @@
 import { spawnSync } from "node:child_process";
+import { hasTool } from "../../../support/process/find-tool.ts";
 
 export interface ToolRun {
   readonly status: number | null;
@@ -6,13 +7,9 @@ export interface ToolRun {
   readonly output: string;
 }
 
-/** Whether the program is installed. */
-export function has(tool: string): boolean {
-  return spawnSync("sh", ["-c", `command -v ${tool}`]).status === 0;
-}
-
 /** Whether systemd-analyze has `--offline` and `--recursive-errors`. Ubuntu 22.04's has neither. */
 export function canAnalyzeUnits(): boolean {
+  if (!hasTool("systemd-analyze")) return false;
   const { output } = runTool("systemd-analyze", ["--version"]);
   return Number(/^systemd (\d+)/.exec(output)?.[1]) >= 250;
 }

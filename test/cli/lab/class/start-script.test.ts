@@ -5,12 +5,13 @@ import { describe, expect } from "vitest";
 import { labCommand } from "../../../../cli/commands/lab-command.ts";
 import { CLASS_TEMPLATE, START_SCRIPT, START_SCRIPT_PATH } from "../../../support/class-guide.ts";
 import { IS_WINDOWS } from "../../../support/machine.ts";
+import { hasTool } from "../../../support/process/find-tool.ts";
 import type { Sandbox } from "../../../support/process/sandbox-test.ts";
 import { CHECKOUT, test } from "../../../support/process/sandbox-test.ts";
 
 type Files = Record<string, string>;
 
-const hasPython = spawnSync(IS_WINDOWS ? "python" : "python3", ["--version"]).status === 0;
+const hasPython = hasTool(IS_WINDOWS ? "python" : "python3", ["--version"]);
 const SERVER = "def serve(): HTTPServer(request_vote)\n";
 const ECHO = "import sys\npeers = sys.argv[1:]\nprint(*peers)\n";
 const reading = (...options: string[]): string =>

@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { hasTool } from "../../../support/process/find-tool.ts";
 
 /** The programs needed to run isolated hosts. `TRIALS` checks the permissions to use them. */
 const PROGRAMS = [
@@ -30,7 +31,7 @@ const TRIALS = [
 export function whyNoHosts(): string | null {
   if (process.platform !== "linux") return "this is no Linux";
   if (process.getuid?.() !== 0) return "this user is not root";
-  const missing = PROGRAMS.filter((name) => spawnSync("sh", ["-c", `command -v ${name}`]).status !== 0);
+  const missing = PROGRAMS.filter((name) => !hasTool(name));
   if (missing.length > 0) return `no ${missing.join(", no ")}`;
   for (const trial of TRIALS) {
     const { status, stderr } = spawnSync("sh", ["-c", trial], { encoding: "utf8" });
