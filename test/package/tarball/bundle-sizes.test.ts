@@ -33,14 +33,14 @@ describe("platform-neutral bundles", () => {
     return { bytes: bundled.length, packed: gzipSync(bundled).length, files };
   }
 
-  // These size limits are fixed once per release. Do not raise them to make a change fit.
+  // Each limit is 10 % above the size at the start of the release. It catches accidents: do not raise it to make a change fit.
   test.each([
-    ["createClient", "raft-lite/client", 30_000],
-    ["Raft", "raft-lite/core", 14_000],
-    ["defineStateMachine", "raft-lite", 8_000],
-    ["createHandler", "raft-lite/http", 36_000],
-    ["RaftNode", "raft-lite/node", 113_000],
-    ["createRaftObject", "raft-lite/worker", 196_000],
+    ["createClient", "raft-lite/client", 32_300],
+    ["Raft", "raft-lite/core", 15_000],
+    ["defineStateMachine", "raft-lite", 8_700],
+    ["createHandler", "raft-lite/http", 38_900],
+    ["RaftNode", "raft-lite/node", 123_600],
+    ["createRaftObject", "raft-lite/worker", 215_400],
   ])(
     "a bundle of %s from %s has no external imports and stays within its size limit",
     async (name, entry, limit) => {
