@@ -21,8 +21,8 @@ type Ec2Commands = typeof import("../ec2/commands/commands.ts");
 type Ec2CommandName = Exclude<keyof Ec2Commands, "realTools">;
 type Options<Chosen extends Ec2CommandName> = Parameters<Ec2Commands[Chosen]>[0];
 
-/** `raft-lite ec2 …`: a cluster on EC2. */
-export function ec2Command(): Command {
+/** `raft-lite ec2 …`: a cluster on EC2. `run` receives the chosen command with its parsed flags. */
+export function ec2Command(run: typeof runUntilStopped = runUntilStopped): Command {
   const parent = new Command("ec2").description(
     "manage a cluster on EC2: three instances in three zones (docs/operating/ec2.md)",
   );
@@ -181,7 +181,10 @@ export function ec2Command(): Command {
 }
 
 /** Runs a command until it ends or the user stops it. All flags are checked before the SDK is loaded. */
-async function run<Chosen extends Ec2CommandName>(name: Chosen, options: Options<Chosen>): Promise<void> {
+async function runUntilStopped<Chosen extends Ec2CommandName>(
+  name: Chosen,
+  options: Options<Chosen>,
+): Promise<void> {
   const commands = await import("../ec2/commands/commands.ts");
   const command = commands[name] as (options: object, tools: Tools) => Promise<number>;
   const stop = new AbortController();

@@ -50,10 +50,10 @@ describe("`ec2 destroy`", () => {
 
   test("`ec2 destroy` asks for confirmation and changes nothing if declined", async () => {
     const d = onCloud();
-    await d.up();
+    await d.up({ yes: true });
     const before = inventory(d.cloud);
     d.answer = false;
-    expect(await d.destroy({ yes: false })).toMatchObject({ code: 1 });
+    expect(await d.destroy()).toMatchObject({ code: 1 });
     expect(d.questions).toEqual(["Take all of this away?"]);
     expect(inventory(d.cloud)).toEqual(before);
   });

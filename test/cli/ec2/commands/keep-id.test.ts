@@ -137,7 +137,7 @@ describe("`ec2 replace --keep-id`", () => {
   test("`ec2 replace --keep-id` asks for confirmation", async () => {
     const d = await wiped();
     d.answer = false;
-    expect((await d.replace("B", { ...KEEP, yes: false })).code).toBe(1);
+    expect((await d.replace("B", KEEP)).code).toBe(1);
     expect(d.questions.at(-1)).toMatch(/^Give up the data of B/);
     expect(launchOf(d, "B").keepsId).toBe(false);
   });

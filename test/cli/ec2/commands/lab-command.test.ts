@@ -2,7 +2,6 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { lab } from "../../../../cli/ec2/commands/lab.ts";
 import { checkReportDirectory } from "../../../../cli/lab/report/files.ts";
 import { onCloud } from "../support/on-cloud.ts";
 
@@ -16,9 +15,9 @@ function emptyDirectory(): string {
 
 test("a run without a verdict says that the earlier report is kept, if there is one", async () => {
   const [deployment, out] = [onCloud(), emptyDirectory()];
-  expect((await deployment.run(lab, { out })).stderr).toBe("");
+  expect((await deployment.ec2("lab", "--out", out)).stderr).toBe("");
   writeFileSync(join(out, "report.html"), "earlier");
-  const { error, stdout, stderr } = await deployment.run(lab, { out, json: true });
+  const { error, stdout, stderr } = await deployment.ec2("lab", "--out", out, "--json");
   expect(JSON.parse(stdout).error.message).toBe(error!.message);
   expect(stderr).toContain(`The earlier report is kept: ${join(out, "report.html")}\n`);
 });
@@ -36,6 +35,6 @@ test("the check of --out changes no earlier report, and notices a directory in a
 });
 
 test("a blank --student is refused", async () => {
-  const { error } = await onCloud().run(lab, { out: emptyDirectory(), student: " " });
+  const { error } = await onCloud().ec2("lab", "--out", emptyDirectory(), "--student", " ");
   expect(error!.message).toContain("--student is empty");
 });

@@ -1,39 +1,36 @@
 import { expect, test } from "vitest";
-import { lab } from "../../../../cli/ec2/commands/lab.ts";
-import { start } from "../../../../cli/ec2/commands/start.ts";
-import { stop } from "../../../../cli/ec2/commands/stop.ts";
 import { bundleOf } from "../support/deployment.ts";
 import { instanceOf, onCloud, running } from "../support/on-cloud.ts";
 
 test("stop leader stops the leader, status names the way back, and start takes it", async () => {
   const deployment = await running();
-  const stopped = await deployment.run(stop, { node: "Leader", json: true });
+  const stopped = await deployment.ec2("stop", "Leader", "--json");
   expect(JSON.parse(stopped.stdout)).toMatchObject({ node: "A", wasLeader: true });
   expect([...deployment.nodes.stopped]).toEqual(["A"]);
   expect((await deployment.status()).stdout).toMatch(/if A was stopped, `.* ec2 start A /);
-  expect((await deployment.run(start, {})).stdout).toContain("Started A: ");
-  expect((await deployment.run(start, {})).stdout).toContain("No node is stopped.");
-  expect((await deployment.run(start, { node: "a" })).stdout).toContain("A runs already.");
+  expect((await deployment.ec2("start")).stdout).toContain("Started A: ");
+  expect((await deployment.ec2("start")).stdout).toContain("No node is stopped.");
+  expect((await deployment.ec2("start", "a")).stdout).toContain("A runs already.");
 });
 
 test("stop refuses to leave no majority unless forced, and start does not wait for one", async () => {
   const deployment = await running();
-  expect((await deployment.run(stop, { node: "b" })).code).toBe(0);
-  expect((await deployment.run(stop, { node: "B" })).code).toBe(0);
-  expect((await deployment.run(stop, { node: "C" })).error).toMatchObject({ code: "majority-in-danger" });
+  expect((await deployment.ec2("stop", "b")).code).toBe(0);
+  expect((await deployment.ec2("stop", "B")).code).toBe(0);
+  expect((await deployment.ec2("stop", "C")).error).toMatchObject({ code: "majority-in-danger" });
   expect([...deployment.nodes.stopped]).toEqual(["B"]);
-  expect((await deployment.run(stop, { node: "C", force: true })).code).toBe(0);
-  expect((await deployment.run(stop, { node: "leader", force: true })).error).toMatchObject({
+  expect((await deployment.ec2("stop", "C", "--force")).code).toBe(0);
+  expect((await deployment.ec2("stop", "leader", "--force")).error).toMatchObject({
     code: "no-leader",
   });
-  expect((await deployment.run(stop, { node: "A", force: true })).code).toBe(0);
-  expect((await deployment.run(start, { node: "B" })).stdout).toContain("Started B: no quorum");
-  expect(JSON.parse((await deployment.run(start, { json: true })).stdout).started).toEqual(["A", "C"]);
+  expect((await deployment.ec2("stop", "A", "--force")).code).toBe(0);
+  expect((await deployment.ec2("start", "B")).stdout).toContain("Started B: no quorum");
+  expect(JSON.parse((await deployment.ec2("start", "--json")).stdout).started).toEqual(["A", "C"]);
 });
 
 test("start leaves a restart timer alone, because its crash may still be on the way", async () => {
   const deployment = await running();
-  await deployment.run(start, { node: "A" });
+  await deployment.ec2("start", "A");
   const sent = deployment.cloud.calls.findLast(({ operation }) => operation === "SendCommand")!;
   expect(JSON.stringify(sent.input)).toMatch(/^(?!.*timer).*systemctl start/);
 });
@@ -42,32 +39,32 @@ test("five nodes may lose two", async () => {
   const deployment = onCloud();
   await deployment.up({ requested: { nodes: 5 } });
   const codes = [];
-  for (const node of "ABC") codes.push((await deployment.run(stop, { node })).code);
+  for (const node of "ABC") codes.push((await deployment.ec2("stop", node)).code);
   expect(codes).toEqual([0, 0, null]);
 });
 
 test("stop refuses when no node answers here, and an unknown node is wrong usage", async () => {
   const deployment = await running();
-  expect((await deployment.run(stop, { node: "Z" })).error?.message).toContain("it has A, B, C");
+  expect((await deployment.ec2("stop", "Z")).error?.message).toContain("it has A, B, C");
   deployment.nodes.operator = "198.51.100.99";
-  expect((await deployment.run(stop, { node: "A" })).error?.message).toContain("ec2 authorize");
+  expect((await deployment.ec2("stop", "A")).error?.message).toContain("ec2 authorize");
   expect(deployment.nodes.stopped.size).toBe(0);
 });
 
 test("start starts the others if one instance is gone, and says when a node does not come back", async () => {
   const deployment = await running();
-  for (const node of "AB") await deployment.run(stop, { node, force: true });
+  for (const node of "AB") await deployment.ec2("stop", node, "--force");
   instanceOf(deployment, "A").state = "stopped";
-  expect((await deployment.run(start, {})).error?.message).toContain("A has no running instance");
+  expect((await deployment.ec2("start")).error?.message).toContain("A has no running instance");
   expect([...deployment.nodes.stopped]).toEqual(["A"]);
-  await deployment.run(stop, { node: "B", force: true });
+  await deployment.ec2("stop", "B", "--force");
   deployment.nodes.broken.add("B");
-  expect((await deployment.run(start, { node: "B" })).error?.message).toContain("ec2 logs --node B");
+  expect((await deployment.ec2("start", "B")).error?.message).toContain("ec2 logs --node B");
 });
 
 test("an update starts a stopped node", async () => {
   const deployment = await running();
-  await deployment.run(stop, { node: "C" });
+  await deployment.ec2("stop", "C");
   deployment.bundle = bundleOf("second");
   expect((await deployment.update()).code).toBe(0);
   expect(deployment.nodes.installs[0]).toBe("C");
@@ -79,6 +76,6 @@ test.each([
 ])("lab refuses a cluster of %o before it sends a script", async (requested, why) => {
   const deployment = onCloud();
   await deployment.up({ requested, wait: 0 });
-  expect((await deployment.run(lab, { out: "unused", yes: true })).error?.message).toContain(why);
+  expect((await deployment.ec2("lab", "--out", "unused", "--yes")).error?.message).toContain(why);
   expect(deployment.cloud.ssm.commands.sent.size).toBe(0);
 });

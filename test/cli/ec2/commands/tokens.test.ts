@@ -2,8 +2,6 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { lab } from "../../../../cli/ec2/commands/lab.ts";
-import { token } from "../../../../cli/ec2/commands/token.ts";
 import type { Deployment, Run } from "../support/deployment.ts";
 import { bundleOf } from "../support/deployment.ts";
 import { instanceOf, onCloud, running } from "../support/on-cloud.ts";
@@ -13,7 +11,7 @@ const RECORD = "/raft-lite/raft-lite/cluster";
 const SECRET = "0123456789abcdef0123456789abcdef";
 
 const stored = (d: Deployment, name = TOKENS) => d.cloud.ssm.parameters.get(name)?.value;
-const printed = async (d: Deployment) => (await d.run(token, {})).stdout.trim();
+const printed = async (d: Deployment) => (await d.ec2("token")).stdout.trim();
 
 async function withTokens(isPrivate = false): Promise<Deployment> {
   const d = onCloud();
@@ -25,7 +23,7 @@ function set(d: Deployment, list: string): Promise<Run> {
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-tokens-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   writeFileSync(join(directory, "list"), list);
-  return d.run(token, { set: join(directory, "list") });
+  return d.ec2("token", "--set", join(directory, "list"));
 }
 
 test.each([false, true])(
@@ -57,7 +55,7 @@ test("a plain cluster has no tokens, and --auth explains how to add them", async
   const record = stored(d, RECORD);
   expect(record).toContain('"format":1');
   expect(d.cloud.iam.policiesOf(instanceOf(d, "A").profile!).join()).not.toMatch(/tokens|PutObject/);
-  for (const { error } of [await d.up({ requested: { auth: true } }), await d.run(token, {})])
+  for (const { error } of [await d.up({ requested: { auth: true } }), await d.ec2("token")])
     expect(error?.message).toMatch(/destroy.*keeps the data volumes, and add --auth/);
   expect([stored(d), stored(d, RECORD)]).toEqual([undefined, record]);
   await d.destroy();
@@ -123,7 +121,7 @@ test("a list that was deleted or damaged by hand can be repaired", async () => {
   d.cloud.ssm.parameters.delete(TOKENS);
   expect(await d.up()).toMatchObject({ code: 0 });
   d.cloud.ssm.parameters.get(TOKENS)!.value = "two words";
-  expect((await d.run(token, {})).error?.message).toContain("token --set FILE");
+  expect((await d.ec2("token")).error?.message).toContain("token --set FILE");
   expect(await set(d, `ops ${SECRET} all`)).toMatchObject({ code: 0 });
 });
 
@@ -141,6 +139,6 @@ test("the tokens are kept as long as the volumes, and turn --auth on", async () 
 });
 
 test("`ec2 lab` rejects a cluster with tokens", async () => {
-  const { error } = await (await withTokens()).run(lab, { out: "no-such-report" });
+  const { error } = await (await withTokens()).ec2("lab", "--out", "no-such-report");
   expect(error?.message).toContain("the lab needs a cluster without tokens");
 });

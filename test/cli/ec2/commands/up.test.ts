@@ -147,7 +147,7 @@ describe("`ec2 up`", () => {
   test("`ec2 up` asks for confirmation and changes nothing if declined", async () => {
     const d = onCloud();
     d.answer = false;
-    const { code, stdout } = await d.up({ yes: false });
+    const { code, stdout } = await d.up();
     expect({ code, questions: d.questions.length }).toEqual({ code: 1, questions: 1 });
     expect(stdout).toContain("Nothing was changed.");
     expect(changes(d)).toEqual([]);

@@ -198,7 +198,7 @@ describe("`ec2 update`", () => {
     d.whileAsked = () => {
       parameter.value = parameter.value.replace("t3.small", "t3.medium");
     };
-    const { error } = await d.update({ yes: false });
+    const { error } = await d.update();
     expect(error?.message).toMatch(/cluster raft-lite was changed concurrently/);
     expect(parameter.value).toContain("t3.medium");
     expect((await d.update()).code).toBe(0);

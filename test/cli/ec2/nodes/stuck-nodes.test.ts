@@ -54,6 +54,6 @@ test("`replace` gives one node today's boot script and its old volume", async ()
   const d = onCloud();
   const volumes = await stick(d, "C");
   d.whileAsked = () => d.nodes.broken.clear();
-  expect(await d.replace("C", { yes: false })).toMatchObject(WELL);
+  expect(await d.replace("C")).toMatchObject(WELL);
   expectRepaired(d, "C", volumes);
 });
