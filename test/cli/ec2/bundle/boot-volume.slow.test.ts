@@ -1,23 +1,20 @@
-import { createCipheriv } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { hasTool } from "../../../support/process/find-tool.ts";
 import { BootMachine } from "../support/boot-machine.ts";
+import {
+  expectMounted,
+  expectRefused,
+  loseFirstBlock,
+  MIB,
+  NOISE,
+  patched,
+  ZEROS,
+} from "../support/boot-volumes.ts";
 
-/** These tests check which data volumes an instance's boot script formats. */
-
-const MIB = 1 << 20;
-const ZEROS = Buffer.alloc(4 * MIB);
-const NOISE = createCipheriv("aes-128-ctr", Buffer.alloc(16, 7), Buffer.alloc(16)).update(ZEROS);
+/** These tests check which data volumes an instance's boot script formats. The gate runs those in instance-guards.test.ts. */
 
 const lacks = (...tools: string[]): boolean =>
   process.platform !== "linux" || !tools.every((tool) => hasTool(tool));
-
-/** Returns a copy of `content` with hexadecimal bytes at the given offsets. */
-function patched(content: Buffer, patches: Record<number, string>): Buffer {
-  const copy = Buffer.from(content);
-  for (const [offset, bytes] of Object.entries(patches)) copy.write(bytes, Number(offset), "hex");
-  return copy;
-}
 
 function expectFormatted(machine: BootMachine): void {
   expect(machine.boot()).toEqual({ status: 0, output: expect.stringContaining("making a file system") });
@@ -25,17 +22,6 @@ function expectFormatted(machine: BootMachine): void {
     "ext4",
   );
 }
-
-function expectUnchanged(machine: BootMachine, status: number, output: RegExp): void {
-  const before = machine.shell('cksum <"$volume"');
-  expect(machine.boot()).toEqual({ status, output: expect.stringMatching(output) });
-  expect(machine.shell('cksum <"$volume"')).toBe(before);
-}
-
-const expectMounted = (machine: BootMachine): void => expectUnchanged(machine, 0, /^[^\n]* is mounted at /);
-const expectRefused = (machine: BootMachine): void => expectUnchanged(machine, 1, /: left as it is; /);
-
-const loseFirstBlock = 'dd if=/dev/zero of="$volume" bs=4K count=1 conv=notrunc';
 
 describe.skipIf(lacks("mkfs.ext4", "blkid", "wipefs"))("the boot script", () => {
   test.for([
@@ -78,48 +64,6 @@ describe.skipIf(lacks("mkfs.ext4", "blkid", "wipefs"))("the boot script", () => 
     expect(machine.boot().status).toBe(1);
     machine.restore("mkfs.ext4");
     expectFormatted(machine);
-  });
-
-  test.for(["at once", "after an interruption"])(
-    "does not format a volume that lost its first block, if it was first mounted %s",
-    (when) => {
-      using machine = new BootMachine(NOISE);
-      if (when !== "at once") {
-        machine.replace("mkfs.ext4", 'real "$@"; exit 1');
-        expect(machine.boot().status).toBe(1);
-        machine.restore("mkfs.ext4");
-      }
-      expect(machine.boot().status).toBe(0);
-      machine.shell(loseFirstBlock);
-      expectRefused(machine);
-    },
-  );
-
-  test.for([
-    ["zeros with one other byte", patched(ZEROS, { [MIB - 1]: "01" })],
-    ["noise with one sector of zeros", patched(NOISE, { [MIB - 512]: "00".repeat(512) })],
-    ["noise, and then zeros", Buffer.from(NOISE).fill(0, MIB / 2)],
-    ["zeros, and then noise", Buffer.from(NOISE).fill(0, 0, 4096)],
-    [
-      "zeros, and a signature at its end",
-      patched(ZEROS, { [4 * MIB - 1024]: Buffer.from("Intel Raid ISM Cfg Sig. ").toString("hex") }),
-    ],
-    ["one random block, repeated", Buffer.alloc(4 * MIB, NOISE.subarray(0, 4096))],
-    ["all byte values in turn", Buffer.from(ZEROS.map((_, at) => at))],
-    ["less than a MiB of zeros", ZEROS.subarray(0, MIB - 512)],
-    ["less than a MiB of noise", NOISE.subarray(0, MIB - 512)],
-  ] as const)("refuses a volume that reads as %s", ([, content]) => {
-    using machine = new BootMachine(content);
-    expectRefused(machine);
-  });
-
-  test.for([
-    ["at once", "exit 1"],
-    ["half way", 'real "$@" | head -n 1024; exit 1'],
-  ] as const)("refuses a volume whose read fails %s", ([, failing]) => {
-    using machine = new BootMachine(ZEROS);
-    machine.replace("od", failing);
-    expectRefused(machine);
   });
 
   // The archives hold noise and are written over noise, so that only their headers tell them from a new volume.

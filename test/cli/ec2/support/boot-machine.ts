@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { parse } from "yaml";
@@ -19,10 +19,7 @@ export class BootMachine implements Disposable {
   constructor(content: Uint8Array) {
     const launch = launchOf();
     const { write_files } = parse(userData(launch)) as CloudConfig;
-    for (const { path, content: text } of write_files) {
-      const moved = text.replace(/\/(etc|var|opt|dev(?!\/null))\//g, `${this.#root}/$1/`);
-      this.#write(path, moved.replaceAll("[ -b ", "[ -f "));
-    }
+    for (const { path, content: text } of write_files) this.#write(path, this.#confined(text));
     for (const name of ["systemctl", "udevadm", "mount", "mountpoint"]) this.replace(name, "");
     this.shell("cp opt/raft-lite/fetch opt/raft-lite/real-fetch");
     for (const path of ["opt/raft-lite/fetch", "etc/fstab", "etc/systemd/system/other"])
@@ -33,13 +30,20 @@ export class BootMachine implements Disposable {
 
   /** Runs shell commands in which `$volume` is the volume, and returns their output. Throws if one fails. */
   shell(commands: string): string {
-    const { status, output } = this.#run(commands);
+    const { status, output } = this.run(commands);
     if (status !== 0) throw new Error(`${commands}: ${output}`);
     return output.trim();
   }
 
   boot(): ToolRun {
-    return this.#run("opt/raft-lite/boot");
+    return this.run("opt/raft-lite/boot");
+  }
+
+  /** Copies a script of the bundle into `folder`, and returns a function that runs it. */
+  add(name: string, folder: string): () => ToolRun {
+    const text = readFileSync(join(import.meta.dirname, "../../../../cli/ec2/bundle", name), "utf8");
+    this.#write(`${folder}/${name}`, this.#confined(text));
+    return () => this.run(`${folder}/${name}`);
   }
 
   /** Replaces a program with shell commands, in which `real` runs that program. */
@@ -55,7 +59,8 @@ export class BootMachine implements Disposable {
     rmSync(this.#root, { recursive: true });
   }
 
-  #run(commands: string): ToolRun {
+  /** Like `shell`, but returns a failure too. */
+  run(commands: string): ToolRun {
     const PATH = `${this.#root}/bin:${process.env.PATH}:/usr/sbin:/sbin`;
     const { status, stdout, stderr } = spawnSync("bash", ["-ec", commands], {
       cwd: this.#root,
@@ -63,6 +68,13 @@ export class BootMachine implements Disposable {
       encoding: "utf8",
     });
     return { status, output: stdout + stderr };
+  }
+
+  /** Moves the paths of a script below this machine's directory. */
+  #confined(script: string): string {
+    return script
+      .replace(/\/(etc|var|opt|run|usr|dev(?!\/null))\//g, `${this.#root}/$1/`)
+      .replaceAll("[ -b ", "[ -f ");
   }
 
   #write(path: string, content: string | Uint8Array): string {
