@@ -1,4 +1,5 @@
-import { expect, onTestFinished } from "vitest";
+import https from "node:https";
+import { expect, onTestFinished, vi } from "vitest";
 import { Deployment } from "./deployment.ts";
 import type { CloudOptions } from "./fake-cloud.ts";
 import { mockClients } from "./mock-clients.ts";
@@ -7,7 +8,14 @@ import { mockClients } from "./mock-clients.ts";
 export function onCloud(options: CloudOptions = {}): Deployment {
   const deployment = new Deployment(options);
   const mocked = mockClients(deployment.cloud);
-  onTestFinished(() => mocked.restore());
+  // The lab calls the nodes itself. If one of its refusals breaks, the request must not go out to a made-up address.
+  const requests = vi.spyOn(https, "request").mockImplementation(() => {
+    throw new Error("the fake cloud's nodes take no requests");
+  });
+  onTestFinished(() => {
+    mocked.restore();
+    requests.mockRestore();
+  });
   return deployment;
 }
 
