@@ -3,7 +3,7 @@ import { expect, it, vi } from "vitest";
 import { until } from "../support/until.ts";
 import { testEnv } from "./support/cluster.ts";
 
-/** Without support/silence-at-end.ts this file, and with it the run, would never end. */
+/** Without support/between-files.ts this file, and with it the run, would never end. */
 it("a Durable Object that keeps logging does not prevent its test file from finishing", async () => {
   const log = vi.spyOn(console, "log");
   await runInDurableObject(testEnv.PLAIN.getByName("printer"), () => {
