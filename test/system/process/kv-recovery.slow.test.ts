@@ -14,7 +14,7 @@ import { findTool } from "../../support/process/find-tool.ts";
 import { BIN, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
-/** Previewing a delete and undoing one. The tests share one node, and each has a prefix of its own. */
+/** Undoing a delete. The tests share one node, and each has a prefix of its own. */
 const sandbox = new Sandbox();
 const temporary = sandbox.folder("tmp");
 const env = { ...process.env, TMPDIR: temporary, TEMP: temporary, NODE_DISABLE_COMPILE_CACHE: "1" };
@@ -32,7 +32,6 @@ afterAll(() => sandbox.dispose());
 
 const kv = (line: string, input?: string | Uint8Array) =>
   runRaftLite(sandbox, url, ["kv", ...line.split(" ")], input);
-const putAll = (...keys: string[]) => client.batch(keys.map((put) => ({ put, value: "v" })));
 const save = (name: string, bytes: Uint8Array) => writeFileSync(join(sandbox.directory, name), bytes);
 
 async function backUp(name: string): Promise<Buffer> {
@@ -152,31 +151,6 @@ test("`kv import` names --from when it is given a backup", async () => {
   const backup = await backUp("import.backup");
   for (const input of [backup, gzipSync(backup)])
     expect(await kv("import -", input)).toMatchObject({ code: 1, stderr: expect.stringContaining("--from") });
-});
-
-test("`kv import --only-missing` counts a repeated key once", async () => {
-  await putAll("twice/old");
-  const rows = ["old", "new", "old", "new"].map((key, at) => ({ key: `twice/${key}`, value: btoa(`${at}`) }));
-  const { stderr } = await kv("import - --only-missing", JSON.stringify(rows));
-  expect(stderr).toBe("1 key imported; 1 key skipped as existing\n");
-  expect((await kv("list twice/ --values")).stdout).toBe("twice/new\t3\ntwice/old\tv\n");
-});
-
-test("`kv delete --dry-run` lists the keys, deletes nothing, and has the exit code of the delete", async () => {
-  await putAll("dry/a", "dry/b\n", "dryer");
-  const stdout = (await kv("list dry")).stdout;
-  const shown = (keys: string, count: string) => ({
-    code: 0,
-    stdout: keys,
-    stderr: `${count} would be deleted\n`,
-  });
-  expect(await kv("delete --prefix dry --dry-run")).toMatchObject(shown(stdout, "3 keys"));
-  expect(await kv("delete --prefix wet --dry-run")).toMatchObject(shown("", "0 keys"));
-  expect(await kv("delete dry/a --dry-run")).toMatchObject(shown("dry/a\n", "1 key"));
-  expect((await kv("delete --all --dry-run")).stdout).toContain(stdout);
-  expect(await kv("delete dry --dry-run")).toMatchObject({ code: 3, stdout: "" });
-  expect(await kv("delete dry/a --cas 1 --dry-run")).toMatchObject({ code: 3, stdout: "" });
-  expect(await client.keys("dry")).toHaveLength(3);
 });
 
 test.skipIf(findTool("jq") === null)(

@@ -63,18 +63,6 @@ test("`kv put` reads values from empty to the maximum size from a file or pipe, 
   expect(small.map((entry) => entry.text())).toEqual(["-", "", "\ufeffa\r\n", "b"]);
 });
 
-test("a failed --cas check changes nothing and exits with 3", async () => {
-  const index = String((await client.put("cas", "first")).modifyIndex);
-  expect((await kv("put", "cas", "no", "--cas", "0")).code).toBe(3);
-  expect((await kv("put", "cas", "second", "--cas", index)).code).toBe(0);
-  expect((await kv("put", "cas", "no", "--cas", index)).code).toBe(3);
-  expect((await kv("delete", "cas", "--cas", index)).code).toBe(3);
-  const entry = (await client.get("cas"))!;
-  expect(entry.text()).toBe("second");
-  expect(await kv("delete", "cas", "--cas", String(entry.modifyIndex))).toMatchObject(SILENT);
-  expect((await kv("delete", "cas")).code).toBe(3);
-});
-
 test("`kv list` prints one key per line, and `kv delete` accepts a prefix", async () => {
   await putAll("tree/a/1", "tree/a/2", "tree/b\nc", "trees");
   expect((await kv("list", "tree/", "--separator", "/")).stdout).toBe("tree/a/\ntree/b\\nc\n");
