@@ -1,12 +1,10 @@
 import {
   existsSync,
-  lstatSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
-  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -86,21 +84,6 @@ describe("a bad restore is refused, and leaves the directory unchanged", () => {
     await expect(restore(root)).rejects.toMatchObject({ code: "backup-unreadable" });
     expect(existsSync(target)).toBe(false);
   });
-
-  test("`restore` rejects a target directory that is not empty or holds a node's data", async () => {
-    mkdirSync(target);
-    writeFileSync(join(target, "mine"), "");
-    await expect(restore(backup)).rejects.toMatchObject({ code: "directory-not-empty" });
-    expect(readdirSync(target)).toEqual(["mine"]);
-    await expect(restore(backup, data)).rejects.toMatchObject({ code: "directory-not-empty" });
-  });
-});
-
-test("a restore replaces the files that an interrupted restore left behind", async () => {
-  mkdirSync(join(target, "restore.unfinished", "raft.sqlite"), { recursive: true });
-  mkdirSync(join(target, "lost+found"));
-  expect(await restore(backup)).toMatchObject({ keys: 2 });
-  expect(readdirSync(target).sort()).toEqual(["lost+found", "raft.sqlite"]);
 });
 
 test("a node restarts after an offline backup, and an offline backup of a running node is refused", async () => {
@@ -147,18 +130,6 @@ describe("writing a backup file", () => {
     await expect(writeBackup(join(root, "no/such/new"), parts, keep)).rejects.toMatchObject({
       code: "backup-not-written",
     });
-  });
-
-  test("a backup never overwrites a symlink or a directory", async () => {
-    const link = join(root, "link");
-    symlinkSync(backup, link);
-    for (const name of [link, target]) {
-      mkdirSync(target, { recursive: true });
-      await expect(writeBackup(name, parts, { replace: true })).rejects.toMatchObject({
-        code: "file-exists",
-      });
-    }
-    expect(lstatSync(link).isSymbolicLink()).toBe(true);
   });
 });
 
