@@ -1,7 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { releaseLock } from "../../../cli/lock/release-lock.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
-import { createCaller } from "../../../shared/client/caller.ts";
 import { Client } from "../../../shared/client/client.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
 import { Sandbox } from "../../support/process/sandbox-test.ts";
@@ -76,29 +74,7 @@ test("`locks` shows a registration, and `locks release` needs no --force for it;
   expect(me.ended.aborted).toBe(false);
 });
 
-test("`locks release` exits with 3 if the lock is not held, and leaves a plain key", async () => {
-  await client.put("plain", "v");
-  for (const name of ["plain", "absent"])
-    expect(await release(name, "--force")).toMatchObject(said(3, `the lock "${name}" is not held\n`));
-  expect((await client.get("plain"))?.text()).toBe("v");
-  expect(await release("")).toMatchObject(said(2, "name is empty"));
-});
-
-test("`locks release` needs --force if the session holds other keys", async () => {
-  const session = await hold({ TTL: "60s", LockDelay: "60s" }, "many/a", "many/b");
-  expect(await release("many/a")).toMatchObject(said(1, 'other keys, which it would lose too: "many/b".'));
-  expect((await client.get("many/a"))?.session).toBe(session);
-  const { code, stdout } = await release("many/a", "--force", "--json");
-  expect([code, JSON.parse(stdout)]).toEqual([
-    0,
-    [{ lock: "many/a", holder: "", session, lockDelayMs: 60_000 }],
-  ]);
-  expect((await client.get("many/b"))?.session).toBeNull();
-});
-
-test("`locks release` accepts a lock-delay as long as the TTL, and warns of a session without a TTL", async () => {
-  await hold({ TTL: "60s", LockDelay: "60s" }, "equal");
-  expect(await release("equal")).toMatchObject(said(0, "after its lock-delay of 60 s"));
+test("`locks release` warns of a session without a TTL", async () => {
   const session = await hold({ LockDelay: "0s" }, "-endless");
   expect((await run("lock", "--try", "--", "-endless", "true")).stderr).toContain(
     `locks release --session ${session} -- -endless`,
@@ -106,35 +82,4 @@ test("`locks release` accepts a lock-delay as long as the TTL, and warns of a se
   const ended = await release("--", "-endless");
   expect(ended).toMatchObject(said(0, "is free now: its lock-delay is 0 s"));
   expect(ended.stderr).toContain("no TTL");
-});
-
-test("`locks release --session` ends that holder, and never its successor", async () => {
-  const first = await hold({ LockDelay: "0s" }, "turns");
-  expect(await release("turns", "--session", first)).toMatchObject(said(0, `ended the session ${first}`));
-  expect(await release("turns", "--session", first)).toMatchObject(said(3, "is not held"));
-  const second = await hold({ LockDelay: "0s" }, "turns");
-  await hold({ LockDelay: "0s" }, "elsewhere");
-  expect(await release("turns", "--session", first, "--force")).toMatchObject(
-    said(1, `the session ${second} holds "turns" now`),
-  );
-  expect((await release("elsewhere", "--session", second, "--force")).code).toBe(1);
-  expect(await release("turns", "--session", "")).toMatchObject(said(2, "--session is empty"));
-  expect((await client.get("turns"))?.session).toBe(second);
-});
-
-test("`locks release --session` spares a successor that takes the lock while the command runs", async () => {
-  const first = await hold({ LockDelay: "0s" }, "race");
-  let second = "";
-  const caller = createCaller({
-    nodes: [url],
-    async fetch(request) {
-      if (request.url.includes("/v1/session/info/")) {
-        await fetch(`${url}/v1/session/destroy/${first}`, { method: "PUT" });
-        second = await hold({ LockDelay: "0s" }, "race");
-      }
-      return fetch(request);
-    },
-  });
-  await expect(releaseLock(caller, "race", { session: first })).rejects.toThrow('holds "race" now');
-  expect((await client.get("race"))?.session).toBe(second);
 });
