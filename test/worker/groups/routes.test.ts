@@ -276,7 +276,7 @@ describe("deleting a group", () => {
     await second.release();
   });
 
-  it("a group cannot be deleted until a registration is released", { tags: "extended" }, async () => {
+  it("a group cannot be deleted until a registration is released", async () => {
     const stage = new Stage();
     const me = await clientOf(stage).register("services/1", "up");
     expect(problemOf(await stage.ask("/g/room", DELETE))).toBe("409 locks-held");
@@ -284,7 +284,7 @@ describe("deleting a group", () => {
     expect(await stage.ask("/g/room", DELETE)).toMatchObject({ status: 200 });
   });
 
-  it("a group cannot be deleted during a lock-delay", { tags: "extended" }, async () => {
+  it("a group cannot be deleted during a lock-delay", async () => {
     const stage = new Stage();
     const put = (route: string) => stage.ask(`/g/room/v1/${route}`, { method: "PUT" });
     const { ID } = (await put("session/create")).json();
@@ -294,7 +294,15 @@ describe("deleting a group", () => {
     await stage.chaos("stop", ...ids);
   });
 
-  it("deleting a group needs a majority", { tags: "extended" }, async () => {
+  it("deleting a key such as `../..` does not delete the group, although the URL resolves to the group's", async () => {
+    const stage = new Stage();
+    await stage.put("key", "1");
+    for (const path of ["/g/room/", "/g/room/v1/kv/../..", "/g/room/A"])
+      expect((await stage.ask(path, DELETE)).status, path).toBeGreaterThanOrEqual(400);
+    expect(await stage.get("key")).toBe("1");
+  });
+
+  it("deleting a group needs a majority", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
     await stage.chaos("stop", "B", "C");
