@@ -1,14 +1,15 @@
 import { spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { createServer } from "node:net";
-import { resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { finished } from "node:stream/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { lockUntilExit } from "../cli/support/process/process-lock.ts";
 import { firstWriteLines, quoted, removalLine } from "../cli/support/terminal/shell-text.ts";
 import { terminalLine } from "../cli/support/terminal/terminal-line.ts";
-import { takeState } from "./dev-state.ts";
+import { fieldsOf } from "../shared/util/json.ts";
 
 /**
  * `npm run dev`: runs the cluster of wrangler.toml locally, with the chaos routes and with timings slow enough to watch.
@@ -144,7 +145,9 @@ async function takePlaceOrExit(): Promise<void> {
   const isPortTaken = port > 0 && (await isTaken(port, ip));
   let isStateTaken: boolean;
   try {
-    isStateTaken = !takeState(state);
+    mkdirSync(state, { recursive: true });
+    // Two workerd processes on one directory would run each node twice, and workerd does not prevent that.
+    isStateTaken = !lockUntilExit(join(state, "raft-lite.lock"));
   } catch (error) {
     const line = devLine({ "--persist-to": "DIR" });
     console.error(`${state} cannot be used (${(error as Error).message}): choose another DIR with: ${line}`);
@@ -190,6 +193,18 @@ Try:     ${firstWriteLines(url, { raftLite: "npx raft-lite" }).join("\n         
          (in place of stop: start, crash, cut, reconnect)
 Afresh:  CTRL+C, then ${removalLine(state)}
 `);
+  for (const id of nodes) await reportFaults(id, `${url}/${id}/chaos`);
+}
+
+/** Injected faults are stored, so a node that was stopped or cut off in an earlier run still is. */
+async function reportFaults(id: string, route: string): Promise<void> {
+  const reply = await fetch(route).catch(() => null);
+  const { stopped, cut } = fieldsOf(await reply?.json().catch(() => null));
+  const curl = (action: string) => `curl -X POST ${quoted(`${route}/${action}`)}`;
+  if (stopped === true)
+    console.log(`Node ${id} was stopped in an earlier run. Start it with: ${curl("start")}`);
+  if (cut === true)
+    console.log(`Node ${id} was cut off in an earlier run. Reconnect it with: ${curl("reconnect")}`);
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { DEFAULT_HOST, DEFAULT_PORT } from "../../ec2-node/defaults.ts";
+import { DEFAULT_HOST, DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
 import { readHost } from "../../ec2-node/options/checks.ts";
 import { localAddress } from "../../ec2-node/options/self.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
@@ -19,7 +19,7 @@ interface Target extends Pick<JsonRequest, "token" | "acceptsAnyCertificate"> {
 
 /** `raft-lite health`: asks one node for its /health, once. */
 export function healthCommand(): Command {
-  const command = callingCommand("health");
+  const command = callingCommand("health", `${LOCAL_HOST}:${DEFAULT_PORT}`);
   command.options.find(({ long }) => long === "--url")!.description =
     "node to check (default: the node at RAFT_HOST and RAFT_PORT, or 127.0.0.1:8000)";
   return command

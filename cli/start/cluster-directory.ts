@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { pathProblem } from "../../ec2-node/disk/file-names.ts";
 import { makeDirectory } from "../../ec2-node/disk/make-directory.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { CLUSTER_FILE } from "../support/cluster/default-cluster.ts";
 import { removalLine } from "../support/terminal/shell-text.ts";
 import type { StartLine } from "./start-line.ts";
 
@@ -11,7 +12,7 @@ import type { StartLine } from "./start-line.ts";
  * of voters cannot change later. Throws errors of one line.
  */
 export function claimClusterDirectory(directory: string, count: number, line: StartLine): void {
-  const file = join(directory, "cluster.json");
+  const file = join(directory, CLUSTER_FILE);
   const problem = pathProblem(directory);
   if (problem !== null) throw unusable(directory, new Error(problem), line);
   try {

@@ -1,4 +1,5 @@
 import { OUTPUT_BUFFER_BYTES } from "../../ec2-node/defaults.ts";
+import { announceCluster } from "../support/cluster/default-cluster.ts";
 import { onStopSignals } from "../support/process/stop-signals.ts";
 import { LineOutput } from "../support/terminal/line-output.ts";
 import { firstWriteLines, quoted, removalLine } from "../support/terminal/shell-text.ts";
@@ -20,6 +21,7 @@ export async function runStartProcess(options: StartOptions, line: StartLine): P
   const { nodes } = options;
   await awaitFreePlace(options, line);
   claimClusterDirectory(options.dataDirectory, nodes.length, line);
+  announceCluster(options.dataDirectory, options.host, nodes[0]!.port);
 
   const stdout = openStdout();
   const output = new LineOutput(stdout, OUTPUT_BUFFER_BYTES, droppedText);

@@ -40,6 +40,7 @@ function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen 
   const view = new LiveView(terminal);
   let table: readonly string[] = [];
   let asking = false;
+  let hasAnswer = false;
   let isFrozen = false;
   let waiting: string[] = [];
   let waitingLength = 0;
@@ -51,8 +52,9 @@ function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen 
     asking = true;
     const reports = await Promise.all(nodes.map(({ url }) => reportOf(url, null, ASK_TIMEOUT_MS)));
     asking = false;
+    hasAnswer ||= reports.some(({ status }) => status !== null);
     // Leave the table's first row empty, because the cursor rests there and the terminal echoes typed keys into it.
-    if (!isFrozen) table = ["", ...clusterTable(reports)];
+    if (!isFrozen) table = ["", ...(hasAnswer ? clusterTable(reports) : ["Starting..."])];
   };
   const add = (line: string) => {
     waiting.push(line);
@@ -85,7 +87,7 @@ function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen 
     close() {
       for (const timer of timers) clearInterval(timer);
       view.setTable([]);
-      view.draw([...takeWaiting(), ...table]);
+      view.draw([...takeWaiting(), ...(hasAnswer ? table : [])]);
     },
   };
 }

@@ -3,6 +3,7 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 import { MIN_LISTED_NODES } from "../auto-join/decision.ts";
+import { LOCAL_HOST } from "../defaults.ts";
 import type { PeerAddress } from "./peers.ts";
 import { parsePeers } from "./peers.ts";
 import type { SelfDescription } from "./self.ts";
@@ -91,6 +92,8 @@ export function checkPorts(port: number, clientPort: number | null, name: string
 export function readUrl(flag: string, text: string): string {
   const parsed = baseUrl(text, { portRequired: true });
   if ("url" in parsed) return parsed.url;
+  const port = /^:?(\d{1,5})$/.exec(text)?.[1];
+  if (port !== undefined) throw usageError(`${flag}: invalid address "${text}"; use ${LOCAL_HOST}:${port}`);
   throw usageError(`${flag}: "${text}" is not a base URL such as http://10.0.0.1:8000: ${parsed.problem}`);
 }
 

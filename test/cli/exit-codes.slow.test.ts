@@ -56,7 +56,7 @@ describe("exit code 0", () => {
   });
 });
 
-describe("exit code 2, one line and the usage on stderr", () => {
+describe("exit code 2, the cause and a pointer to --help on stderr", () => {
   test.each([
     [[], "Usage: raft-lite"],
     [["foo"], "unknown command 'foo'"],
@@ -85,6 +85,7 @@ describe("exit code 2, one line and the usage on stderr", () => {
     [["command", "SET", "x", "=", "--help"], "nothing was done"],
     [["get", "x"], "kv get KEY?"],
     [["info"], " status?"],
+    [["--id", "A", "--port", "8000"], " node --id ID --port PORT --peers LIST?"],
     [["healthcheck"], " health?"],
     [["kv", "rm", "-recurse", "a"], "kv delete --prefix PREFIX?"],
     [["snapshot", "restore", "file"], "restore FILE"],
@@ -94,12 +95,12 @@ describe("exit code 2, one line and the usage on stderr", () => {
     [["restore", "file", "--id", "A"], "--data-dir"],
     [["restore", "file", "--data-dir", "x", "--id", "status"], '"status" is the name of a route'],
     [["\u001b[31mfoo"], "unknown command '\\u001b[31mfoo'"],
-  ])("the arguments %j give exit code 2 and the usage on stderr", async (args, message) => {
+  ])("the arguments %j give exit code 2 and their cause on stderr", async (args, message) => {
     const { code, stdout, stderr } = await run(...args);
     expect(code).toBe(2);
     expect(stdout).toBe("");
     expect(stderr).toContain(message);
-    expect(stderr).toContain("Usage: raft-lite");
+    if (args.length > 0) expect(stderr).toMatch(/\nRun '.* --help' for usage\.\n$/);
     expect(stderr).not.toContain("    at ");
     expect(stderr).not.toContain("\u001b");
     if (args.length > 0) expect(stderr).toMatch(/^raft-lite: /);

@@ -138,6 +138,16 @@ describe("a quorum", () => {
     });
   });
 
+  test("the summary says whether a majority is down or has not elected a leader", () => {
+    const alone = (id: string) => said(id, { leader: null });
+    expect(assessCluster([alone("A"), away("B"), away("C")]).summary).toBe(
+      "no quorum: no leader; 1 of 3 nodes responded, and a majority is 2",
+    );
+    expect(assessCluster([alone("A"), alone("B"), away("C")]).summary).toBe(
+      "no quorum: no leader has been elected, although 2 of 3 nodes responded",
+    );
+  });
+
   test("a node that is listed twice counts once toward a quorum", () => {
     expect(assessCluster([leaderA(), leaderA(), away("B")]).quorum).toBe(false);
   });

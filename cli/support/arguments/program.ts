@@ -1,17 +1,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command, CommanderError } from "commander";
 import { isUsageError, usageError } from "../../../shared/config/usage-error.ts";
-import { RaftLiteError } from "../../../shared/errors.ts";
 import { RELEASE } from "../../../shared/release.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { isSupervised } from "../process/supervision.ts";
 import { print, printError } from "../terminal/output.ts";
 import { commandLine } from "../terminal/shell-text.ts";
+import { withFlagAdvice } from "./error-advice.ts";
 import { examplesOf } from "./examples.ts";
 import { warnOfMisspeltVariables } from "./misspelt-variables.ts";
-import { tokenAdvice } from "./secrets.ts";
 import type { TypedLine } from "./typed-line.ts";
-import { HELP_FLAGS, pathOf, readLine, takes } from "./typed-line.ts";
+import { HELP_FLAGS, hasOption, pathOf, readLine, takes } from "./typed-line.ts";
 import { joinPeerWords } from "./typed-words.ts";
 import { meantBy } from "./usual-words.ts";
 
@@ -51,10 +50,9 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
   for (const command of withSubcommands(program)) {
     command
       .addHelpText("after", (help) => examplesOf(help.command))
-      .usage(usageOf(command))
       .exitOverride()
       .configureOutput({ outputError: (text, write) => write(errorText(withAdvice(text, line, typed))) })
-      .showHelpAfterError(usage(command, typed));
+      .showHelpAfterError(helpHint(command, typed));
   }
   try {
     // A supervised child does not warn, because its parent has the same environment and has already warned.
@@ -66,23 +64,11 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
     return Number(process.exitCode ?? 0);
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : WRONG_USAGE;
-    printError(withTokenAdvice(error, line.command));
+    printError(withFlagAdvice(error, line.command));
     if (!isUsageError(error)) return 1;
-    process.stderr.write(`${usage(line.command, typed)}\n`);
+    process.stderr.write(`${helpHint(line.command, typed)}\n`);
     return WRONG_USAGE;
   }
-}
-
-/** Adds the flag to a 401, because the node's message names only the HTTP header. */
-function withTokenAdvice(error: unknown, command: Command): unknown {
-  if (!(error instanceof RaftLiteError) || (error.code !== "unauthorized" && error.status !== 401))
-    return error;
-  const callsCluster = [command, command.parent].some((one) =>
-    one?.options.some(({ long }) => long === "--url"),
-  );
-  if (!callsCluster) return error;
-  const advice = tokenAdvice(command.optsWithGlobals().tokenFile !== undefined);
-  return new RaftLiteError(error.code, `${error.message}; ${advice}`, { cause: error });
 }
 
 /**
@@ -123,7 +109,10 @@ function withAdvice(text: string, line: TypedLine, program: string): string {
   const meant = meantBy(line);
   if (meant !== undefined)
     return `${text.replace(/\(Did you mean .*\n$/, "")}(Did you mean ${program} ${meant}?)\n`;
-  const mayBeValue = text.includes("unknown option") && takes(line.command, "key", "prefix", "command");
+  if (!text.includes("unknown option")) return text;
+  if (/'--token(=.*)?'/.test(text) && hasOption(line.command, "--token-file"))
+    return "error: unknown option '--token'; put the token in a file, and pass --token-file FILE\n";
+  const mayBeValue = takes(line.command, "key", "prefix", "command");
   return mayBeValue ? `${text}(${HYPHEN_ADVICE})\n` : text;
 }
 
@@ -137,19 +126,7 @@ function withSubcommands(command: Command): Command[] {
   return [command, ...command.commands.flatMap(withSubcommands)];
 }
 
-/** Returns a command's usage: its subcommands, or else every option and argument. */
-function usageOf(command: Command): string {
-  if (command.commands.length > 0) {
-    const names = command.commands.map((subcommand) => subcommand.name()).join(" | ");
-    // A command with one subcommand, such as `locks`, also runs without it.
-    return `${command.commands.length === 1 && command.parent !== null ? `[${names}]` : names} [options]`;
-  }
-  const options = command.options.map(({ flags, mandatory }) => (mandatory ? flags : `[${flags}]`));
-  return command.usage().replace("[options]", options.join(" "));
-}
-
-/** Returns the usage hint after an error. `program` is how the user invokes this program. */
-function usage(command: Command, program: string): string {
-  const name = ["raft-lite", ...pathOf(command)].join(" ");
-  return `Usage: ${name} ${command.usage()}\n(${name.replace("raft-lite", () => program)} --help explains it)`;
+/** Returns the line that follows a usage error. `program` is how the user invokes this program. */
+function helpHint(command: Command, program: string): string {
+  return `Run '${[program, ...pathOf(command)].join(" ")} --help' for usage.`;
 }

@@ -22,6 +22,7 @@ const USUAL: readonly (readonly [typed: RegExp, meant: string])[] = [
   [/^(leave|force-leave)$/, "members remove ID"],
   [/^join$/, "node --id ID --join URL"],
   [/^(agent|server|serve)$/, "node --id ID"],
+  [/^--(id|peers)$/, "node --id ID --port PORT --peers LIST"],
   [/^(up|run|dev|init)$/, "start"],
   [/^(snapshot|save|backup save)$/, "backup FILE"],
   [/^(snapshot|backup) restore$/, "restore FILE --data-dir DIR --id ID"],

@@ -5,13 +5,13 @@ import { listItems } from "../../../shared/config/lists.ts";
 import { usageError } from "../../../shared/config/usage-error.ts";
 import { durationMs } from "../../../shared/http/duration.ts";
 import { readToken, TOKEN_FLAG } from "../arguments/secrets.ts";
+import { defaultAddresses } from "./default-cluster.ts";
 import { readNodeUrl, trustCa } from "./trusted-ca.ts";
 
-/** The address of the first node of `raft-lite start`. */
-const DEFAULT_URL: string = `${LOCAL_HOST}:${DEFAULT_PORT}`;
+const DEFAULT_URLS: string = `${LOCAL_HOST}:${DEFAULT_PORT}, or the nodes that start runs in this directory`;
 
 /** A command that calls a cluster: it takes `--url` or RAFT_ADDRESS, `--token-file`, and `--ca` or RAFT_CA. */
-export function callingCommand(name: string, defaultUrls: string = DEFAULT_URL): Command {
+export function callingCommand(name: string, defaultUrls: string = DEFAULT_URLS): Command {
   const url = new Option("--url <urls>", `comma-separated node URLs (default: ${defaultUrls})`)
     .env("RAFT_ADDRESS")
     .argParser((text: string, earlier: string[] = []) => [...earlier, text]);
@@ -37,10 +37,10 @@ export function givenUrls(command: Command, words: readonly string[] = []): stri
   return [...new Set([...typed, ...listItems(texts).map((text) => readNodeUrl(flag, text))])];
 }
 
-/** Like `givenUrls`, but falls back to the default URL. */
+/** Like `givenUrls`, but falls back to `defaultAddresses`. */
 export function clusterUrls(command: Command, words: readonly string[] = []): string[] {
   const urls = givenUrls(command, words);
-  return urls.length > 0 ? urls : [readNodeUrl("--url", DEFAULT_URL)];
+  return urls.length > 0 ? urls : defaultAddresses().map((address) => readNodeUrl("--url", address));
 }
 
 export function givenToken(command: Command): string | null {

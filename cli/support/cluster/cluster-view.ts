@@ -98,8 +98,15 @@ function assessMajority(reports: readonly NodeReport[]): ClusterView {
     const name = healthy.status === leader ? "a majority" : (healthy.status.leader ?? "its leader");
     return { leader, quorum: true, summary: `${healthy.status.node} is in touch with ${name}` };
   }
-  const found = leader === null ? "no leader" : `${followers.size} of ${size} nodes follow ${leader.node}`;
-  return { leader, quorum: false, summary: `no quorum: ${found}, ${needed} are needed` };
+  const up = new Set(answers.filter(({ status }) => !status.isLearner).map(({ status }) => status.node)).size;
+  const required = `a majority is ${needed}`;
+  const found =
+    leader !== null
+      ? `${followers.size} of ${size} nodes follow ${leader.node}, and ${required}`
+      : up < needed
+        ? `no leader; ${up} of ${size} nodes responded, and ${required}`
+        : `no leader has been elected, although ${up} of ${size} nodes responded`;
+  return { leader, quorum: false, summary: `no quorum: ${found}` };
 }
 
 /** Returns a notice about full disks, or null if all responding nodes have space. */

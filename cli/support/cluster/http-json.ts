@@ -1,6 +1,6 @@
 import { readAll } from "../../../ec2-node/http/read-all.ts";
 import { sendRequest } from "../../../ec2-node/tls/send-request.ts";
-import { tlsProblem } from "../../../ec2-node/tls/tls-problem.ts";
+import { speaksNoTls, tlsProblem } from "../../../ec2-node/tls/tls-problem.ts";
 import { Deadline } from "../../../shared/client/deadline.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { parseJson } from "../../../shared/util/json.ts";
@@ -85,10 +85,16 @@ const REASONS = new Map<string | undefined, string>([
   ["EAI_AGAIN", "no such host"],
 ]);
 
+/** Explains a failed TLS handshake. Returns null for other errors. */
+export function handshakeProblem(error: unknown): string | null {
+  const problem = tlsProblem(error, "--ca or RAFT_CA");
+  return speaksNoTls(error) ? `${problem}; try http://` : problem;
+}
+
 /** The error for a request that got no reply, or only a part of one. */
 export function unreachable(url: string, error: unknown, timeoutMs: number): RaftLiteError {
   const { code, message, name } = error as NodeJS.ErrnoException;
-  const handshake = tlsProblem(error, "--ca or RAFT_CA");
+  const handshake = handshakeProblem(error);
   const isLate = name === "AbortError" || name === "TimeoutError";
   const known = isLate ? `no answer within ${timeoutMs} ms` : REASONS.get(code);
   const reason = known || handshake || message || code || "the connection failed";

@@ -6,13 +6,14 @@ import type { HttpRequest } from "../request.ts";
 export type PageName = "cluster" | "sim";
 
 /**
- * Returns the web page that a request is for, or null. `path` is relative to the node's base URL. `Accept` matters only for
- * the cluster's page, whose path also serves JSON.
+ * Returns the web page that a request is for, or null. `path` is relative to the node's base URL. `Accept` matters only at
+ * the base URL itself, which also serves JSON.
  */
 export function pageAskedFor({ method, headers }: HttpRequest, path: string): PageName | null {
   if (method !== "GET" && method !== "HEAD") return null;
   if (/^\/sim\/?$/.test(path)) return "sim";
-  return /^(\/ui)?\/?$/.test(path) && /\btext\/html\b/i.test(headers.get("accept") ?? "") ? "cluster" : null;
+  if (/^\/ui\/?$/.test(path)) return "cluster";
+  return /^\/?$/.test(path) && /\btext\/html\b/i.test(headers.get("accept") ?? "") ? "cluster" : null;
 }
 
 /**

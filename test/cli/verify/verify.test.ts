@@ -173,7 +173,7 @@ describe("usage errors of `verify`", () => {
     [["twice"], "are both file 1 of node A, store storeA"],
     [["newer"], "is a recording of version 2, and this release reads version 1"],
   ])(
-    "`verify` %j exits with 2 and prints the cause and the usage",
+    "`verify` %j exits with 2 and prints the cause and points to --help",
     { tags: "long" },
     async (paths, message) => {
       const { code, stdout, stderr } = await verify(
@@ -181,7 +181,7 @@ describe("usage errors of `verify`", () => {
       );
       expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
       expect(stderr).toContain(message);
-      expect(stderr).toContain("Usage: raft-lite verify [--json] <dir...>");
+      expect(stderr).toContain(" verify --help' for usage.");
       expect(stderr).not.toContain("    at ");
     },
   );

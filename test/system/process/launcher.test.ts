@@ -220,11 +220,11 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", { tags:
     },
   );
 
-  test("without a pinned Node, the launcher says in one line which Node it needs", async () => {
+  test("without a pinned Node, the launcher says in one line to run `npm ci`", async () => {
     rmSync(join(home, "node_modules"), { recursive: true });
     const output = launch("exit");
     expect(await once(output.process, "close")).toEqual([1, null]);
-    expect(output.stderr).toMatch(/^raft-lite needs Node 22\.18 or newer.*npm ci.*\n$/);
+    expect(output.stderr).toMatch(/^raft-lite: run `npm ci --include=dev` in the checkout first\..*\n$/);
   });
 
   test("if `npm ci` has supplied no Node, the launcher does not advise it again", async () => {

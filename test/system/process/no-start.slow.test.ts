@@ -118,7 +118,7 @@ describe.concurrent("an invalid node id", () => {
       expect(line).toMatch(
         /^raft-lite: --id: ".*" (is not 1 to 32 of the characters|is the name of a route)/,
       );
-      expect(usage).toMatch(/^Usage: raft-lite node --id <id>/);
+      expect(usage).toMatch(/^Run '.* node --help' for usage\.$/);
       expect(node.stderr).not.toContain("\u001b");
       expect([readdirSync(cwd), existsSync(join(sandbox.directory, "x"))]).toEqual([[], false]);
     },

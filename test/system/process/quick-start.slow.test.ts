@@ -35,16 +35,17 @@ test.skipIf(IS_WINDOWS)("the quick start's commands print what it shows", async 
     return [...section.matchAll(/^```\w+\n(.*?)^```/gms)].map(([, code]) => code!);
   };
   const PATH = [dirname(PINNED_NODE), process.env.PATH].join(delimiter);
-  const env = { ...process.env, PATH, RAFT_ADDRESS: `127.0.0.1:${ports[0]}` };
-  const type = (commands: string, variables = {}) => {
+  // On the default ports, commands find all nodes without this variable (readme.slow.test.ts).
+  const env = { ...process.env, PATH, RAFT_ADDRESS: ports.map((port) => `127.0.0.1:${port}`).join() };
+  const type = (commands: string) => {
     const script = `exec 2>&1\n${commands}`
       .replaceAll("npx raft-lite", `node "${BIN}"`)
       // `kv get` adds a line break only on a terminal.
       .replace(/^.* kv get .*$/gm, "$& && echo");
-    return sandbox.run(commands, "sh", ["-c", script], { env: { ...env, ...variables } });
+    return sandbox.run(commands, "sh", ["-c", script], { env });
   };
-  const outputOf = async (commands: string, variables = {}) => {
-    const terminal = type(commands, variables);
+  const outputOf = async (commands: string) => {
+    const terminal = type(commands);
     await terminal.ended(60_000);
     return terminal.lines;
   };
@@ -85,6 +86,5 @@ test.skipIf(IS_WINDOWS)("the quick start's commands print what it shows", async 
   const afterKill = await outputOf(kill!);
   // A follower may show the put a moment later, which changes only numbers.
   expectShown(anonymous(afterKill), anonymous(linesOf(status!)));
-  const RAFT_ADDRESS = /RAFT_ADDRESS=(\S+)/.exec(kill!)![1];
-  expect(await outputOf(restart!, { RAFT_ADDRESS })).toEqual([expect.stringMatching(/^[ABC] is started$/)]);
+  expect(await outputOf(restart!)).toEqual([expect.stringMatching(/^[ABC] is started$/)]);
 });

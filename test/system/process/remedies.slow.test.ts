@@ -192,7 +192,7 @@ describe("after a start without --peers", () => {
 });
 
 describe("how suggested commands invoke the CLI", () => {
-  const HELP = /^\((.*--help) explains it\)$/;
+  const HELP = /^Run '(.*--help)' for usage\.$/;
 
   test("in the checkout, suggested commands use npx raft-lite", async ({ sandbox }) => {
     const line = await printed(type(sandbox, "npx raft-lite restore", CHECKOUT), HELP);

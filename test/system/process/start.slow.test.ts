@@ -206,6 +206,8 @@ describe.concurrent("`start`", () => {
     await until("a leader in it", () => / Leader +\d+ +[ABC] /.test(terminal.stdout));
     await until("its followers", () => /(.* Follower +\d+ +[ABC] .*[\s\S]*){2}/.test(terminal.stdout));
     expect(terminal.stdout).toContain("\u001b[");
+    // There is no table until a node responds.
+    expect(terminal.stdout).not.toMatch(/(\? +- .*\n){3}/);
     expect((await call(`http://127.0.0.1:${port}/status`)).status).toBe(200);
     // Closing the terminal must stop the nodes that run in it.
     terminal.signal("SIGKILL");

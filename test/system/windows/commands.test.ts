@@ -63,14 +63,14 @@ describe.skipIf(!hasWine)("on Windows", () => {
     wine.raftLite(sandbox, "start", "--port", `${ports[0]}`);
     for (const port of ports) await healthy(port);
     const outputs: string[] = [];
-    for (const line of blocksOf("README.md", "sh")[2]!.trim().split("\n")) {
-      const local = line.replace(/(?<=127\.0\.0\.1:)800(\d)/g, (_, at) => `${ports[at]}`);
-      const urls = (line.includes(" chaos ") ? ports : ports.slice(0, 1)).map(urlOf);
+    const urls = ports.map(urlOf);
+    await fetch(`${urls[0]}/command`, { method: "POST", body: '{"cmd":"SET x=5"}' });
+    for (const line of blocksOf("README.md", "sh")[3]!.trim().split("\n")) {
       // Redirect in cmd.exe, because under Wine `kv get` cannot fstat a file that a Unix process has opened.
-      await wine.typed(sandbox, `set "RAFT_ADDRESS=${urls.join(",")}" && ${local} > output`).succeeds();
+      await wine.typed(sandbox, `set "RAFT_ADDRESS=${urls.join(",")}" && ${line} > output`).succeeds();
       outputs.push(readFileSync(join(sandbox.directory, "output"), "utf8"));
     }
-    expect(outputs.filter((output) => output.trim() === "green")).toHaveLength(2);
+    expect(outputs.filter((output) => output.trim() === "5")).toHaveLength(1);
     for (const port of ports) await healthy(port);
   });
 

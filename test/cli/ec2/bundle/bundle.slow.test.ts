@@ -106,9 +106,7 @@ describe("the EC2 bundle's executable", () => {
     for (const command of ["start", "ec2"]) {
       expect(run(command)).toMatchObject({
         status: 2,
-        stderr: expect.stringMatching(
-          /^Usage: raft-lite node \| status \| command \| backup \| restore \| verify \[options\]$/m,
-        ),
+        stderr: expect.stringContaining(`unknown command '${command}'`),
       });
     }
   });
