@@ -9,7 +9,6 @@ import { parseArgs } from "node:util";
 import { lockUntilExit } from "../cli/support/process/process-lock.ts";
 import { firstWriteLines, quoted, removalLine } from "../cli/support/terminal/shell-text.ts";
 import { terminalLine } from "../cli/support/terminal/terminal-line.ts";
-import { fieldsOf } from "../shared/util/json.ts";
 
 /**
  * `npm run dev`: runs the cluster of wrangler.toml locally, with the chaos routes and with timings slow enough to watch.
@@ -199,7 +198,7 @@ Afresh:  CTRL+C, then ${removalLine(state)}
 /** Injected faults are stored, so a node that was stopped or cut off in an earlier run still is. */
 async function reportFaults(id: string, route: string): Promise<void> {
   const reply = await fetch(route).catch(() => null);
-  const { stopped, cut } = fieldsOf(await reply?.json().catch(() => null));
+  const { stopped, cut } = ((await reply?.json().catch(() => null)) ?? {}) as Record<string, unknown>;
   const curl = (action: string) => `curl -X POST ${quoted(`${route}/${action}`)}`;
   if (stopped === true)
     console.log(`Node ${id} was stopped in an earlier run. Start it with: ${curl("start")}`);
