@@ -61,6 +61,7 @@ export async function serveNode(
   const metrics = new HostMetrics(auditLog);
   const store = stateMachine instanceof KeyValueStore ? stateMachine : null;
   const hasFastPath = store !== null;
+  const hasRoomFor = (bytes: number) => node.refusalOfBytes(bytes) === null;
   const unsentLines = new UnsentLines();
   const routes = (context: RouteContext, table: readonly Route[]) => [
     ...[
@@ -107,7 +108,9 @@ export async function serveNode(
     await Promise.all(servers.map((server) => server.close(graceMs)));
   };
   const open = async (clientsOnly: boolean, options: Omit<ListenOptions, "host" | "handler">) =>
-    servers.push(await listen({ host, handler: withPage(handler(clientsOnly)), hasFastPath, ...options }));
+    servers.push(
+      await listen({ host, handler: withPage(handler(clientsOnly)), hasFastPath, hasRoomFor, ...options }),
+    );
   try {
     await open(false, { port, tls: listener, streams });
     const forClients = () => ({ portFlag: "--client-port", tls: tls && new TlsListener(tls, "clients") });

@@ -106,7 +106,7 @@ spec:
               exec: { command: [sleep, "5"] }
           # A CPU limit would pause the process, which can cause elections.
           resources:
-            requests: { cpu: 250m, memory: 256Mi }
+            requests: { cpu: 250m, memory: 512Mi }
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: credentials, mountPath: /etc/raft-lite, readOnly: true }

@@ -7,6 +7,8 @@ import type { HttpRequest } from "./request.ts";
  * into one RPC between nodes.
  */
 export const CLIENT_BODY_LIMIT_BYTES = 1_048_576;
+/** A client's body of this size is not read if the node has no room for its command. Smaller ones cost little. */
+export const LARGE_BODY_BYTES = 65_536;
 /** The limit for the Raft routes, which carry batches of entries. */
 export const RAFT_BODY_LIMIT_BYTES = 16 * 1_048_576;
 
@@ -22,8 +24,9 @@ export function bodyIncomplete(cause: unknown): RaftLiteError {
   return new RaftLiteError("body-incomplete", "the request body broke off", { status: 400, cause });
 }
 
-/** Throws `body-too-large` if Content-Length exceeds the limit, before the body is read. */
-export function checkContentLength(request: HttpRequest, limitBytes: number): void {
+/** Throws `body-too-large` if Content-Length exceeds the limit, before the body is read. Returns that length, or 0. */
+export function checkContentLength(request: HttpRequest, limitBytes: number): number {
   const announced = Number(request.headers.get("content-length"));
   if (announced > limitBytes) throw bodyTooLarge(limitBytes, announced);
+  return announced;
 }

@@ -1,4 +1,4 @@
-import type { LogEntry } from "./entry.ts";
+import type { LogEntry, Payload } from "./entry.ts";
 
 /**
  * The property key of a state machine's `Expiries`. The node reads it once, before `open`, so the object must never be
@@ -29,8 +29,8 @@ export interface Expiries {
   readonly nextAt: number | null;
   /** Counts key changes. The leader uses it to estimate the write rate. */
   readonly changes: number;
-  /** Estimates how many keys an entry will change. Never throws. */
-  changesIn(entry: LogEntry): number;
+  /** Estimates how many keys a command will change or read. Never throws. */
+  changesIn(command: Pick<Payload, "schema" | "bytes">): number;
   /**
    * Returns a command that deletes the first batch of keys that expire at or before `wallTime`, or null if it found none.
    * After null, the node retries in a later turn if `nextAt` is still in the past.

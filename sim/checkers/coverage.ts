@@ -76,6 +76,7 @@ export const mustOccur: readonly string[] = [
   "machines of low priority",
   "clusters that may fall silent",
   "clusters that gather commands",
+  "clusters with a small backlog",
   "clusters with spare followers",
   "lulls",
   "silences",

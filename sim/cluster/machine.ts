@@ -44,6 +44,7 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
   readonly busyCommands?: number | undefined;
+  readonly backlogLimits?: NodeOptions["backlogLimits"];
   /** The log compaction limits. By default the machine's id selects one of three sets of small limits. */
   readonly compaction?: Partial<CompactionLimits>;
   readonly clock: MachineClock;

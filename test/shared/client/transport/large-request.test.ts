@@ -35,3 +35,23 @@ test("a write of a large value fails over from a frozen node as quickly as a sma
   };
   expect(await took(LARGE)).toBe(await took("x"));
 });
+
+test("at most 16 MiB of large requests are in flight to a node, and small calls do not wait for them", async () => {
+  let [inFlight, most] = [0, 0];
+  const script: Script = async (request) => {
+    if (!isWrite(request)) return json("a.test");
+    most = Math.max(most, ++inFlight);
+    await new Promise((resolve) => setTimeout(resolve, 1000));
+    inFlight--;
+    return written(7);
+  };
+  const { client, network } = scripted(script, { nodes: [A], timeoutMs: 10_000 });
+  network.earlier = [];
+  const value = "x".repeat(1_000_000);
+  const startedAt = performance.now();
+  const large = Promise.all(Array.from({ length: 40 }, (_, at) => client.put(`large/${at}`, value)));
+  await success(client.put("small", "x"));
+  expect(performance.now() - startedAt).toBeLessThan(1100);
+  await success(large);
+  expect(most).toBe(17 + 1);
+});

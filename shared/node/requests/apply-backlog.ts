@@ -1,0 +1,77 @@
+import type { LogIndex } from "../../raft/types.ts";
+
+/** The bounds on a leader's unapplied commands. */
+export interface BacklogLimits {
+  /** The key changes that may always be unapplied. A command counts as at least one. */
+  readonly changes: number;
+  readonly bytes: number;
+}
+
+/**
+ * A slow machine applies these changes in a quarter of a second. The bytes are twice what may be in flight to a follower. More
+ * would only lengthen the syncs, until the disk seems stalled.
+ */
+const DEFAULT_LIMITS: BacklogLimits = { changes: 8192, bytes: 8 << 20 };
+/**
+ * The changes that were applied in about this time may be unapplied too. So the bound grows with the machine's speed, and
+ * covers a round trip between regions.
+ */
+const RECENT_MS = 250;
+/** The bound grows at most this much, because the next changes may cost far more than the recent ones. */
+const MAX_GROWTH = 8;
+
+/**
+ * Measures the commands that a leader has appended but not yet applied. Reads and renewals wait for all committed entries, so
+ * further commands stay out of the log while the backlog is full.
+ *
+ * An empty backlog is never full, so a command above the bounds is appended too. Only applying entries makes room.
+ */
+export class ApplyBacklog {
+  readonly #limits: BacklogLimits;
+  /** In log order. */
+  readonly #commands: (BacklogLimits & { readonly index: LogIndex })[] = [];
+  #changes = 0;
+  #bytes = 0;
+  /** The number of recently applied changes as of `#recentAt`. It decays exponentially. */
+  #recent = 0;
+  #recentAt = 0;
+
+  constructor(limits: BacklogLimits = DEFAULT_LIMITS) {
+    this.#limits = limits;
+  }
+
+  isFull(now: number): boolean {
+    const { changes, bytes } = this.#limits;
+    if (this.#bytes >= bytes) return true;
+    return (
+      this.#changes >= changes &&
+      this.#changes >= Math.min(MAX_GROWTH * changes, changes + this.#recentAs(now))
+    );
+  }
+
+  add(index: LogIndex, changes: number, bytes: number): void {
+    const command = { index, changes: Math.max(1, changes), bytes };
+    this.#commands.push(command);
+    this.#changes += command.changes;
+    this.#bytes += bytes;
+  }
+
+  /** Removes the commands up to index `applied`. */
+  release(applied: LogIndex, now: number): void {
+    const before = this.#changes;
+    let count = 0;
+    for (const { index, changes, bytes } of this.#commands) {
+      if (index > applied) break;
+      this.#changes -= changes;
+      this.#bytes -= bytes;
+      count++;
+    }
+    this.#commands.splice(0, count);
+    this.#recent = this.#recentAs(now) + before - this.#changes;
+    this.#recentAt = now;
+  }
+
+  #recentAs(now: number): number {
+    return this.#recent * Math.exp(Math.min(0, this.#recentAt - now) / RECENT_MS);
+  }
+}

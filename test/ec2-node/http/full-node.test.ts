@@ -1,0 +1,57 @@
+import { expect } from "vitest";
+import { startNodeIn } from "../../cli/in-process.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { RawClient } from "./raw-client.ts";
+
+const BODY = "x".repeat(1_000_000);
+const head = (more = "") =>
+  `PUT /v1/kv/a HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: ${BODY.length}\r\n${more}\r\n`;
+
+/** Starts a node without a quorum, so that its commands stay pending. */
+async function loneNode(sandbox: Sandbox) {
+  const [peer] = await sandbox.ports(1);
+  const hosted = await startNodeIn(sandbox, "A", { peers: [`127.0.0.1:${peer}`] });
+  const connect = () => {
+    const client = new RawClient(hosted.port);
+    sandbox.atEnd(() => client.socket.destroy());
+    return client;
+  };
+  /** Sends more than 64 MiB, and waits for the first refusal. */
+  const fill = () =>
+    Promise.any(
+      Array.from({ length: 68 }, connect).map((client) => {
+        client.send(head().replace("/a", "/a?timeout=60s"), BODY);
+        return client.receive(/HTTP\/1\.1 429/);
+      }),
+    );
+  return { fill, connect };
+}
+
+test.for(["", "te: trailers\r\n"])(
+  "a full node refuses a large body before it has arrived, and serves the next request (headers: %j)",
+  { tags: "long" },
+  async (more, { sandbox }) => {
+    const { fill, connect } = await loneNode(sandbox);
+    await fill();
+    const client = connect();
+    client.send(head(more), BODY.slice(0, 10));
+    expect(await client.receive(/}/)).toMatch(/^HTTP\/1\.1 429 .*retry-after.*"overloaded"/is);
+    client.send(BODY.slice(10), "GET /livez HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n");
+    await client.receive(/HTTP\/1\.1 200/);
+  },
+);
+
+test("stalled uploads take no room, and are refused once the node is full", { tags: "long" }, async ({
+  sandbox,
+}) => {
+  const { fill, connect } = await loneNode(sandbox);
+  const stalled = Array.from({ length: 70 }, connect);
+  for (const client of stalled) client.send(head(), BODY.slice(0, 10));
+  const whole = connect();
+  whole.send(head().replace("/a", "/a?timeout=10"), BODY);
+  expect(await whole.receive(/}/)).toMatch(/^HTTP\/1\.1 503 /);
+  await fill();
+  stalled[0]!.send("x");
+  await stalled[0]!.receive(/HTTP\/1\.1 429/);
+});
