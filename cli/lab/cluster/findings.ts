@@ -43,6 +43,8 @@ export class LabFindings {
   hasPreVote = false;
   /** `ProcessProgram.avoidsClosedPorts` for the next cluster. */
   avoidsClosedPorts = false;
+  /** No chosen scenario needs a write, so notes about logs and commits would only distract. */
+  testsOnlyElections = false;
   /** A write was seen in the logs of all connected nodes. */
   hasJudgedWrite = false;
   /** Whether a write's entry itself was seen, in /status or in an RPC. A growing log length alone does not count. */

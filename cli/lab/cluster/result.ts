@@ -37,6 +37,12 @@ export interface LabResult {
   readonly aws?: Readonly<Record<"account" | "caller" | "region" | "cluster", string>>;
 }
 
+/** The values of `program` when the lab runs Raft Lite itself, without `--cmd`. */
+export const OWN_PROGRAMS = {
+  processes: "Raft Lite, three processes",
+  edge: "Raft Lite, three Durable Objects",
+} as const;
+
 export const EXIT_CODES: Readonly<Record<LabResult["verdict"], number>> = {
   passed: 0,
   failed: 1,

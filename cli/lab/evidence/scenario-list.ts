@@ -55,3 +55,11 @@ function listError(problem: string): Error {
   const known = SCENARIO_NAMES.map((name, at) => `${at + 1} ${name}`).join(", ");
   return usageError(`--scenarios ${problem}: write e.g. 1-8 or election,replication. There are ${known}`);
 }
+
+/** The scenarios that need no replication. If only these are chosen, the lab sends no write. */
+export const ELECTION_SCENARIOS: readonly ScenarioName[] = [
+  "election",
+  "leader-failure",
+  "partitioned-follower",
+  "two-candidates",
+];

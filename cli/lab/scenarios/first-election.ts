@@ -87,16 +87,17 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
   );
 }
 
-function noteGaps({ findings: { notes } }: LabCluster, samples: readonly Sample[]): void {
+function noteGaps({ findings: { notes, testsOnlyElections } }: LabCluster, samples: readonly Sample[]): void {
   const logs = "A log in this report has only the lab's writes that the node sent or accepted.";
   if (samples.some(({ isRoleInferred }) => isRoleInferred)) {
-    notes.add(
-      `The program has no GET /status with a state, so the lab judged the calls between its nodes. A node that is cut off is not seen. ${logs}`,
-    );
+    const roles =
+      "The program has no GET /status with a state, so the lab judged the calls between its nodes. A node that is cut off is not seen.";
+    notes.add(testsOnlyElections ? roles : `${roles} ${logs}`);
     return;
   }
   if (samples.some(({ term }) => term === null))
     notes.add('Left out, because /status has no "term": one leader in a term.');
+  if (testsOnlyElections) return;
   if (samples.some(({ isLogInferred }) => isLogInferred))
     notes.add(`/status has no "log", so the lab judged the logs by the calls between the nodes. ${logs}`);
   if (samples.some(({ commitIndex }) => commitIndex === null)) {

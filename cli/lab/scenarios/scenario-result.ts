@@ -62,14 +62,14 @@ function firstAndLast(lines: readonly Line[]): [Line, Line][] {
 }
 
 export function nodeResult(
-  { observer, findings: { notes } }: Pick<LabCluster, "observer" | "findings">,
+  { observer, findings: { notes, testsOnlyElections } }: Pick<LabCluster, "observer" | "findings">,
   id: string,
 ): NodeResult {
   const { state, term } = observer.journal.phaseOf(id);
   const sample = observer.last.get(id);
   if (!sample?.log) return { id, state, term, commitIndex: sample?.commitIndex ?? null, log: null };
   const end = observer.safety.committedEnd(sample);
-  if (end === null && sample.commitIndex !== null && !sample.isLogInferred) {
+  if (end === null && sample.commitIndex !== null && !sample.isLogInferred && !testsOnlyElections) {
     notes.add(
       "Left out, because commitIndex counts entries that the log does not show: which entries the nodes report as committed.",
     );

@@ -46,7 +46,18 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
   ] as const)("passes a program that only elects, %s pre-vote", async ([, edits], { sandbox }) => {
     const { summary, notes } = await judge(sandbox, [ONLY_ELECTS, ...edits], ELECTIONS);
     expect(summary).toBe("4 of 4 scenarios held.");
-    expect(notes.join()).toContain("sent no writes");
+    expect(notes).toEqual(["Only elections were tested."]);
+  });
+
+  test("does not ask a program that only elects for a log or a commitIndex", async ({ sandbox }) => {
+    const shortStatus: Edit = [', "log": self.log, "commitIndex": self.commit_index', ""];
+    const { notes } = await judge(sandbox, [ONLY_ELECTS, shortStatus], ELECTIONS);
+    expect(notes).toEqual(["Only elections were tested."]);
+  });
+
+  test("names the election scenarios that were not chosen", async ({ sandbox }) => {
+    const { notes } = await judge(sandbox, [ONLY_ELECTS], "1,3,6");
+    expect(notes).toEqual(["Only elections were tested.", 'Not chosen: "Two candidates in one term".']);
   });
 
   test.for([
