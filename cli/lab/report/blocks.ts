@@ -1,9 +1,11 @@
 import { printable } from "../../../shared/text/printable.ts";
 import { ASK_EVERY_MS } from "../cluster/observer.ts";
 import type { Failure, LabResult, ScenarioResult } from "../cluster/result.ts";
+import { OWN_PROGRAMS } from "../cluster/result.ts";
 import type { Exchange } from "../evidence/exchange.ts";
-import type { Line } from "../evidence/journal.ts";
+import type { Line, RolePhase } from "../evidence/journal.ts";
 import { logText, seconds } from "../evidence/words.ts";
+import { FIGURE_2 } from "./figure-2.ts";
 import { logsPicture, timelinePicture } from "./pictures.ts";
 
 /** A part of the report, which becomes HTML and Markdown (formats.ts). All texts are plain. */
@@ -46,7 +48,7 @@ export function reportBlocks(lab: LabResult): ReportBlock[] {
     ...accountBlocks(lab),
     ...instanceBlocks(lab),
     ...notes.map(text),
-    ...(listsUnchecked(lab) ? [text(uncheckedLine(lab))] : []),
+    ...(listsUnchecked(lab) ? [text(coverageLine(lab))] : []),
     ...scenarios.flatMap((scenario) => (scenario.result === "not run" ? [] : scenarioBlocks(scenario, lab))),
     { type: "heading", level: 2, text: "Leaders" },
     leadersTable(lab),
@@ -85,13 +87,15 @@ function instanceBlocks({ instances }: LabResult): ReportBlock[] {
   return [table(["Node", "Instance", "Type", "Zone", "Private address", "For clients"], rows)];
 }
 
-/** The unchecked rules qualify the pass of a tested program. `ec2 lab` only demonstrates Raft Lite. */
-export function listsUnchecked({ verdict, instances }: LabResult): boolean {
-  return verdict === "passed" && instances === undefined;
+/** The unchecked rules qualify the pass of a tested program. Without `--cmd`, the lab only demonstrates Raft Lite. */
+export function listsUnchecked({ verdict, program, instances }: LabResult): boolean {
+  const isOwn = instances !== undefined || Object.values<string>(OWN_PROGRAMS).includes(program);
+  return verdict === "passed" && !isOwn;
 }
 
-export function uncheckedLine({ unchecked }: LabResult): string {
-  return `A pass is not a proof: ${unchecked.length} rules of the Raft paper's Figure 2 are unchecked. The report lists them at its end.`;
+export function coverageLine({ unchecked }: LabResult): string {
+  const rules = Object.keys(FIGURE_2).length;
+  return `This run checked ${rules - unchecked.length} of the ${rules} rules in Figure 2.`;
 }
 
 function uncheckedBlocks({ unchecked }: LabResult): ReportBlock[] {
@@ -134,7 +138,7 @@ function overviewRow(scenario: ScenarioResult): OverviewRow {
 }
 
 function scenarioBlocks(scenario: ScenarioResult, { timeline, instances }: LabResult): ReportBlock[] {
-  const { result, question, sentences, failure, nodes, startLines, steps, lines, fromMs, toMs } = scenario;
+  const { result, question, sentences, failure, nodes, startLines, steps, lines, toMs } = scenario;
   const intro: ReportBlock[] = [
     { type: "heading", level: 2, text: headingOf(scenario) },
     text(question),
@@ -156,7 +160,7 @@ function scenarioBlocks(scenario: ScenarioResult, { timeline, instances }: LabRe
   const hasTimes = instances === undefined || lines.length > 0;
   const ids = nodes.map(({ id }) => id);
   const pictures = [
-    ...(hasTimes ? [timelinePicture(timeline, fromMs, toMs, ids)] : []),
+    ...(hasTimes ? [timelinePicture(timeline, firstResponseMs(timeline, scenario), toMs, ids)] : []),
     ...(nodes.some(({ log }) => log?.length) ? [logsPicture(nodes)] : []),
   ];
   return [
@@ -167,6 +171,13 @@ function scenarioBlocks(scenario: ScenarioResult, { timeline, instances }: LabRe
     table(["Node", "State", "Term", "commitIndex", "Log"], rows),
     ...transcript,
   ];
+}
+
+/** Returns when a node first responded in the scenario, so that its timeline does not begin with process startup. */
+function firstResponseMs(timeline: readonly RolePhase[], { fromMs, toMs }: ScenarioResult): number {
+  const before = new Map(timeline.filter(({ atMs }) => atMs <= fromMs).map(({ id, state }) => [id, state]));
+  if ([...before.values()].some((state) => state !== "Down")) return fromMs;
+  return timeline.find(({ atMs, state }) => atMs > fromMs && atMs < toMs && state !== "Down")?.atMs ?? fromMs;
 }
 
 function stepLines({ line, output }: ScenarioResult["steps"][number]): string[] {

@@ -2,7 +2,6 @@ import { printable } from "../../../shared/text/printable.ts";
 import { escapeHtml, htmlPage } from "../evidence/words.ts";
 import type { OverviewRow, ReportBlock } from "./blocks.ts";
 
-const OVERVIEW_HEAD = ["Scenario", "Result", "Why"];
 const MARKS: Record<OverviewRow["result"], string> = {
   held: "✓ ",
   failed: "✗ ",
@@ -53,11 +52,13 @@ function blockHtml(block: ReportBlock): string {
     case "byline":
       return `<p class="byline">${tag("strong", block.name)} ${escapeHtml(block.text)}</p>`;
     case "overview": {
-      const head = OVERVIEW_HEAD.map((name) => tag("th", name)).join("");
+      const columns = overviewHead(block.rows);
+      const head = columns.map((name) => tag("th", name)).join("");
       const rows = block.rows.map(({ name, result, why, heading }) => {
         const link =
           heading === null ? escapeHtml(name) : `<a href="#${anchorOf(heading)}">${escapeHtml(name)}</a>`;
-        return `<tr class="${anchorOf(result)}"><td>${link}</td>${tag("td", MARKS[result] + result)}${tag("td", why)}</tr>`;
+        const cells = [`<td>${link}</td>`, tag("td", MARKS[result] + result), tag("td", why)];
+        return `<tr class="${anchorOf(result)}">${cells.slice(0, columns.length).join("")}</tr>`;
       });
       return `<table class="overview"><tr>${head}</tr>\n${rows.join("\n")}</table>`;
     }
@@ -97,7 +98,8 @@ function blockMarkdown(block: ReportBlock): string[] {
         result === "failed" ? `**${MARKS.failed}failed**` : MARKS[result] + result,
         escapeMarkdown(why),
       ]);
-      return [markdownTable([OVERVIEW_HEAD, ...rows])];
+      const head = overviewHead(block.rows);
+      return [markdownTable([head, ...rows.map((row) => row.slice(0, head.length))])];
     }
     case "picture":
       return [];
@@ -107,6 +109,11 @@ function blockMarkdown(block: ReportBlock): string[] {
       return [`${block.title}:`, [fence, text, fence].join("\n")];
     }
   }
+}
+
+/** The "Why" column is omitted if it would be empty. */
+function overviewHead(rows: readonly OverviewRow[]): string[] {
+  return ["Scenario", "Result", ...(rows.some(({ why }) => why !== "") ? ["Why"] : [])];
 }
 
 function markdownTable([head = [], ...rows]: readonly (readonly string[])[]): string {

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import type { LabResult, ScenarioResult } from "../cluster/result.ts";
-import { exchangeLines, failureParts, headingOf, lineText, listsUnchecked, uncheckedLine } from "./blocks.ts";
+import { coverageLine, exchangeLines, failureParts, headingOf, lineText, listsUnchecked } from "./blocks.ts";
 
 export function scenarioLines(scenario: ScenarioResult): string[] {
   const { sentences, failure } = scenario;
@@ -15,7 +15,7 @@ export function scenarioLines(scenario: ScenarioResult): string[] {
 export function closingLines(lab: LabResult): string[] {
   const { notes, lastLines, summary } = lab;
   const last = lastLines.length === 0 ? [] : ["The program's last lines:", ...lastLines.map(lineText), ""];
-  return [...last, ...(listsUnchecked(lab) ? [uncheckedLine(lab)] : []), ...notes, summary];
+  return [...last, ...(listsUnchecked(lab) ? [coverageLine(lab)] : []), ...notes, summary];
 }
 
 export function reportLine(out: string): string {

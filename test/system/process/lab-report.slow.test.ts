@@ -16,6 +16,7 @@ describe.concurrent("`raft-lite lab`", () => {
     const told = [...markdown.matchAll(/(\w) won the election in term (\d+)\..*The vote of \w/g)];
     expect(told).toHaveLength(5);
     expect(scenarios[0]!.sentences[0]).toContain("It heard no heartbeat for its election timeout.");
+    expect(markdown).not.toContain("Figure 2");
     expect(markdown).not.toContain("No listed node has a cluster yet");
     const seen = [...leaders, ...told.map(([, node, term]) => ({ node, term: Number(term) }))];
     for (const { node, term } of seen) expect(clusters[0]!.leaders).toContainEqual({ node, term });

@@ -17,7 +17,9 @@ test("a run with all evidence checks every rule that has a scenario, and no othe
 test("the guide counts the rules that the lab can check, and its examples are never checked", () => {
   const guide = readFileSync(new URL("../../../../docs/start/test-your-raft.md", import.meta.url), "utf8");
   const section = guide.split(/^#+ /m).find((text) => text.startsWith("What passing does not prove"))!;
-  expect(section).toContain(`${RULES.length} rules and can check ${RULES.length - NEVER_CHECKED.length} of`);
+  expect(section).toContain(
+    `${RULES.length} rules and can check up to ${RULES.length - NEVER_CHECKED.length} of`,
+  );
   const examples = section.match(/(?<=^- ).*/gm)!;
   expect(examples.filter((text) => !NEVER_CHECKED.includes(text))).toEqual([]);
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import type { LabResult, ScenarioResult } from "../../../../cli/lab/cluster/result.ts";
+import { OWN_PROGRAMS } from "../../../../cli/lab/cluster/result.ts";
 import { RULES } from "../../../../cli/lab/evidence/rules.ts";
 import { reportBlocks } from "../../../../cli/lab/report/blocks.ts";
 import { toHtml, toMarkdown } from "../../../../cli/lab/report/formats.ts";
@@ -54,12 +55,46 @@ test("a passed run prints one line about its unchecked rules, and its report end
     unchecked,
     scenarios: [held],
   };
-  expect(closingLines(passed)).toEqual([expect.stringMatching(/2 rules .* unchecked\. The report/), "Held."]);
+  expect(closingLines(passed)).toEqual(["This run checked 48 of the 50 rules in Figure 2.", "Held."]);
   expect(toMarkdown(reportBlocks(passed))).toMatch(
     /## Unchecked rules\n\n.*\n\n- First rule.\n- Second rule.\n$/,
   );
   expect(toHtml(reportBlocks(passed))).toMatch(/<li>Second rule.<\/li><\/ul>\n<\/html>\n$/);
-  expect(closingLines({ ...failed, unchecked }).join()).not.toContain("unchecked");
+  expect(closingLines({ ...failed, unchecked }).join()).not.toMatch(/checked/);
+});
+
+test.each(Object.values(OWN_PROGRAMS))("a run of %s does not mention unchecked rules", (program) => {
+  const own: LabResult = { ...failed, verdict: "passed", program, unchecked: ["A rule."], scenarios: [held] };
+  expect(closingLines(own).join() + toMarkdown(reportBlocks(own))).not.toMatch(/checked|A rule/);
+});
+
+test('the table of scenarios has a "Why" column only if a scenario has a reason', () => {
+  const passed = reportBlocks({ ...failed, scenarios: [held] });
+  expect(toHtml(passed)).toMatch(/<th>Result<\/th><\/tr>\n.*held<\/td><\/tr>/);
+  expect(toMarkdown(passed)).toMatch(/\| Scenario \| Result \|\n\| --- \| --- \|\n.*held \|\n/);
+  expect(toHtml(blocks)).toContain("<th>Why</th>");
+  expect(toMarkdown(blocks)).toContain("| Scenario | Result | Why |\n");
+});
+
+test.each([
+  ["the first response while the nodes are starting", 0, 3000],
+  ["the scenario's start if a node is running", 3200, 3200],
+  ["the first response of a fresh cluster", 4100, 4500],
+])("a scenario's timeline begins at %s", (_, fromMs, beginsMs) => {
+  const phase = { id: "A", term: 1, isCutOff: false };
+  const timeline = [
+    { ...phase, atMs: 3000, state: "Follower" },
+    { ...phase, atMs: 3500, state: "Leader" },
+    { ...phase, atMs: 4000, state: "Down" },
+    { ...phase, atMs: 4500, state: "Follower" },
+  ] as const;
+  const nodes = [{ id: "A", state: "Follower", term: 1, commitIndex: null, log: null }] as const;
+  expect(
+    reportBlocks({ ...failed, timeline, scenarios: [{ ...held, nodes, fromMs, toMs: 5000 }] }),
+  ).toContainEqual({
+    type: "picture",
+    svg: timelinePicture(timeline, beginsMs, 5000, ["A"]),
+  });
 });
 
 test("the lab report starts with the submission's name and the first failure", () => {
