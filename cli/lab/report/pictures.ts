@@ -4,7 +4,7 @@ import { escapeHtml, shortened } from "../evidence/words.ts";
 import { IDS } from "../harness/harness.ts";
 
 /** Each term has a colour, as on a node's web page. Leaders and committed entries are drawn as filled boxes. */
-const TERM_COLOURS = ["#12306b", "#2e6fb3", "#b0550f", "#54307c", "#5f6e17", "#b0245f", "#0b706c", "#5c3a1e"];
+const TERM_COLOURS = ["#54245e", "#2e6fb3", "#1b7340", "#7a3fb0", "#6b4a2b", "#12306b", "#5f6e17", "#0b706c"];
 const GREY = "#4b5d67";
 const WIDTH = 880;
 const LEFT = 24;
