@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
+import { PageFrame } from "../../views/page-frame.tsx";
 import { Primer } from "../../views/primer.tsx";
 import { StoryList } from "../../views/story-list.tsx";
-import { TopLine } from "../../views/top-line.tsx";
 import type { Player } from "../player.ts";
 import type { Controls } from "./controls.ts";
 import { seconds } from "./controls.ts";
@@ -38,14 +38,16 @@ export function SimPage({
       <PacketInspector {...controls} />
     </>
   );
-  return (
+  const nav = (
     <>
-      <TopLine>
-        {cluster && <a href={location.origin + cluster}>Cluster</a>}
-        <span aria-current="page">Simulator</span>
-        <ScenarioChooser {...controls} />
-        <Shortcuts {...controls} />
-      </TopLine>
+      {cluster && <a href={location.origin + cluster}>Cluster</a>}
+      <span aria-current="page">Simulator</span>
+      <ScenarioChooser {...controls} />
+      <Shortcuts {...controls} />
+    </>
+  );
+  return (
+    <PageFrame nav={nav} footer={<PlayBar {...controls} />}>
       <main
         class={scene ? "lesson" : "free"}
         data-state={player.isPlaying ? undefined : player.simulation.digest}
@@ -65,10 +67,7 @@ export function SimPage({
           </>
         )}
       </main>
-      <footer>
-        <PlayBar {...controls} />
-      </footer>
-    </>
+    </PageFrame>
   );
 }
 
@@ -82,7 +81,7 @@ function Notices({ player: { notice, simulation } }: Controls): VNode {
         </p>
       )}
       {lostWrite && (
-        <p class="margin warning" role="alert">
+        <p class="margin alarm" role="alert">
           <b>An acknowledged write is lost.</b> {lostWrite} was committed, but a later leader overwrote it.
         </p>
       )}

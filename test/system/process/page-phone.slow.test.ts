@@ -64,6 +64,18 @@ describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
     await fits("Created");
   });
 
+  test("the settings are in the footer, and keep their values when the phone is turned", async ({
+    sandbox,
+  }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!, PHONE);
+    const header = seen.page.getByRole("banner");
+    expect((await header.boundingBox())!.height).toBeLessThan(40);
+    await seen.page.getByRole("contentinfo").getByRole("button", { name: "Dark" }).click();
+    await seen.page.setViewportSize({ width: 700, height: 360 });
+    await header.getByRole("button", { name: "Light" }).waitFor();
+  });
+
   test("a node with a long id fits a phone's screen", async ({ sandbox }) => {
     const [port] = await sandbox.ports(1);
     const words = [

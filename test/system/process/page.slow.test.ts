@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
+import { axeFindings } from "../../support/process/axe-findings.ts";
 import { ClusterPage, SIZES, startCluster } from "../../support/process/cluster-page.ts";
 import { call } from "../../support/process/http.ts";
 import { crashes, keptToItself, partition, writesAndEdits } from "../../support/process/page-script.ts";
@@ -18,6 +19,55 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     keptToItself(seen, urls);
     running.signal("SIGINT");
     expect(await running.ended()).toMatchObject({ code: 0 });
+  });
+
+  test("the Simulator link works after the page's own node has crashed, and after all nodes have", async ({
+    sandbox,
+  }) => {
+    const [{ running, urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    const link = seen.page.getByRole("link", { name: "Simulator" });
+    const visitSimulator = async () => {
+      await link.click();
+      await seen.shows("Lesson 1 of");
+      await seen.page.getByRole("link", { name: "Cluster" }).click();
+      await seen.page.getByRole("button", { name: "Start A" }).waitFor();
+    };
+    await seen.press("Crash A");
+    await seen.shows("crashed", "Node A");
+    await visitSimulator();
+    for (const id of "BC") await seen.press(`Crash ${id}`);
+    await seen.shows("No nodes are responding.");
+    await visitSimulator();
+
+    await seen.press("Start A");
+    await seen.shows("No majority.");
+    running.signal("SIGINT");
+    await running.ended();
+    await link.waitFor({ state: "detached" });
+    expect(await seen.page.getByText("Simulator").getAttribute("aria-disabled")).toBe("true");
+  });
+
+  test("the status box turns amber and then red, and stays accessible in both themes", async ({
+    sandbox,
+  }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    await seen.send("SET x=5");
+    await seen.shows("committed SET x=5");
+    for (const [id, title, color] of [
+      ["C", "One more failure will block writes.", "rgb(255, 217, 138)"],
+      ["B", "Writes are blocked.", "rgb(179, 38, 30)"],
+    ] as const) {
+      await seen.press(`Crash ${id}`);
+      await seen.shows(title);
+      const box = `getComputedStyle(document.querySelector(".margin")).backgroundColor`;
+      expect(await seen.page.evaluate(box)).toBe(color);
+      for (const theme of ["Dark", "Light"]) {
+        await seen.press(theme);
+        expect(await axeFindings(seen), `${title} ${theme}`).toEqual([]);
+      }
+    }
   });
 
   test("the command field marks its example, and Send asks for a command while the field is empty", async ({
@@ -47,6 +97,10 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
       await seen.page.setViewportSize(viewport);
       expect(await seen.page.evaluate("document.documentElement.scrollWidth"), name).toBe(viewport.width);
       if (name === "laptop") expect(await seen.outOfSight(".picture, .node, .command")).toEqual([]);
+      const box = async (selector: string) => (await seen.page.locator(selector).first().boundingBox())!;
+      const [header, heading] = [await box("header"), await box("h1")];
+      expect(heading.y - header.y - header.height, name).toBeGreaterThanOrEqual(16);
+      expect((await box(".facts > div")).y - (await box(".node")).y, name).toBeGreaterThanOrEqual(7);
     }
   });
 
