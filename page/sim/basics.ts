@@ -37,7 +37,8 @@ function* request(simulation: Simulation, node: string, command: string): Script
 export const election: SimScenario = {
   name: "election",
   title: "An election",
-  lookFor: "Three nodes start without a leader. Watch one of them time out and win a majority of the votes.",
+  lookFor:
+    "A node becomes the leader by timing out first and winning a majority of the votes. This lesson shows a quick election, and then another one step by step.",
   section: "Raft paper, section 5.2",
   nodes: 3,
   seed: 20,

@@ -18,7 +18,7 @@ export class Player {
   speed = 0.1;
   /** A message for the user about a link or an action that could not be applied as given. */
   notice: string | null = null;
-  /** The range of simulated time that the user can seek in: from the earliest moment shown to the latest moment reached. */
+  /** The earliest simulated time that is shown, and the latest that was reached. */
   firstMs = 0;
   lastMs = 0;
   /** The number of scenes in the current scenario. */
@@ -29,6 +29,7 @@ export class Player {
   chosenNode: string | null = null;
   #moment!: SimMoment;
   #stopCount = 0;
+  #lastSceneMs = 0;
   #chosenPacket: number | null = null;
   /** The part of a millisecond that has passed since `simulation.now`. */
   #fractionMs = 0;
@@ -59,6 +60,7 @@ export class Player {
     this.firstMs = rehearsal.scenes[0]?.atMs ?? FREE_START_MS;
     this.sceneCount = rehearsal.scenes.length;
     this.#stopCount = stopsIn(rehearsal.scenes);
+    this.#lastSceneMs = rehearsal.scenes.at(-1)?.atMs ?? 0;
     this.lastMs = moment.choices.at(-1)?.atMs ?? 0;
     this.hasTakenOver = false;
     this.notice = this.#chosenPacket = this.chosenNode = null;
@@ -99,6 +101,11 @@ export class Player {
   /** The position in the lesson, as `scene 2 of 6`. A scene that plays on by itself has the number of the next one. */
   get sceneLabel(): string {
     return `scene ${stopsIn(this.simulation.scenes.slice(0, -1)) + 1} of ${this.#stopCount}`;
+  }
+
+  /** The latest time that the user can seek to. In a lesson, that includes the scenes that have not been played yet. */
+  get endMs(): number {
+    return Math.max(this.lastMs, this.scene ? this.#lastSceneMs : 0);
   }
 
   get isAtLastScene(): boolean {

@@ -105,7 +105,7 @@ export function Logs({
               aria-label={`Node ${node.id}`}
             >
               <div class="facts" data-marked={marks?.has(node.id)}>
-                <Facts node={node} onChoose={onChoose} />
+                <Facts node={node} firstIndex={firstIndex} onChoose={onChoose} />
                 {faultsOf?.(at)}
               </div>
               {node.state && (
@@ -134,9 +134,11 @@ function columnWidth(room: number, wanted: number): number {
 
 function Facts({
   node,
+  firstIndex,
   onChoose,
 }: {
   readonly node: ShownNode;
+  readonly firstIndex: number;
   readonly onChoose: ((id: string) => void) | undefined;
 }): VNode {
   const { id, role, isCutOff, state, waitsFor } = node;
@@ -157,13 +159,31 @@ function Facts({
         <p class="note">
           {state && (
             <>
-              <span>Term {state.term}</span> · <span>Commit {state.commitIndex}</span>{" "}
+              <span>Term {state.term}</span>
+              <Commit index={state.commitIndex} firstIndex={firstIndex} />{" "}
             </>
           )}
         </p>
         {waitsFor !== "" && <p class="note">{waitsFor} </p>}
       </div>
     </>
+  );
+}
+
+/** With Raft's indexes, a commit index of 0 is spelled out, because in /status it means that the first entry is committed. */
+function Commit({ index, firstIndex }: { readonly index: number; readonly firstIndex: number }): VNode {
+  if (index !== 0 || firstIndex === 0)
+    return (
+      <>
+        {" · "}
+        <span>Commit {index}</span>
+      </>
+    );
+  return (
+    <span class="nothing-committed">
+      {" "}
+      Nothing committed<span class="spoken"> (Commit 0)</span>
+    </span>
   );
 }
 

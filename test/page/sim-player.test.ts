@@ -177,6 +177,15 @@ test("the simulator stays in scene 1 while the first lesson plays by itself", ()
   expect(labels).toEqual(["scene 1 of 6", "scene 1 of 6", "scene 2 of 6"]);
 });
 
+test("the simulator's slider spans a whole lesson, but in free play only the time that has passed", () => {
+  const player = new Player("", 5);
+  player.play(100_000);
+  expect(player.simulation.now).toBeLessThan(player.endMs / 2);
+  player.goTo(player.endMs);
+  expect(player.sceneLabel).toBe("scene 6 of 6");
+  expect(led().endMs).toBe(3000);
+});
+
 test("pressing Continue visits every scene of every lesson, and ends in free play", () => {
   const player = new Player("", 5);
   const seen = new Set<string>();

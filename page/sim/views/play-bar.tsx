@@ -52,7 +52,7 @@ export function PlayBar({ player, change }: Controls): VNode {
         aria-label="Go to"
         aria-valuetext={seconds(simulation.now)}
         min={player.firstMs}
-        max={player.lastMs}
+        max={player.endMs}
         value={simulation.now}
         onInput={(event) => change(() => player.goTo(Number(event.currentTarget.value)))}
       />

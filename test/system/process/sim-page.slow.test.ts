@@ -1,12 +1,12 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import axe from "axe-core";
 import type { BrowserContextOptions } from "playwright-core";
 import { describe, expect } from "vitest";
 import { Player } from "../../../page/sim/player.ts";
 import { SCENARIOS } from "../../../page/sim/scenarios.ts";
 import { played, scenesOf } from "../../page/sim-support.ts";
+import { axeFindings } from "../../support/process/axe-findings.ts";
 import { ClusterPage, SIZES, startCluster } from "../../support/process/cluster-page.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
@@ -20,14 +20,6 @@ async function openFile(sandbox: Sandbox, link: string, options: BrowserContextO
 }
 
 const stateOf = ({ page }: ClusterPage) => page.locator("main[data-state]").getAttribute("data-state");
-
-/** Returns the page's axe accessibility violations, with the affected elements. */
-async function axeFindings({ page }: ClusterPage): Promise<string[]> {
-  if (await page.evaluate(`typeof axe === "undefined"`)) await page.evaluate(axe.source);
-  return await page.evaluate(
-    `axe.run().then(({ violations }) => violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => id + ": " + html)))`,
-  );
-}
 
 /** The pairs of things in the picture that cover each other: labels of messages, votes, clients, nodes and their captions. */
 function overlaps({ page }: ClusterPage): Promise<string[]> {
@@ -177,9 +169,27 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
   test("the simulator shows the course's introduction until the reader continues", async ({ sandbox }) => {
     const seen = await openFile(sandbox, "");
     await seen.shows(/scene 1 of.*With Raft, several computers.*That election took/);
+    expect(await seen.page.innerText(".look-for")).not.toContain("without a leader");
+    const slider = seen.page.getByRole("slider");
+    expect(Number(await slider.inputValue())).toBeLessThan(Number(await slider.getAttribute("max")));
     await seen.press("Play");
     await seen.shows("scene 2 of");
     expect(await seen.page.innerText(".scene")).not.toContain("With Raft");
+  });
+
+  test("a lesson says that nothing is committed until the first entry is", async ({ sandbox }) => {
+    const seen = await openFile(sandbox, "");
+    await seen.shows(/Leader.*Nothing committed.*#1/, "Node A");
+    await seen.page.getByRole("slider").press("End");
+    await seen.shows(/Term 1 · Commit 1/, "Node A");
+  });
+
+  test("on a phone, the simulator's header has one row, and its diagram fills the width", async ({
+    sandbox,
+  }) => {
+    const seen = await openFile(sandbox, "scenario=figure-7", { viewport: WINDOWS[1]!.viewport });
+    expect((await seen.page.getByRole("banner").boundingBox())!.height).toBeLessThan(40);
+    expect(await seen.page.evaluate(`document.querySelector("svg").getScreenCTM().a`)).toBeGreaterThan(0.8);
   });
 
   test.for([
