@@ -1,0 +1,91 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { until } from "../../test/support/until.ts";
+import { addressOf } from "../compare/discovery/site.ts";
+import { Child } from "../support/child.ts";
+import { whole } from "../support/figures.ts";
+import { readFlags, refuse } from "../support/flags.ts";
+import { memoryOf } from "../support/process-usage.ts";
+import { ETCD, OURS } from "../support/results.ts";
+import { markdownHead, markdownRow } from "../support/tables.ts";
+import { MEMBERS } from "../systems/clusters.ts";
+import type { Contender } from "../systems/contenders.ts";
+import { contendersOf } from "../systems/contenders.ts";
+import type { bystander } from "./bystander-child.ts";
+import { TTL_MS } from "./clients.ts";
+import type { loader } from "./loader-child.ts";
+
+const USAGE = `npm run bench -- neighbor [--loads batches,large-puts] [--keys 600000] [--batch 4000] [--puts 1000] [--bytes 1000000]
+                          [--through all] [--beside etcd] [--with COMMIT]
+
+One program loads data in parallel: --keys small keys in batches of --batch, or --puts values of --bytes each. Another holds ten locks
+with a TTL of 10 s, and does a small get and a small put every 100 ms. --through is leader, follower or all, and selects the addresses
+that both programs get. Exits with code 1 if this checkout loses a lock, or if a run cannot be completed. Linux only.`;
+
+const LOADS = ["batches", "large-puts"];
+const ROUTES = ["leader", "follower", "all"];
+const FIGURES = [
+  "Load time (s)",
+  "Failed load calls",
+  "Locks lost",
+  "Elections",
+  "Slowest get (ms)",
+  "Slowest small put (ms)",
+  "Leader's peak memory (MiB)",
+];
+
+const flags = readFlags(USAGE, {
+  loads: LOADS.join(),
+  keys: 600_000,
+  batch: 4000,
+  puts: 1000,
+  bytes: 1_000_000,
+  through: "all",
+  beside: "etcd",
+  with: "",
+});
+const loads = flags.loads.split(",");
+if (!loads.every((load) => LOADS.includes(load)))
+  refuse(`--loads accepts ${LOADS.join(", ")}, not ${flags.loads}`, USAGE);
+if (!ROUTES.includes(flags.through))
+  refuse(`--through accepts ${ROUTES.join(", ")}, not ${flags.through}`, USAGE);
+
+async function measure(contender: Contender, load: string): Promise<string[]> {
+  await using cluster = contender.create();
+  const leader = await cluster.start();
+  const member = flags.through === "leader" ? leader : (leader + 1) % MEMBERS.length;
+  const address = addressOf(cluster, flags.through === "all" ? "all" : member);
+  const term = () => until(`${contender.name} reports its term`, () => cluster.term());
+  using small = new Child<typeof bystander>("neighbor/bystander-child.ts");
+  using heavy = new Child<typeof loader>("neighbor/loader-child.ts");
+  await small.call("start", address);
+  const [leaderPid, termBefore] = [cluster.pid(await cluster.ready()), await term()];
+  const { elapsedMs, calls, failures } = await (load === "batches"
+    ? heavy.call("batches", address, flags.keys, flags.batch)
+    : heavy.call("largePuts", address, flags.puts, flags.bytes));
+  if (failures.length > 0) console.error(`${contender.name}, ${load}: the first failure was ${failures[0]}`);
+  // A holder may learn of a loss only after the load has ended.
+  await sleep(TTL_MS);
+  const { locks, lost, getMs, putMs } = await small.call("stop");
+  if (lost > 0 && contender.name === OURS) process.exitCode = 1;
+  return [
+    (elapsedMs / 1000).toFixed(1),
+    `${whole(failures.length)} of ${whole(calls)}`,
+    `${lost} of ${locks}`,
+    ...[(await term()) - termBefore, getMs, putMs, memoryOf(leaderPid).most / 2 ** 20].map(whole),
+  ];
+}
+
+const contenders = contendersOf(flags, USAGE).filter(({ name, version }) => name === ETCD || !version);
+console.log(markdownHead(["System and load", ...FIGURES]));
+for (const load of loads) {
+  for (const contender of contenders) {
+    const title = `${contender.name}, ${load}`;
+    // A load can kill a member, which should not cost the other rows.
+    const figures = await measure(contender, load).catch((error) => {
+      console.error(`${title}:`, error);
+      process.exitCode = 1;
+      return FIGURES.map(() => "–");
+    });
+    console.log(markdownRow([title, ...figures]));
+  }
+}
