@@ -45,6 +45,10 @@ export const holder = {
     });
     await Promise.all(callers);
   },
+  /** Blocks the event loop for `sliceMs` at a time, from now on. */
+  compute(sliceMs: number): void {
+    setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, sliceMs), 1);
+  },
   counts: (): { lost: string[]; peakConnections: number } => ({ lost, peakConnections }),
 };
 answerCalls(holder);

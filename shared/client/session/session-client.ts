@@ -1,11 +1,8 @@
 import type { Caller } from "../transport/perform.ts";
-import { RequestQueue } from "../transport/request-queue.ts";
 import { SessionCleanup } from "./cleanup.ts";
 import { HeldKeys } from "./held-keys.ts";
+import { RenewalQueue } from "./renewal-queue.ts";
 import { DEFAULT_TTL_MS } from "./session.ts";
-
-/** Each renewal in flight needs a connection. This many renew 5,000 default sessions on time over a round trip of 120 ms. */
-const MAX_RENEWALS = 256;
 
 /** State shared by all locks and registrations of one client. */
 export class SessionClient {
@@ -13,8 +10,8 @@ export class SessionClient {
   readonly caller: Caller;
   readonly cleanup: SessionCleanup;
   readonly heldKeys: HeldKeys;
-  readonly #renewals = new RequestQueue(MAX_RENEWALS);
-  readonly #shortRenewals = new RequestQueue(MAX_RENEWALS);
+  readonly #renewals = new RenewalQueue();
+  readonly #shortRenewals = new RenewalQueue();
 
   constructor(caller: Caller) {
     this.cleanup = new SessionCleanup(caller);
@@ -23,7 +20,7 @@ export class SessionClient {
   }
 
   /** Renewals wait only for each other. Short TTLs have their own queue, because one hung request can outlast them. */
-  renewalsFor(ttlMs: number): RequestQueue {
+  renewalsFor(ttlMs: number): RenewalQueue {
     return ttlMs < DEFAULT_TTL_MS ? this.#shortRenewals : this.#renewals;
   }
 }
