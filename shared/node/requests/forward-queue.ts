@@ -3,18 +3,18 @@ import type { Forward, ForwardResult } from "../wire/messages.ts";
 type Command = Forward["commands"][number];
 
 /** What a waiting command costs besides its payload. */
-const BYTES_PER_COMMAND = 256;
+export const BYTES_PER_COMMAND = 256;
 
 /** The `Forward` messages whose commands wait for the leader's log, in order of arrival. */
 export class ForwardQueue {
-  readonly #maxBytes: number;
+  readonly #maxBytes: () => number;
   /** The first message may have results for its first commands. */
   readonly #messages: { readonly forward: Forward; readonly results: ForwardResult[] }[] = [];
   readonly #keys = new Set<string>();
   #bytes = 0;
 
   /** Messages that arrive while `maxBytes` are waiting are dropped, and their senders retry. */
-  constructor(maxBytes: number) {
+  constructor(maxBytes: () => number) {
     this.#maxBytes = maxBytes;
   }
 
@@ -27,7 +27,7 @@ export class ForwardQueue {
    * copies are dropped, and get no result.
    */
   add(message: Forward, results: ForwardResult[]): void {
-    if (this.#bytes >= this.#maxBytes) return;
+    if (this.#bytes >= this.#maxBytes()) return;
     const commands = message.commands.filter((command) => !this.#keys.has(keyOf(message, command)));
     if (commands.length === 0) return;
     // A command's bytes may be a view that keeps the whole message in memory.

@@ -38,6 +38,12 @@ export function deposedError(
   return new RaftLiteError("not-leader", message, { status: 503, details: { outcome, leader } });
 }
 
+/**
+ * This many commands may wait at one node, and as many reads and as many renewals. More are refused with 429. Each kind has its own
+ * limit, so that one program's writes cannot cost another its locks.
+ */
+export const MAX_WAITING = 10_000;
+
 export function overloadedError(waiting: number): RaftLiteError {
   const message = `too much is waiting at this node (${waiting} requests): try again soon`;
   return new RaftLiteError("overloaded", message, { status: 429 });

@@ -55,3 +55,16 @@ test("stalled uploads take no room, and are refused once the node is full", { ta
   stalled[0]!.send("x");
   await stalled[0]!.receive(/HTTP\/1\.1 429/);
 });
+
+test("a body that is half buffered when the node fills up is not read as requests", { tags: "long" }, async ({
+  sandbox,
+}) => {
+  const { fill, connect } = await loneNode(sandbox);
+  const livez = "GET /livez HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n";
+  const body = livez.repeat(BODY.length / livez.length).padEnd(BODY.length, "x");
+  const client = connect();
+  client.send(livez, head(), body.slice(0, 500_000));
+  await fill();
+  client.send(body.slice(500_000), head(), body, livez.replace("\r\n\r\n", "\r\nconnection: close\r\n\r\n"));
+  expect((await client.end()).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual(["200", "429", "429", "200"]);
+});

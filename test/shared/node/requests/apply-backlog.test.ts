@@ -1,9 +1,11 @@
 import { describe, expect, test } from "vitest";
+import type { RequestOptions } from "../../../../shared/node/api.ts";
 import { ApplyBacklog } from "../../../../shared/node/requests/apply-backlog.ts";
 import type { Command } from "../../../../shared/node/state-machine/command.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { renew, send } from "../../../support/virtual/locks.ts";
 import type { Machine } from "../../../support/virtual/machine.ts";
+import { join, remove, untilVoters } from "../../../support/virtual/members.ts";
 import { Waiting } from "../../../support/virtual/waiting.ts";
 import { isCaughtUp, World } from "../../../support/virtual/world.ts";
 import { create, ONE, step, transaction } from "../../store/locks/commands.ts";
@@ -17,14 +19,20 @@ const batch = (count: number, value = new Uint8Array(1)): Command => ({
     operations: keys(count).map((key) => ({ type: "put", key, value, flags: 0, cas: null })),
   }),
 });
-const submit = (at: Machine, { schema, bytes }: Command, count: number) =>
-  Array.from({ length: count }, () => new Waiting(at.node.execute(schema, bytes, PATIENT)));
+const submit = (at: Machine, { schema, bytes }: Command, count: number, options: RequestOptions = PATIENT) =>
+  Array.from({ length: count }, () => new Waiting(at.node.execute(schema, bytes, options)));
 const unapplied = ({ raft }: Machine) => raft.lastIndex - raft.appliedIndex;
 
 /** A cluster whose syncs take `syncMs`, so that commands arrive faster than they are applied. */
-async function slowCluster(changes: number, bytes: number, syncMs = 100): Promise<World> {
-  const world = new World(["A", "B", "C"]);
+async function slowCluster(
+  changes: number,
+  bytes: number,
+  syncMs = 100,
+  { ids = ["A", "B", "C"], maxWaitingBytes }: { ids?: string[]; maxWaitingBytes?: number } = {},
+): Promise<World> {
+  const world = new World(ids);
   for (const machine of world.machines) {
+    machine.maxWaitingBytes = maxWaitingBytes;
     machine.options = { backlogLimits: { changes, bytes } };
     await machine.start();
   }
@@ -108,6 +116,75 @@ test("waiting commands are applied once each after the leader has lost its quoru
   const { indexes } = await drain(world, commands);
   expect(new Set(indexes).size).toBe(60);
   expect(world.leader.status.commitIndex).toBe(59);
+});
+
+test.for([0, 1])(
+  "commands that have timed out delay no later ones (at the follower: %i)",
+  async (atFollower) => {
+    const world = await slowCluster(1, 1);
+    const machine = atFollower ? world.followers[0]! : world.leader;
+    submit(machine, batch(1), 50, { timeoutMs: 300, forward: true });
+    await world.run(400);
+    await world.answer(submit(machine, batch(1), 1)[0]!, 600);
+  },
+);
+
+test("a forwarded command with a call id keeps its place for the client's retry", async () => {
+  const world = await slowCluster(1, 1);
+  const follower = world.followers[0]!;
+  const call = (id: string) => ({ id: id.repeat(32), until: 1_700_000_030_000 });
+  await world.answer(submit(follower, batch(1), 1, { ...PATIENT, call: call("a") })[0]!);
+  submit(follower, batch(1), 5, { timeoutMs: 200, forward: true });
+  submit(follower, batch(1), 1, { timeoutMs: 200, forward: true, call: call("b") });
+  await world.run(250);
+  const commands = [
+    ...submit(follower, batch(1), 1),
+    ...submit(follower, batch(1), 1, { ...PATIENT, call: call("b") }),
+  ];
+  const [other, retry] = (await drain(world, commands)).indexes;
+  expect(retry).toBeLessThan(other!);
+});
+
+test("commands keep their order while all four followers are full", { tags: "long" }, async () => {
+  const world = await slowCluster(1, 1, 20, { ids: ["A", "B", "C", "D", "E"], maxWaitingBytes: 20_000 });
+  const { followers } = world;
+  const loads = followers.map((): ReturnType<typeof submit> => []);
+  for (let count = 0; count < 19; count++, await world.run(8))
+    for (const [at, follower] of followers.entries())
+      loads[at]!.push(...submit(follower, batch(1, new Uint8Array(1000)), 1));
+  for (const commands of loads) {
+    const { indexes } = await drain(world, commands);
+    expect(indexes).toEqual(indexes.toSorted((a, b) => a - b));
+  }
+});
+
+test("a single node works through its waiting commands", async () => {
+  const world = await slowCluster(1, 1, 20, { ids: ["A"] });
+  expect((await drain(world, submit(world.leader, batch(3), 20))).most).toBe(1);
+});
+
+test("a follower's waiting commands are applied once each, in order, after the leader has stopped", async () => {
+  const world = await slowCluster(1, 1, 20);
+  const follower = world.followers[0]!;
+  const commands = submit(follower, batch(1), 20);
+  await world.run(100);
+  void world.leader.node.stop();
+  await world.until(() => commands.every(({ isPending }) => !isPending));
+  const indexes = commands.map(({ value }) => value.index);
+  expect(indexes).toEqual(indexes.toSorted((a, b) => a - b));
+  expect(follower.status.commitIndex).toBe(19);
+});
+
+test("a member joins and the leader is removed while commands wait", { tags: "long" }, async () => {
+  const world = await slowCluster(1, 1, 20);
+  const { leader, followers } = world;
+  const commands = followers.flatMap((follower) => submit(follower, batch(1), 200));
+  await join(world, "D", leader.id);
+  await untilVoters(world, "A", "B", "C", "D");
+  expect(commands.some(({ isPending }) => isPending)).toBe(true);
+  await remove(world, followers[0]!, leader.id);
+  await world.until(() => commands.every(({ isPending }) => !isPending));
+  expect(new Set(commands.map(({ value }) => value.index)).size).toBe(400);
 });
 
 test("10,000 pending commands keep out neither a renewal nor a read", { tags: "long" }, async () => {

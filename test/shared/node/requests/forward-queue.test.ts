@@ -24,7 +24,7 @@ function responses(queue: ForwardQueue): string[] {
 }
 
 test("a command that is resent while it waits is queued once", () => {
-  const queue = new ForwardQueue(1e6);
+  const queue = new ForwardQueue(() => 1e6);
   queue.add(forward("B", 1, 1, 2, 3), [{ sequence: 1, outcome: "applied" }]);
   for (const message of [forward("B", 2, 2, 3), forward("C", 1, 2), forward("B", 3, 3, 4)])
     queue.add(message, []);
@@ -34,7 +34,7 @@ test("a command that is resent while it waits is queued once", () => {
 });
 
 test("messages are dropped while the queue is full", () => {
-  const queue = new ForwardQueue(2000);
+  const queue = new ForwardQueue(() => 2000);
   for (const round of [0, 10]) {
     for (const call of [1, 2, 3]) queue.add(forward("B", call, round + call), []);
     expect(responses(queue)).toHaveLength(2);
