@@ -19,6 +19,13 @@ const batch = (count: number, value = new Uint8Array(1)): Command => ({
     operations: keys(count).map((key) => ({ type: "put", key, value, flags: 0, cas: null })),
   }),
 });
+const deletes = (count: number): Command => ({
+  schema: OPERATIONS_SCHEMA,
+  bytes: encodeOperations({
+    atomic: false,
+    operations: keys(count).map((key) => ({ type: "delete", key, recurse: true, cas: null })),
+  }),
+});
 const submit = (at: Machine, { schema, bytes }: Command, count: number, options: RequestOptions = PATIENT) =>
   Array.from({ length: count }, () => new Waiting(at.node.execute(schema, bytes, options)));
 const unapplied = ({ raft }: Machine) => raft.lastIndex - raft.appliedIndex;
@@ -56,6 +63,9 @@ describe.for(["leader", "follower"])("commands through the %s", (role) => {
   test.for([
     ["batches", batch(50), 10, 1e6],
     ["transactions", transaction(...keys(50).map((key) => step("set", key))), 10, 1e6],
+    ["prefix deletes", deletes(1), 50, 1e6],
+    ["batches with prefix deletes", deletes(2), 50, 1e6],
+    ["prefix reads", transaction(step("set", "a"), step("get-tree", "k")), 50, 1e6],
     ["large values", batch(1, new Uint8Array(5000)), 1e6, 8000],
   ] as const)(
     "%s enter the log no faster than they are applied, in order",
