@@ -1,6 +1,8 @@
 import { once } from "node:events";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { LockOptions } from "../../../../shared/client/lock/lock.ts";
+import type { Send } from "../../../../shared/client/transport/exchange.ts";
+import { contended } from "./queue-support.ts";
 import { breakOff, pause, twoClients } from "./support.ts";
 
 /** Elects a leader whose callback works for `jobMs` after `lost`, and queues a second replica behind it. */
@@ -68,6 +70,69 @@ describe("after the signal of `elect` is aborted", { tags: "long" }, () => {
     link.send = send;
     expect(await get(successorAt)).toBeGreaterThanOrEqual(seen.endedAt);
     expect(seen.isRecorded).toBe(true);
+  });
+
+  test("the renewals of several locks pause together while the node is frozen", async () => {
+    const { client, world, link, get } = await twoClients();
+    const shutdown = new AbortController();
+    for (const ttlMs of [2000, 7000, 10_000, 90_000])
+      await get(
+        new Promise<void>((onLead) => {
+          const lead = () => new Promise(() => onLead());
+          void client.elect(`boss${ttlMs}`, lead, { ttlMs, signal: shutdown.signal });
+        }),
+      );
+    await world.run(29_000);
+    const idle = { since: world.now, at: [world.now] };
+    let inFlight = 0;
+    link.send = async ({ signal }) => {
+      if (inFlight++ === 0 && world.now - idle.since >= 50) idle.at.push(world.now);
+      await once(signal, "abort");
+      if (--inFlight === 0) idle.since = world.now;
+      return breakOff();
+    };
+    shutdown.abort();
+    await world.run(50_000);
+    const busyMs = idle.at.map((at, place) => (idle.at[place + 1] ?? world.now) - at);
+    expect(Math.max(...busyMs)).toBeLessThan(6200);
+  });
+
+  test("a program whose timers and requests are slowed by its last job keeps the lock", async () => {
+    const { shutdown, get, world, seen, successorAt, link, send } = await leading(50_000, { lockDelayMs: 0 });
+    shutdown.abort();
+    link.send = breakOff;
+    const onTime = setTimeout;
+    vi.stubGlobal("setTimeout", (run: () => void, ms: number) => onTime(run, ms + 1000));
+    await world.run(9000);
+    link.send = async (request) => {
+      await new Promise((resolve) => onTime(resolve, 2500));
+      request.signal.throwIfAborted();
+      return await send(request);
+    };
+    expect(await get(successorAt)).toBeGreaterThanOrEqual(seen.endedAt);
+  });
+
+  test.for(["crashes", "freezes"])("a lock of 2 s is kept if the cluster's leader %s", async (fault) => {
+    const { world, nodes, contender, counted, crash, other, get } = await contended(["A", "B", "C"]);
+    const { client, link } = contender();
+    const terms = { ttlMs: 2000, lockDelayMs: 0 };
+    const shutdown = new AbortController();
+    let endedAt = Number.NaN;
+    async function lead(): Promise<void> {
+      await pause(1000 + 3000 * Math.random());
+      shutdown.abort();
+      await pause(15_000);
+      endedAt = world.now;
+    }
+    client.elect("boss", lead, { ...terms, signal: shutdown.signal }).catch(() => undefined);
+    await world.until(() => shutdown.signal.aborted);
+    const successorAt = other.elect("boss", () => world.now, terms);
+    await world.run(3000 * Math.random());
+    const url = nodes[world.machines.indexOf(world.leader)]!;
+    const hang: Send = ({ signal }) => once(signal, "abort").then(breakOff);
+    if (fault === "freezes") link.send = (request) => (request.url.startsWith(url) ? hang : counted)(request);
+    crash(world.leader);
+    expect(await get(successorAt)).toBeGreaterThanOrEqual(endedAt);
   });
 
   test("a lock that was lost before is not renewed", async () => {
