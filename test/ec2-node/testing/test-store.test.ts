@@ -272,6 +272,23 @@ describe("as fake time passes", () => {
     expect((await client.get("n"))?.text()).toBe("xxx");
   });
 
+  test.each([true, false])(
+    "close ends the renewals of a stopping leader (reachable: %s)",
+    async (isReachable) => {
+      const shutdown = new AbortController();
+      await new Promise<void>((onLead) => {
+        void client.elect("leader", () => new Promise(() => onLead()), { signal: shutdown.signal });
+      });
+      shutdown.abort();
+      store.setReachable(isReachable);
+      await vi.advanceTimersByTimeAsync(5_000);
+      expect(vi.getTimerCount()).toBeGreaterThan(0);
+      await store.close();
+      await settle();
+      expect(vi.getTimerCount()).toBe(0);
+    },
+  );
+
   test("close fires ended during an outage", async () => {
     const me = await client.register("me", "here");
     store.setReachable(false);

@@ -19,16 +19,24 @@ interface Call {
 
 const CONTENDERS = 6;
 const TURNS = 60;
+const DRAINS = 2;
+const DRAIN_TERMS = { ttlMs: 4_000, lockDelayMs: 0 };
+/** Outlasts a session without renewals, which ends after 7 s. */
+const DRAIN_MS = 12_000;
 
 /**
  * Runs lock contenders and checks their history. Each client version in `libraries` gets one contender. Release 0.3 does
- * not queue, so with mixed versions only the order of queued calls is checked.
+ * not queue, so with mixed versions only the order of queued calls is checked. One more contender is a leader that
+ * is told to stop, and drains: it works on after `lost`. It always has the current client, because older ones do not drain.
  */
 export async function checkLockHistory(libraries?: readonly (typeof Client)[]): Promise<void> {
   const { world, contender, counted, crash, remains } = await contended(["A", "B", "C"]);
   const calls: Call[] = [];
   const tokens: number[] = [];
   const holders = new Set<Lock>();
+  let [drains, isDraining] = [0, false];
+  /** The tokens of the turns that began while a leader was draining. */
+  const duringDrains: number[] = [];
   const chance = (share: number): boolean => Math.random() < share;
 
   function faulty(current: () => Call): Send {
@@ -49,6 +57,37 @@ export async function checkLockHistory(libraries?: readonly (typeof Client)[]): 
     };
   }
 
+  function beginTurn(call: Call, lock: Lock): void {
+    expect([...holders].filter(({ lost }) => !lost.aborted)).toEqual([]);
+    if (isDraining) duringDrains.push(lock.token);
+    holders.add(lock);
+    tokens.push(lock.token);
+    call.token = lock.token;
+  }
+
+  async function leadAndDrain(): Promise<void> {
+    const { client, link } = contender();
+    let call: Call;
+    link.send = faulty(() => call);
+    while (drains < DRAINS) {
+      call = { startedAt: world.now, sessions: new Set() };
+      calls.push(call);
+      const shutdown = new AbortController();
+      const lead = async (lock: Lock): Promise<void> => {
+        beginTurn(call, lock);
+        await pause(2_000 * Math.random());
+        isDraining = !lock.lost.aborted;
+        shutdown.abort();
+        if (isDraining) drains++;
+        await pause(DRAIN_MS);
+        isDraining = false;
+      };
+      await client
+        .elect("job", lead, { ...DRAIN_TERMS, signal: shutdown.signal })
+        .catch((error) => expect(error).toBe(shutdown.signal.reason));
+    }
+  }
+
   /** Runs one contender. After `diesAt` acquisitions it dies, while it waits for or holds the lock. */
   async function contend(at: number, diesAt: number): Promise<void> {
     const { client, link, kill } = contender(libraries?.[at]);
@@ -66,10 +105,7 @@ export async function checkLockHistory(libraries?: readonly (typeof Client)[]): 
       if (dies || chance(0.15)) setTimeout(end, 150 * Math.random());
       const lock = await client.lock("job", { signal: stop.signal }).catch(() => null);
       if (lock !== null) {
-        expect([...holders].filter(({ lost }) => !lost.aborted)).toEqual([]);
-        holders.add(lock);
-        tokens.push(lock.token);
-        call.token = lock.token;
+        beginTurn(call, lock);
         await pause(20 * Math.random());
         if (!dies) await lock.release();
         // Pause a client that does not queue, or it would win the lock every time.
@@ -81,11 +117,12 @@ export async function checkLockHistory(libraries?: readonly (typeof Client)[]): 
 
   const deaths = [TURNS / 3, (2 * TURNS) / 3];
   const all = new Waiting(
-    Promise.all(
-      Array.from({ length: libraries?.length ?? CONTENDERS }, (_, at) =>
+    Promise.all([
+      leadAndDrain(),
+      ...Array.from({ length: libraries?.length ?? CONTENDERS }, (_, at) =>
         contend(at, deaths[at] ?? Number.POSITIVE_INFINITY),
       ),
-    ),
+    ]),
   );
   for (const turns of [0.2, 0.5, 0.8].map((share) => share * TURNS)) {
     await world.until(() => tokens.length >= turns || !all.isPending, 120_000);
@@ -96,6 +133,7 @@ export async function checkLockHistory(libraries?: readonly (typeof Client)[]): 
   }
   await world.answer(all, 120_000);
 
+  expect(duringDrains, "turns during a drain").toEqual([]);
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
   const served = calls.filter(({ token }) => token !== undefined);
   const ordered = served.flatMap((early) =>
