@@ -11,14 +11,14 @@ export interface BacklogLimits {
  * A slow machine applies these changes in a quarter of a second. The bytes are twice what may be in flight to a follower. More
  * would only lengthen the syncs, until the disk seems stalled.
  */
-const DEFAULT_LIMITS: BacklogLimits = { changes: 8192, bytes: 8 << 20 };
+const DEFAULT_LIMITS: BacklogLimits = { changes: 4096, bytes: 8 << 20 };
 /**
  * The changes that were applied in about this time may be unapplied too. So the bound grows with the machine's speed, and
  * covers a round trip between regions.
  */
 const RECENT_MS = 250;
 /** The bound grows at most this much, because the next changes may cost far more than the recent ones. */
-const MAX_GROWTH = 8;
+const MAX_GROWTH = 16;
 
 /**
  * Measures the commands that a leader has appended but not yet applied. Reads and renewals wait for all committed entries, so

@@ -155,7 +155,8 @@ describe("`restore`", () => {
     expect(filesIn(stopped)).toEqual(before);
   });
 
-  test("it refuses an empty directory that a starting node has locked", async () => {
+  // Windows has no directory lock.
+  test.skipIf(IS_WINDOWS)("it refuses an empty directory that a starting node has locked", async () => {
     onTestFinished(lockDirectory(folder));
     expect((await restore(whole, folder)).code).toBe(1);
     expect(existsSync(join(folder, "raft.sqlite"))).toBe(false);
