@@ -24,8 +24,8 @@ function connectionText(error: RaftLiteError): string | null {
     return null;
   const { attempts, cause } = error;
   if (attempts.length === 0 || attempts.some(({ status }) => status !== null)) return null;
-  const reasons = new Map(attempts.map(({ node, said }) => [new URL(node).host, said]));
-  const hosts = [...reasons].map(([host, reason]) => `${host} (${reason})`).join(", ");
+  const reasons = new Map(attempts.map(({ node, said }) => [node, said]));
+  const nodes = [...reasons].map(([node, reason]) => `${node} (${reason})`).join(", ");
   const isRefused = fieldsOf(fieldsOf(cause).cause).code === "ECONNREFUSED";
-  return `cannot connect to ${hosts}${isRefused ? ". Start a node, or pass its address with --url" : ""}`;
+  return `cannot connect to ${nodes}${isRefused ? ". Start a node, or pass its address with --url" : ""}`;
 }

@@ -1,17 +1,7 @@
 import type { LogIndex } from "../../raft/types.ts";
+import type { BacklogLimits } from "../defaults.ts";
+import { DEFAULT_BACKLOG_LIMITS } from "../defaults.ts";
 
-/** The bounds on a leader's unapplied commands. */
-export interface BacklogLimits {
-  /** The key changes that may always be unapplied. A command counts as at least one. */
-  readonly changes: number;
-  readonly bytes: number;
-}
-
-/**
- * A slow machine applies these changes in a quarter of a second. The bytes are twice what may be in flight to a follower. More
- * would only lengthen the syncs, until the disk seems stalled.
- */
-const DEFAULT_LIMITS: BacklogLimits = { changes: 4096, bytes: 8 << 20 };
 /**
  * The changes that were applied in about this time may be unapplied too. So the bound grows with the machine's speed, and
  * covers a round trip between regions.
@@ -36,7 +26,7 @@ export class ApplyBacklog {
   #recent = 0;
   #recentAt = 0;
 
-  constructor(limits: BacklogLimits = DEFAULT_LIMITS) {
+  constructor(limits: BacklogLimits = DEFAULT_BACKLOG_LIMITS) {
     this.#limits = limits;
   }
 

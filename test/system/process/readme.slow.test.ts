@@ -75,7 +75,9 @@ describe.runIf(hasPrivateNetworks && hasTool("curl"))("on the default ports", { 
     });
     const put = shell("npx raft-lite kv put a 2 --timeout 1s");
     expect((await put.ended()).code).toBe(1);
-    expect(put.stderr).toContain("cannot connect to 127.0.0.1:8000 (connection refused). Start a node");
+    expect(put.stderr).toContain(
+      "cannot connect to http://127.0.0.1:8000 (connection refused). Start a node",
+    );
   });
 
   test("the README's `wrangler dev` steps can be repeated, and a fault of an earlier run is reported", async ({

@@ -11,7 +11,7 @@ describe("a command that reaches no node", { tags: "long" }, () => {
     expect(await kv(host, "get", "a")).toEqual({
       code: 1,
       stdout: "",
-      stderr: `raft-lite: cannot connect to ${host} (connection refused). Start a node, or pass its address with --url\n`,
+      stderr: `raft-lite: cannot connect to http://${host} (connection refused). Start a node, or pass its address with --url\n`,
     });
   });
 
@@ -20,7 +20,7 @@ describe("a command that reaches no node", { tags: "long" }, () => {
   }) => {
     const { host } = new URL((await startNodeIn(sandbox, "A")).url);
     expect((await kv(`https://${host}`, "put", "a", "b")).stderr).toBe(
-      `raft-lite: cannot connect to ${host} (it speaks plain HTTP, not TLS; try http://)\n`,
+      `raft-lite: cannot connect to https://${host} (it speaks plain HTTP, not TLS; try http://)\n`,
     );
   });
 });
