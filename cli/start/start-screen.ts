@@ -1,5 +1,6 @@
 import { printable } from "../../shared/text/printable.ts";
 import { clusterTable } from "../support/cluster/cluster-view.ts";
+import { NOT_LISTENING } from "../support/cluster/http-json.ts";
 import { reportOf } from "../support/cluster/node-report.ts";
 import type { LineOutput } from "../support/terminal/line-output.ts";
 import type { Stdout } from "../support/terminal/stdout.ts";
@@ -52,7 +53,7 @@ function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen 
     asking = true;
     const reports = await Promise.all(nodes.map(({ url }) => reportOf(url, null, ASK_TIMEOUT_MS)));
     asking = false;
-    hasAnswer ||= reports.some(({ status }) => status !== null);
+    hasAnswer ||= reports.some((report) => report.status !== null || report.reason !== NOT_LISTENING);
     // Leave the table's first row empty, because the cursor rests there and the terminal echoes typed keys into it.
     if (!isFrozen) table = ["", ...(hasAnswer ? clusterTable(reports) : ["Starting..."])];
   };

@@ -61,8 +61,8 @@ async function drain(world: World, commands: ReturnType<typeof submit>) {
 
 describe.for(["leader", "follower"])("commands through the %s", (role) => {
   test.for([
-    ["batches", batch(50), 10, 1e6],
-    ["transactions", transaction(...keys(50).map((key) => step("set", key))), 10, 1e6],
+    ["batches", batch(50), 5, 1e6],
+    ["transactions", transaction(...keys(50).map((key) => step("set", key))), 5, 1e6],
     ["prefix deletes", deletes(1), 50, 1e6],
     ["batches with prefix deletes", deletes(2), 50, 1e6],
     ["prefix reads", transaction(step("set", "a"), step("get-tree", "k")), 50, 1e6],
