@@ -12,6 +12,10 @@ async function load(
 ): Promise<{ flushed: number[]; sharedTurns: number }> {
   const world = await cluster(["A"]);
   const { leader } = world;
+  // Commit all batches at once, as a follower that catches up does.
+  leader.options = { backlogLimits: { changes: 1e9, bytes: 1e9 } };
+  leader.crash();
+  await leader.start();
   await world.answer(put(leader, "first", expiry));
   await world.run(2000);
   leader.syncMs = 20;
