@@ -1,5 +1,5 @@
 import { hasCode } from "../../shared/errors.ts";
-import type { CompactionLimits, Timings } from "../../shared/node/defaults.ts";
+import type { BacklogLimits, CompactionLimits, Timings } from "../../shared/node/defaults.ts";
 import { RaftNode } from "../../shared/node/node.ts";
 import type { ListedPeer, NodeOptions } from "../../shared/node/node-options.ts";
 import { REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
@@ -44,7 +44,7 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
   readonly busyCommands?: number | undefined;
-  readonly backlogLimits?: NodeOptions["backlogLimits"];
+  readonly backlogLimits?: BacklogLimits | undefined;
   /** The log compaction limits. By default the machine's id selects one of three sets of small limits. */
   readonly compaction?: Partial<CompactionLimits>;
   readonly clock: MachineClock;
