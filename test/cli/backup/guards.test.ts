@@ -79,6 +79,16 @@ describe.each([
     expect(filesIn(folder)).toEqual({ file: "mine" });
   });
 
+  test("it replaces the file that an interrupted backup left, but not a directory of that name", async () => {
+    const unfinished = `${file}.unfinished`;
+    writeFileSync(unfinished, "partial");
+    expect(await backup(file, ...source)).toEqual(written);
+    mkdirSync(unfinished);
+    writeFileSync(join(unfinished, "notes"), "mine");
+    expect(await backup(file, ...source, "--force")).toEqual(said(1, "is a directory"));
+    expect(filesIn(unfinished)).toEqual({ notes: "mine" });
+  });
+
   test.skipIf(IS_WINDOWS)("--force never replaces a link, or the file behind it", async () => {
     const link = join(folder, "link");
     writeFileSync(file, "mine");
