@@ -4,6 +4,7 @@ import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { BACKSTOP_MS } from "../../worker/config/defaults.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
+import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { isUpToDate } from "../invariants/logs.ts";
 import { hasMajority, roleIn } from "../invariants/members.ts";
 import type { InvariantName } from "../invariants/violation.ts";
@@ -115,7 +116,9 @@ export async function awaitTimers(
   unfinished: () => readonly string[],
   areEvicted = false,
 ): Promise<void> {
-  const alarmsMs = recovery.cluster.machines.map(({ options }) => options.clock.trueMs(BACKSTOP_MS));
+  const alarmsMs = durableObjectsAmong(recovery.cluster.machines).map(({ alarm, options }) =>
+    options.clock.trueMs(BACKSTOP_MS + alarm.delayMs),
+  );
   const withinMs = Math.ceil(timersMs + (areEvicted ? Math.max(...alarmsMs) : 0));
   if (await recovery.runUntil(() => unfinished().length === 0, withinMs)) return;
   throw stuck(recovery, "timers-end", `${unfinished()} not ended after ${withinMs} ms`);

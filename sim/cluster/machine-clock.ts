@@ -21,7 +21,7 @@ export class MachineClock {
   readonly #steps: { readonly at: number; readonly shown: readonly number[] }[] = [];
   #latestBeforeStep = 0;
   /** Called after each jump of the wall clock. */
-  onStep: () => void = () => {};
+  onStep: (byMs: number) => void = () => {};
 
   constructor(scheduler: Scheduler, { rate, offsetMs }: ClockFault) {
     this.#scheduler = scheduler;
@@ -35,7 +35,7 @@ export class MachineClock {
     const before = this.wallTime();
     this.#offsetMs += byMs;
     this.#steps.push({ at: this.#scheduler.now, shown: [before, this.wallTime()] });
-    this.onStep();
+    this.onStep(byMs);
   }
 
   /** The highest wall time that this clock has ever shown. */

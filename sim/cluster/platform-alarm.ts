@@ -26,6 +26,8 @@ export class PlatformAlarm {
   readonly #globals: MachineGlobals;
   readonly #owner: AlarmOwner;
   #stored: number | null = null;
+  /** The sum of the clock's jumps since `#stored` was written. */
+  #steppedMs = 0;
   /** Incremented for each new timer, so that stale timers have no effect. */
   #setting = 0;
   #instance!: DurableObjectAlarm;
@@ -37,7 +39,15 @@ export class PlatformAlarm {
     this.#clock = clock;
     this.#globals = machineGlobals(clock, random);
     this.#owner = owner;
-    clock.onStep = () => this.#schedule();
+    clock.onStep = (byMs) => {
+      this.#steppedMs += byMs;
+      this.#schedule();
+    };
+  }
+
+  /** How much later the stored alarm fires because the clock was set back after the alarm was written. */
+  get delayMs(): number {
+    return this.#stored === null ? 0 : Math.max(0, -this.#steppedMs);
   }
 
   /** Whether an alarm is pending, so that a new instance must start awake instead of in the quiet state. */
@@ -48,6 +58,7 @@ export class PlatformAlarm {
   beginInstance(mayBeProgram: boolean): void {
     const store = async (at: number | Date | null) => {
       this.#stored = at === null ? null : Number(at);
+      this.#steppedMs = 0;
       this.#schedule();
     };
     const storage = { setAlarm: store, deleteAlarm: () => store(null) };

@@ -337,6 +337,12 @@ const CLONE_WHILE_IDLE: PinnedCase = {
   name: "all holds with the seed in which a long lull cut a clone off from all peers",
 };
 
+/** Too rare for a search. It fails if the sessions must expire before the delayed alarm fires (sim/checkers/recovery.ts). */
+const DELAYED_ALARM: PinnedCase = {
+  ...LOST_FIRST_LEADER,
+  name: "all holds with the seed in which a clock was set back while its object was evicted",
+};
+
 export const CASES: readonly PinnedCase[] = [
   ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
   { ...breaks("node-refusal-by-later-run", "none-means-none", PLAIN), canShow: repeatsCalls },
@@ -377,4 +383,5 @@ export const CASES: readonly PinnedCase[] = [
   CLONE_WHILE_IDLE,
   ANSWER_AT_OLD_ADDRESS,
   ABANDONED_BOOTSTRAP,
+  DELAYED_ALARM,
 ];
