@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { RequestOptions } from "../../../../shared/node/api.ts";
 import { ApplyBacklog } from "../../../../shared/node/requests/apply-backlog.ts";
 import type { Command } from "../../../../shared/node/state-machine/command.ts";
+import { DELETION } from "../../../../shared/storage/deletion.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { renew, send } from "../../../support/virtual/locks.ts";
 import type { Machine } from "../../../support/virtual/machine.ts";
@@ -183,6 +184,36 @@ test("a follower's waiting commands are applied once each, in order, after the l
   const indexes = commands.map(({ value }) => value.index);
   expect(indexes).toEqual(indexes.toSorted((a, b) => a - b));
   expect(follower.status.commitIndex).toBe(19);
+});
+
+test.for([0, 1])(
+  "commands keep their order in a handover, although follower %i has resent only the older ones",
+  { tags: "long" },
+  async (at) => {
+    const world = await slowCluster(1, 1, 60);
+    const { leader, followers } = world;
+    submit(followers[1 - at]!, batch(1), 26);
+    await world.run(10);
+    const commands = submit(followers[at]!, batch(1), 3);
+    await world.run(1100);
+    commands.push(...submit(followers[at]!, batch(1), 3));
+    await world.run(25);
+    void leader.node.stop();
+    await world.until(() => commands.every(({ isPending }) => !isPending));
+    const indexes = commands.map(({ value }) => value.index);
+    expect(indexes).toEqual(indexes.toSorted((a, b) => a - b));
+  },
+);
+
+test("a group's deletion takes its place among the waiting commands", async () => {
+  const world = await slowCluster(1, 1, 20);
+  const follower = world.followers[0]!;
+  const commands = [batch(2), DELETION, batch(1)].flatMap((command) =>
+    submit(follower, command, command === DELETION ? 1 : 5),
+  );
+  const { indexes } = await drain(world, commands);
+  expect(indexes).toEqual(indexes.map((_, at) => indexes[0]! + at));
+  expect([...follower.store.scanKeys("")]).toHaveLength(1);
 });
 
 test("a member joins and the leader is removed while commands wait", { tags: "long" }, async () => {
