@@ -258,7 +258,7 @@ describe("validation before encoding", () => {
 });
 
 test.for([1, 2, 511, 512, 2000])("each of %i prefixes in a batch counts as many keys", (count) => {
-  const prefix = { type: "delete", key: new TextEncoder().encode("k"), recurse: true, cas: null } as const;
+  const prefix = { type: "delete", key: "k", recurse: true, cas: null } as const;
   const bytes = encodeOperations({ atomic: false, operations: Array(count).fill(prefix) });
   expect(keysInOperations(bytes, 512)).toBe(512 * count);
 });
