@@ -117,7 +117,7 @@ export async function awaitTimers(
   areEvicted = false,
 ): Promise<void> {
   const alarmsMs = durableObjectsAmong(recovery.cluster.machines).map(({ alarm, options }) =>
-    options.clock.trueMs(BACKSTOP_MS + alarm.delayMs),
+    options.clock.trueMs(BACKSTOP_MS + alarm.timersDelayMs),
   );
   const withinMs = Math.ceil(timersMs + (areEvicted ? Math.max(...alarmsMs) : 0));
   if (await recovery.runUntil(() => unfinished().length === 0, withinMs)) return;

@@ -26,8 +26,9 @@ export class PlatformAlarm {
   readonly #globals: MachineGlobals;
   readonly #owner: AlarmOwner;
   #stored: number | null = null;
-  /** The sum of the clock's jumps since `#stored` was written. */
+  /** The sum of the clock's jumps since the alarm was last written, or the node last gave a reason for it. */
   #steppedMs = 0;
+  #reason: AlarmReason = "none";
   /** Incremented for each new timer, so that stale timers have no effect. */
   #setting = 0;
   #instance!: DurableObjectAlarm;
@@ -45,9 +46,9 @@ export class PlatformAlarm {
     };
   }
 
-  /** How much later the stored alarm fires because the clock was set back after the alarm was written. */
-  get delayMs(): number {
-    return this.#stored === null ? 0 : Math.max(0, -this.#steppedMs);
+  /** How much a backward jump of the clock delays the alarm that was set for a leader's timers. */
+  get timersDelayMs(): number {
+    return this.#stored !== null && this.#reason === "timers" ? Math.max(0, -this.#steppedMs) : 0;
   }
 
   /** Whether an alarm is pending, so that a new instance must start awake instead of in the quiet state. */
@@ -66,6 +67,8 @@ export class PlatformAlarm {
   }
 
   follow(reason: AlarmReason, node: RaftNode): void {
+    this.#reason = reason;
+    this.#steppedMs = 0;
     this.#globals(() => this.#instance.follow(reason, node.lastEntryTime));
   }
 

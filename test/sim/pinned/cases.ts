@@ -340,7 +340,7 @@ const CLONE_WHILE_IDLE: PinnedCase = {
 /** Too rare for a search. It fails if the sessions must expire before the delayed alarm fires (sim/checkers/recovery.ts). */
 const DELAYED_ALARM: PinnedCase = {
   ...LOST_FIRST_LEADER,
-  name: "all holds with the seed in which a clock was set back while its object was evicted",
+  name: "all holds with the seed in which a clock step delayed an object's alarm",
 };
 
 export const CASES: readonly PinnedCase[] = [
