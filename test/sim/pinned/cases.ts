@@ -343,6 +343,12 @@ const DELAYED_ALARM: PinnedCase = {
   name: "all holds with the seed in which a clock step delayed an object's alarm",
 };
 
+/** Too rare for a search. It fails if the member never probes the leader's announced address (move-evidence.ts). */
+const OLD_ADDRESS_IN_LOG: PinnedCase = {
+  ...LOST_FIRST_LEADER,
+  name: "all holds with the seed in which a new member's log had the leader's old address",
+};
+
 export const CASES: readonly PinnedCase[] = [
   ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
   { ...breaks("node-refusal-by-later-run", "none-means-none", PLAIN), canShow: repeatsCalls },
@@ -384,4 +390,5 @@ export const CASES: readonly PinnedCase[] = [
   ANSWER_AT_OLD_ADDRESS,
   ABANDONED_BOOTSTRAP,
   DELAYED_ALARM,
+  OLD_ADDRESS_IN_LOG,
 ];

@@ -1,0 +1,20 @@
+import { expect, test } from "vitest";
+import { possibleMoves } from "../../../../../shared/node/peers/discovery/move-evidence.ts";
+
+const OLD = "http://10.0.0.4:8000";
+const NEW = "http://10.0.2.8:8000";
+const PROXY = "http://proxy.example:8000";
+
+/** A node has met a member at its new address, while the node's log still has the old one. */
+function movesWith(usual: string, isDirect: boolean): string[] {
+  const contact = { storeId: "store", address: isDirect ? NEW : PROXY, stored: OLD, text: NEW, isDirect };
+  return possibleMoves({ usual, stored: OLD, contact, latest: { text: NEW }, sightings: [] }, false);
+}
+
+test("a member's announced address is probed if the log's address is older than the last contact", () => {
+  expect(movesWith(OLD, true)).toEqual([NEW]);
+});
+
+test.for([true, false])("a proxy in the peer list is not bypassed (direct contact: %s)", (isDirect) => {
+  expect(movesWith(PROXY, isDirect)).toEqual([]);
+});
