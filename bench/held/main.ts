@@ -11,13 +11,13 @@ import type { Contender } from "../systems/contenders.ts";
 import { contendersOf } from "../systems/contenders.ts";
 import type { HeldKind, holder } from "./holder-child.ts";
 
-const USAGE = `npm run bench -- held [--count 5000] [--crashes 5] [--slice MS] [--beside etcd] [--with COMMIT]
+const USAGE = `npm run bench -- held [--count 5000] [--crashes 5] [--slice MS] [--beside etcd] [--with COMMIT] [--client COMMIT]
 
 One program holds --count locks, and then as many registrations, with a TTL of 10 s. Measures the CPU time of holding them, beside
 etcd3's leases. Then kills and restarts Raft Lite's leader --crashes times. With --slice, the program blocks its event loop for that
-long at a time. Exits with code 1 if a key is lost. Linux only.`;
+long at a time. --client selects another version of the client than the nodes'. Exits with code 1 if a key is lost. Linux only.`;
 
-const flags = readFlags(USAGE, { count: 5000, crashes: 5, slice: 0, beside: "etcd", with: "" });
+const flags = readFlags(USAGE, { count: 5000, crashes: 5, slice: 0, beside: "etcd", with: "", client: "" });
 
 const PREFIX = "held/";
 /** Three renewal periods, after which a lock without a confirmed renewal is lost. */
@@ -43,7 +43,7 @@ async function measure(contender: Contender, kind: HeldKind): Promise<string[]> 
   await using cluster = contender.create();
   await cluster.start();
   using child = new Child<typeof holder>("held/holder-child.ts");
-  await child.call("take", addressOf(cluster, "all"), kind, PREFIX, flags.count);
+  await child.call("take", addressOf(cluster, "all", flags.client), kind, PREFIX, flags.count);
   if (flags.slice > 0) await child.call("compute", flags.slice);
   await sleep(TTL_MS / 2);
   const cpuUs = (): number[] => [cpuUsOf(child.pid), cluster.cpuUs()];

@@ -15,11 +15,12 @@ import { TTL_MS } from "./clients.ts";
 import type { loader } from "./loader-child.ts";
 
 const USAGE = `npm run bench -- neighbor [--loads batches,large-puts] [--keys 600000] [--batch 4000] [--puts 1000] [--bytes 1000000]
-                          [--through all] [--beside etcd] [--with COMMIT]
+                          [--through all] [--beside etcd] [--with COMMIT] [--client COMMIT]
 
 One program loads data in parallel: --keys small keys in batches of --batch, or --puts values of --bytes each. Another holds ten locks
 with a TTL of 10 s, and does a small get and a small put every 100 ms. --through is leader, follower or all, and selects the addresses
-that both programs get. Exits with code 1 if this checkout loses a lock, or if a run cannot be completed. Linux only.`;
+that both programs get. --client selects another version of the client than the nodes'.
+Exits with code 1 if this checkout loses a lock, or if a run cannot be completed. Linux only.`;
 
 const LOADS = ["batches", "large-puts"];
 const ROUTES = ["leader", "follower", "all"];
@@ -42,6 +43,7 @@ const flags = readFlags(USAGE, {
   through: "all",
   beside: "etcd",
   with: "",
+  client: "",
 });
 const loads = flags.loads.split(",");
 if (!loads.every((load) => LOADS.includes(load)))
@@ -53,7 +55,7 @@ async function measure(contender: Contender, load: string): Promise<string[]> {
   await using cluster = contender.create();
   const leader = await cluster.start();
   const member = flags.through === "leader" ? leader : (leader + 1) % MEMBERS.length;
-  const address = addressOf(cluster, flags.through === "all" ? "all" : member);
+  const address = addressOf(cluster, flags.through === "all" ? "all" : member, flags.client);
   const term = () => until(`${contender.name} reports its term`, () => cluster.term());
   using small = new Child<typeof bystander>("neighbor/bystander-child.ts");
   using heavy = new Child<typeof loader>("neighbor/loader-child.ts");

@@ -1,4 +1,5 @@
 import { Child } from "../../support/child.ts";
+import { packageOf } from "../../support/releases.ts";
 import type { System } from "../../support/results.ts";
 import type { BenchCluster } from "../../systems/clusters.ts";
 import { RaftLiteCluster } from "../../systems/clusters.ts";
@@ -34,11 +35,11 @@ export async function openSite(cluster: BenchCluster): Promise<Site | null> {
   };
 }
 
-export function addressOf(cluster: BenchCluster, member: number | "all"): Address {
-  return {
-    urls: cluster.urls(member),
-    checkout: cluster instanceof RaftLiteCluster ? cluster.checkout : null,
-  };
+/** `client` is the commit or checkout whose client to use. By default, it is that of the nodes. */
+export function addressOf(cluster: BenchCluster, member: number | "all", client = ""): Address {
+  const urls = cluster.urls(member);
+  if (!(cluster instanceof RaftLiteCluster)) return { urls, checkout: null };
+  return { urls, checkout: client === "" ? cluster.checkout : packageOf(client) };
 }
 
 /** Starts a process for clients, which is killed with `owner`. */
