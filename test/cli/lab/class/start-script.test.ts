@@ -99,6 +99,14 @@ describe.skipIf(!hasPython)("the guide's start script", () => {
     expect(start(sandbox, { "a.cjs": source }).lines[1]).toBe("--name A --port 1 --peers B=x");
   });
 
+  test("the start script passes the handout's flags to a program that reads their values by position", {
+    tags: "long",
+  }, ({ sandbox }) => {
+    const source = `// run as: node.js --id ID --port PORT --peers LIST
+      console.log(...process.argv.slice(2));`;
+    expect(start(sandbox, { "a.cjs": source }).lines[1]).toBe(USUAL);
+  });
+
   test.for<[string, string]>([
     ["config.py", "import os\nPORT = int(os.getenv('PORT', 1))"],
     ["raft/local_settings.py", MAIN],
