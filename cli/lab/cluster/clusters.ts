@@ -21,6 +21,16 @@ export type NodeSource =
   | { readonly type: "own"; readonly commandOf: (place: NodePlace, cluster: number) => string }
   | { readonly type: "template"; readonly template: string };
 
+/** What the lab needs to run one node of the tested program alone. */
+export interface SoloPlace {
+  readonly commandOf: (place: NodePlace) => string;
+  readonly scratch: string;
+  readonly journal: Journal;
+  readonly waitTimeoutMs: number;
+  /** Fires when the lab is interrupted. */
+  readonly signal: AbortSignal;
+}
+
 const EXAMPLE_PEERS = [
   { id: "B", address: "host:port" },
   { id: "C", address: "host:port" },
@@ -56,6 +66,20 @@ export class Clusters {
     this.all.push(this.#running);
     this.#interruption.signal.throwIfAborted();
     return this.#running;
+  }
+
+  /** Ends the running cluster, to make room for a single node. */
+  async soloPlace(): Promise<SoloPlace> {
+    await this.close();
+    const source = this.#source;
+    if (source.type !== "template") throw new Error("only a tested program runs alone");
+    return {
+      commandOf: readTemplate(source.template, this.#form),
+      scratch: this.#scratch,
+      journal: this.journal,
+      waitTimeoutMs: this.all.at(-1)?.observer.waitTimeoutMs ?? this.#waitTimeoutMs,
+      signal: this.#interruption.signal,
+    };
   }
 
   #openHarness(events: HarnessEvents): Promise<LabHarness> {

@@ -2,10 +2,26 @@ import type { LabSymptom, RuleName } from "../evidence/rules.ts";
 import { CommandSender } from "./command-sender.ts";
 import type { Failure } from "./result.ts";
 
+/** The rules of Figure 2 that the lab checks by playing a node's peers. */
+export type VoteRule =
+  | "term-from-vote"
+  | "refuses-old-candidate"
+  | "votes-for-itself"
+  | "saves-vote"
+  | "ignores-late-votes"
+  | "term-from-reply";
+export type LogRule =
+  | "keeps-matching"
+  | "appends-once"
+  | "compares-last-terms"
+  | "counts-sent"
+  | "commits-own-term"
+  | "limits-commit";
+
 /**
  * An observation that the lab needs before it reports a Raft rule as checked. The first three mean that /status shows that
  * field. The others are events that a scenario provokes but cannot guarantee: "gap refused", for example, means that a
- * lagging follower has rejected an AppendEntries.
+ * lagging follower has rejected an AppendEntries. The key of a rule means that its check has confirmed it.
  */
 export type LabEvidence =
   | "term"
@@ -26,7 +42,9 @@ export type LabEvidence =
   | "gap refused"
   | "conflict refused"
   | "longer log dropped"
-  | "candidate yielded";
+  | "candidate yielded"
+  | VoteRule
+  | LogRule;
 
 /** What the lab has learned about the tested program. The findings are kept when a fresh cluster is started. */
 export class LabFindings {

@@ -83,6 +83,8 @@ export interface ScenarioResult {
 
 export interface Failure {
   readonly code: RuleName;
+  /** For the code `breaks-rule`: the keys of the broken rules in figure-2.ts. */
+  readonly rules?: readonly string[];
   readonly evidence: string;
   /** The node behaviour that led to the failure, or null if the RPCs do not show it. */
   readonly cause: string | null;

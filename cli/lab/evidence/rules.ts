@@ -58,6 +58,11 @@ export const RULES = {
     section: "§5.1 and Figure 2 (persistent state)",
     hint: "Save after each change of the log: a leader where it takes a command, a follower in the handler of AppendEntries. If all is lost, check what is loaded at the start. If the course does not ask for a disk, run the lab with --in-memory.",
   },
+  "breaks-rule": {
+    rule: "A node follows the rules of Figure 2 even if messages are late or repeated.",
+    section: "Figure 2",
+    hint: "Compare the handlers of requests and of replies with Figure 2, line by line.",
+  },
 } as const;
 
 export type RuleName = keyof typeof RULES;

@@ -12,11 +12,22 @@ export const TITLES = {
   "two-candidates": "Two candidates in one term",
   "old-log": "A candidate with an old log",
   restart: "Restart of all nodes",
+  "vote-rules": "The rules of voting",
+  "log-rules": "The rules of the log",
 } as const;
 
 export type ScenarioName = keyof typeof TITLES;
 
 export const SCENARIO_NAMES: readonly ScenarioName[] = Object.keys(TITLES) as ScenarioName[];
+
+/** The scenarios in which one node runs, and the lab plays its peers. They exist only for a tested program. */
+const SOLO_SCENARIOS = ["vote-rules", "log-rules"] as const;
+
+export type SoloScenarioName = (typeof SOLO_SCENARIOS)[number];
+
+export function isSolo(name: ScenarioName): name is SoloScenarioName {
+  return SOLO_SCENARIOS.some((solo) => solo === name);
+}
 
 /**
  * Parses `--scenarios`: comma-separated names, titles, numbers and ranges. A leading minus excludes an item. A list with
@@ -62,4 +73,5 @@ export const ELECTION_SCENARIOS: readonly ScenarioName[] = [
   "leader-failure",
   "partitioned-follower",
   "two-candidates",
+  "vote-rules",
 ];

@@ -31,7 +31,7 @@ export function mayComeFromLoad(
       fitsLoad(
         symptoms.get(failure),
         `${failure.evidence}\n${failure.cause}`,
-        TIMED_RULES.includes(failure.code),
+        TIMED_RULES.includes(failure.code) || failure.rules?.join() === "term-from-reply",
       ),
   );
 }

@@ -1,3 +1,4 @@
+import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
 
@@ -22,4 +23,10 @@ export function rejectConnection(caller: Socket): void {
   };
   // Poll the socket once more, because on a busy machine the timer can fire while a request is waiting to be read.
   setTimeout(() => setImmediate(resetIfSilent), SENDS_WITHIN_MS).unref();
+}
+
+/** Like `rejectConnection`, for a request that an HTTP server has already read. */
+export function rejectRequest({ socket, headers }: IncomingMessage): void {
+  if (URLLIB.test(`user-agent: ${headers["user-agent"]}`)) socket.end(REDIRECT);
+  else socket.destroy();
 }

@@ -132,7 +132,10 @@ function overviewRow(scenario: ScenarioResult): OverviewRow {
   return {
     name: `${number}. ${title}`,
     result,
-    why: failure === null ? leftOut : `${failure.code}: ${failure.cause ?? failure.evidence}`,
+    why:
+      failure === null
+        ? leftOut
+        : `${failure.code}: ${failure.rules?.join(", ") ?? failure.cause ?? failure.evidence}`,
     heading: result === "not run" ? null : headingOf(scenario),
   };
 }
@@ -156,8 +159,8 @@ function scenarioBlocks(scenario: ScenarioResult, { timeline, instances }: LabRe
   const rows = nodes.map(({ id, state, term, commitIndex, log }) =>
     [id, state, term, commitIndex, log && logText(log)].map((cell) => String(cell ?? "–")),
   );
-  // On instances, all times come from log lines.
-  const hasTimes = instances === undefined || lines.length > 0;
+  // On instances, all times come from log lines. A solo scenario has no cluster to draw.
+  const hasTimes = nodes.length > 0 && (instances === undefined || lines.length > 0);
   const ids = nodes.map(({ id }) => id);
   const pictures = [
     ...(hasTimes ? [timelinePicture(timeline, firstResponseMs(timeline, scenario), toMs, ids)] : []),
@@ -168,7 +171,7 @@ function scenarioBlocks(scenario: ScenarioResult, { timeline, instances }: LabRe
     ...failureParts(failure).map(labelled),
     ...linesBlock(EXCHANGES_TITLE, exchangeLines(failure?.exchanges ?? [])),
     ...pictures.map((svg): ReportBlock => ({ type: "picture", svg })),
-    table(["Node", "State", "Term", "commitIndex", "Log"], rows),
+    ...(rows.length > 0 ? [table(["Node", "State", "Term", "commitIndex", "Log"], rows)] : []),
     ...transcript,
   ];
 }

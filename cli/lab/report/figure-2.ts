@@ -18,7 +18,7 @@ export interface PaperRule {
  */
 export const FIGURE_2 = {
   "saves-term": { text: "currentTerm survives a restart.", scenario: "restart", needs: "term restored" },
-  "saves-vote": { text: "votedFor survives a restart." },
+  "saves-vote": { text: "votedFor survives a restart.", scenario: "vote-rules", needs: "saves-vote" },
   "saves-log": { text: "The log survives a restart.", scenario: "restart", needs: "log restored" },
   syncs: { text: "State is synced to disk (fsync) before the node responds." },
   "resets-next-index": { text: "A new leader sets each nextIndex to the end of its log." },
@@ -50,9 +50,15 @@ export const FIGURE_2 = {
   },
   "keeps-matching": {
     text: "A follower removes no entry without a conflict, even if an AppendEntries arrives late.",
+    scenario: "log-rules",
+    needs: "keeps-matching",
   },
   appends: { text: "A follower appends new entries.", scenario: "replication", needs: "log" },
-  "appends-once": { text: "A repeated AppendEntries adds no entry twice." },
+  "appends-once": {
+    text: "A repeated AppendEntries adds no entry twice.",
+    scenario: "log-rules",
+    needs: "appends-once",
+  },
   "follows-commit": {
     text: "A follower raises its commitIndex to leaderCommit.",
     scenario: "replication",
@@ -60,8 +66,14 @@ export const FIGURE_2 = {
   },
   "limits-commit": {
     text: "A follower's commitIndex stops at the last entry that the AppendEntries confirms.",
+    scenario: "log-rules",
+    needs: "limits-commit",
   },
-  "refuses-old-candidate": { text: "A node refuses RequestVote of an older term." },
+  "refuses-old-candidate": {
+    text: "A node refuses RequestVote of an older term.",
+    scenario: "vote-rules",
+    needs: "refuses-old-candidate",
+  },
   "votes-once": {
     text: "A node grants its vote to only one other node in a term.",
     scenario: "two-candidates",
@@ -74,15 +86,25 @@ export const FIGURE_2 = {
   },
   "compares-last-terms": {
     text: "A voter compares lastLogTerm before comparing log length.",
+    scenario: "log-rules",
+    needs: "compares-last-terms",
   },
   applies: { text: "A node applies committed entries to its state machine, in order (lastApplied)." },
-  "term-from-vote": { text: "A node adopts a higher term from RequestVote." },
+  "term-from-vote": {
+    text: "A node adopts a higher term from RequestVote.",
+    scenario: "vote-rules",
+    needs: "term-from-vote",
+  },
   "term-from-append": {
     text: "A node adopts a higher term from AppendEntries.",
     scenario: "follower-failure",
     needs: "term adopted",
   },
-  "term-from-reply": { text: "A node adopts a higher term from a reply." },
+  "term-from-reply": {
+    text: "A node adopts a higher term from a reply.",
+    scenario: "vote-rules",
+    needs: "term-from-reply",
+  },
   "steps-down": {
     text: "A deposed leader becomes a follower.",
     scenario: "partitioned-leader",
@@ -93,7 +115,11 @@ export const FIGURE_2 = {
   "heartbeat-resets-timer": { text: "The leader's AppendEntries resets a follower's election timer." },
   "vote-resets-timer": { text: "Granting a vote resets the election timer." },
   "raises-term": { text: "A candidate raises its term.", scenario: "leader-failure", needs: "term" },
-  "votes-for-itself": { text: "A candidate records its own vote in votedFor." },
+  "votes-for-itself": {
+    text: "A candidate records its own vote in votedFor.",
+    scenario: "vote-rules",
+    needs: "votes-for-itself",
+  },
   "election-resets-timer": { text: "A candidate resets its election timer." },
   "asks-all": { text: "A candidate sends RequestVote to all other nodes." },
   "needs-majority": {
@@ -101,7 +127,11 @@ export const FIGURE_2 = {
     scenario: "partitioned-follower",
     needs: "election lost alone",
   },
-  "ignores-late-votes": { text: "A candidate counts no vote from an earlier term." },
+  "ignores-late-votes": {
+    text: "A candidate counts no vote from an earlier term.",
+    scenario: "vote-rules",
+    needs: "ignores-late-votes",
+  },
   yields: {
     text: "A candidate follows a leader of its own term.",
     scenario: "two-candidates",
@@ -131,6 +161,8 @@ export const FIGURE_2 = {
   "advances-next-index": { text: "After a success, a leader raises nextIndex." },
   "counts-sent": {
     text: "After a success, matchIndex covers only the entries that the leader sent in that call.",
+    scenario: "log-rules",
+    needs: "counts-sent",
   },
   "retries-gap": {
     text: "A leader lowers nextIndex for a follower that lacks entries.",
@@ -157,5 +189,7 @@ export const FIGURE_2 = {
   },
   "commits-own-term": {
     text: "A leader commits by counting replicas only for entries from its current term (Figure 8).",
+    scenario: "log-rules",
+    needs: "commits-own-term",
   },
 } as const satisfies Record<string, PaperRule>;

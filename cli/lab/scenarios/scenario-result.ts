@@ -11,7 +11,7 @@ const LAST_LINES = 30;
 
 export function unplayed(
   { now, takesWrites }: LabCluster,
-  { name, question, withoutWrites }: Scenario,
+  { name, question, withoutWrites }: Pick<Scenario, "name" | "question" | "withoutWrites">,
 ): ScenarioResult {
   return {
     number: SCENARIO_NAMES.indexOf(name) + 1,

@@ -1,9 +1,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
+import { isSolo } from "../../../cli/lab/evidence/scenario-list.ts";
 import type { PaperRule } from "../../../cli/lab/report/figure-2.ts";
 import { FIGURE_2 } from "../../../cli/lab/report/figure-2.ts";
-import { BROKEN_RULES, WHOLE_PAPER } from "../../cli/lab/students/broken-rules.ts";
+import { BROKEN_RULES, ONE_ENTRY_PER_CALL, WHOLE_PAPER } from "../../cli/lab/students/broken-rules.ts";
 import {
   LOST_FIRST_REQUEST,
   pauseAtWrite,
@@ -13,6 +14,7 @@ import {
 } from "../../cli/lab/students/pauses.ts";
 import type { Edit, Student } from "../../cli/lab/students/programs.ts";
 import { FURTHER_STUDENTS, sourceOf } from "../../cli/lab/students/programs.ts";
+import { PRE_VOTE } from "../../cli/lab/students/selections.ts";
 import { labRun } from "../../support/process/lab-run.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -28,7 +30,8 @@ const RULES = Object.entries<PaperRule>(FIGURE_2).map(([name, rule]) => ({
   name,
   edits: BROKEN_RULES[name as keyof typeof FIGURE_2],
 }));
-const CHECKED = RULES.filter(({ scenario }) => scenario !== undefined);
+const CHECKED = RULES.filter(({ scenario }) => scenario !== undefined && !isSolo(scenario));
+const SOLO = RULES.filter(({ scenario }) => scenario !== undefined && isSolo(scenario));
 const UNCHECKED = RULES.filter(({ scenario }) => scenario === undefined);
 
 /** Includes a leader change for `follower-failure`: a node that persists its term restarts with a stale term only after one. */
@@ -76,7 +79,7 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     rounds,
     async ({ sandbox }) => {
       const run = await judge(sandbox, "lab", []);
-      expect(run.summary).toBe("10 of 10 scenarios held.");
+      expect(run.summary).toBe("12 of 12 scenarios held.");
       expect(run.unchecked).toEqual(UNCHECKED.map(({ text }) => text));
       for (const { text } of UNCHECKED) expectListed(run, text);
     },
@@ -122,6 +125,35 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
   }) => {
     const { failure } = await judge(sandbox, "lab", BROKEN_RULES["compares-lengths"], "--scenarios", "8,9");
     expect(failure?.code).toBe("leader-is-complete");
+  });
+});
+
+describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, () => {
+  /** A check of a restart or of logs in a vote runs only together with the scenario for that. */
+  const NEEDED: Record<string, string> = { "saves-vote": "10,", "compares-last-terms": "9," };
+
+  test.for(SOLO)("names $name as the broken rule", rounds, async ({ name, edits, scenario }, { sandbox }) => {
+    const run = await judge(sandbox, "lab", edits, "--scenarios", `${NEEDED[name] ?? ""}${scenario}`);
+    expectCaught(run);
+    const { failure } = run.scenarios.at(-1)!;
+    expect(failure).toMatchObject({ code: "breaks-rule", rules: [name] });
+    expect(failure!.exchanges.length).toBeGreaterThan(1);
+  });
+
+  test.for<[string, readonly Edit[], string[]]>([
+    ["pre-vote", PRE_VOTE, []],
+    ["one entry per call", ONE_ENTRY_PER_CALL, []],
+    [
+      "the whole log in each call",
+      [...BROKEN_RULES["resets-next-index"], ...BROKEN_RULES["advances-next-index"]],
+      ["limits-commit"],
+    ],
+    ["a needless limit on commitIndex left out", BROKEN_RULES["limits-commit"].slice(-1), ["limits-commit"]],
+  ])("passes a program with %s", rounds, async ([, edits, skipped], { sandbox }) => {
+    const run = await judge(sandbox, "lab", edits, "--scenarios", "11,12");
+    expect(run.summary).toBe("2 of 2 scenarios held.");
+    const unchecked = SOLO.filter(({ text }) => run.unchecked.includes(text)).map(({ name }) => name);
+    expect(unchecked).toEqual(["saves-vote", ...skipped, "compares-last-terms"]);
   });
 });
 

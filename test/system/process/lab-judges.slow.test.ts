@@ -21,7 +21,11 @@ const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 describe.concurrent.for(Object.entries(PROGRAMS))("the lab checks a program in %s", ([, program]) => {
   test("the lab passes a correct program", rounds, async ({ sandbox }) => {
     const { code, summary, notes } = await labRun(sandbox, "--cmd", program);
-    expect({ code, summary, notes }).toEqual({ code: 0, summary: "10 of 10 scenarios held.", notes: [] });
+    expect({ code, summary, notes }).toEqual({
+      code: 0,
+      summary: "11 of 12 scenarios held, 1 left out.",
+      notes: [],
+    });
   });
 
   test.for(BUGS)(
@@ -59,7 +63,7 @@ describe.concurrent("the lab", () => {
 
   test("the lab passes a program that persists its state and has no /status", async ({ sandbox }) => {
     const { code, summary } = await labRun(sandbox, "--cmd", `${PROGRAMS.JavaScript} --without /status`);
-    expect({ code, summary }).toEqual({ code: 0, summary: "10 of 10 scenarios held." });
+    expect({ code, summary }).toEqual({ code: 0, summary: "11 of 12 scenarios held, 1 left out." });
   });
 
   test("the lab runs only the election scenarios for a program without replication, and does not pass it", async ({
@@ -69,7 +73,13 @@ describe.concurrent("the lab", () => {
     const { code, scenarios, markdown } = await labRun(sandbox, "--in-memory", "--cmd", program);
     expect(code).toBe(3);
     const left = scenarios.filter(({ result }) => result === "left out").map(({ title }) => title);
-    expect(left).toEqual(["Replication", "Reads", "A candidate with an old log", "Restart of all nodes"]);
+    expect(left).toEqual([
+      "Replication",
+      "Reads",
+      "A candidate with an old log",
+      "Restart of all nodes",
+      "The rules of the log",
+    ]);
     expect(markdown).toMatch(/no "log".*no "commitIndex".*could not write/s);
   });
 });

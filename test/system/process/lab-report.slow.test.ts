@@ -92,6 +92,7 @@ describe.concurrent("`raft-lite lab`", () => {
     [["--edge", "--cmd", "x"], 2, "cannot be used with"],
     [["--cmd", " "], 2, "--cmd is empty"],
     [["--command-route", "C:/Program Files/Git/submit"], 2, "is not a path"],
+    [["--scenarios", "11,12"], 2, "add --cmd"],
     [["--scenarios", "1,votes"], 2, 'unknown scenario "votes"'],
     [["--out", "file"], 1, "cannot write the report to file"],
   ] as const)("the lab rejects the arguments %j", async ([words, code, said], { sandbox }) => {

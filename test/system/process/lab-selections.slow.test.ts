@@ -45,7 +45,7 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     ["with", PRE_VOTE],
   ] as const)("passes a program that only elects, %s pre-vote", async ([, edits], { sandbox }) => {
     const { summary, notes } = await judge(sandbox, [ONLY_ELECTS, ...edits], ELECTIONS);
-    expect(summary).toBe("4 of 4 scenarios held.");
+    expect(summary).toBe("5 of 5 scenarios held.");
     expect(notes).toEqual(["Only elections were tested."]);
   });
 

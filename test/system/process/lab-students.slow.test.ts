@@ -19,25 +19,33 @@ import { test } from "../../support/process/sandbox-test.ts";
 const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 const [PLAIN, WITHOUT_STATUS] = [STUDENTS[6]!, STUDENTS[5]!];
 
+/** The tests of which scenario gets the blame for a bug leave out those that check single rules. */
+const ON_CLUSTERS = ["--scenarios", "1-10"];
+
 function judge(sandbox: Sandbox, student: Student, source: string, ...words: string[]) {
   writeFileSync(join(sandbox.directory, "node.py"), source);
   return labRun(sandbox, "--cmd", templateOf(student), ...words);
 }
 
 describe.concurrent.for(STUDENTS)("$server, peers as $peers, $route, status $status", (student) => {
-  test("a correct student program passes the lab within a minute", rounds, async ({ sandbox }) => {
-    const { code, summary, notes, scenarios } = await judge(
-      sandbox,
-      student,
-      sourceOf(student, false),
-      "--in-memory",
-    );
-    expect({ code, summary }).toEqual({ code: 0, summary: "9 of 10 scenarios held, 1 left out." });
-    expect(scenarios.at(-1)!.toMs).toBeLessThan(60_000);
-    expect(scenarios[1]!.sentences.join()).toContain(`POST ${student.route}`);
-    const form = /gave the peers as "(.*?),/.exec(notes.join())?.[1];
-    expect(form).toBe(student.peers === "urls" ? undefined : student.peers.replace("id", "B"));
-  });
+  test(
+    "a correct student program passes ten scenarios within a minute, and the last two within another",
+    rounds,
+    async ({ sandbox }) => {
+      const { code, summary, notes, scenarios } = await judge(
+        sandbox,
+        student,
+        sourceOf(student, false),
+        "--in-memory",
+      );
+      expect({ code, summary }).toEqual({ code: 0, summary: "11 of 12 scenarios held, 1 left out." });
+      expect(scenarios[9]!.toMs).toBeLessThan(60_000);
+      expect(scenarios.at(-1)!.toMs - scenarios[9]!.toMs).toBeLessThan(60_000);
+      expect(scenarios[1]!.sentences.join()).toContain(`POST ${student.route}`);
+      const form = /gave the peers as "(.*?),/.exec(notes.join())?.[1];
+      expect(form).toBe(student.peers === "urls" ? undefined : student.peers.replace("id", "B"));
+    },
+  );
 });
 
 test.concurrent.for([...STUDENTS, ...FURTHER_STUDENTS])(
@@ -49,6 +57,7 @@ test.concurrent.for([...STUDENTS, ...FURTHER_STUDENTS])(
       student,
       sourceOf(student, true),
       "--in-memory",
+      ...ON_CLUSTERS,
     );
     const { rule, told, fails } = FAULTS[student.fault];
     expect(`${failure?.code}: ${failure?.evidence} ${failure?.cause} ${failure?.hint}`).toMatch(
@@ -154,7 +163,7 @@ describe.concurrent("the lab", () => {
       ...FAULTS["never sends old entries again"].edits,
       ...FAULTS["answers OK without a majority"].edits,
     ]);
-    const { scenarios } = await judge(sandbox, PLAIN, source, "--in-memory");
+    const { scenarios } = await judge(sandbox, PLAIN, source, "--in-memory", ...ON_CLUSTERS);
     const failed = scenarios.flatMap(({ title, failure }) => (failure ? `${title}: ${failure.code}` : []));
     expect(failed).toEqual(
       expect.arrayContaining(["Follower failure: catches-up", "Partitioned leader: majority-commits"]),
@@ -174,7 +183,7 @@ describe.concurrent("the lab", () => {
     ]);
     const singleThreaded = source.replaceAll("ThreadingHTTPServer", "HTTPServer");
     expect((await judge(sandbox, PLAIN, singleThreaded, "--in-memory")).summary).toBe(
-      "9 of 10 scenarios held, 1 left out.",
+      "11 of 12 scenarios held, 1 left out.",
     );
   });
 
@@ -200,7 +209,7 @@ describe.concurrent("the lab", () => {
           `                json.dump([self.term, self.log], open(args.id, "w"))\n                print(f"[Node {args.id}] Became`,
         ],
       ]);
-      const { scenarios } = await judge(sandbox, student, source);
+      const { scenarios } = await judge(sandbox, student, source, ...ON_CLUSTERS);
       expect(scenarios.at(-1)!.failure).toMatchObject({
         code: "survives-restart",
         evidence: expect.stringMatching(/with \d+ entries, and had \d+/),
@@ -248,7 +257,12 @@ describe.concurrent("the lab", () => {
   });
 
   test("the lab detects from RPCs alone that a program persists nothing", async ({ sandbox }) => {
-    const { scenarios } = await judge(sandbox, WITHOUT_STATUS, sourceOf(WITHOUT_STATUS, false));
+    const { scenarios } = await judge(
+      sandbox,
+      WITHOUT_STATUS,
+      sourceOf(WITHOUT_STATUS, false),
+      ...ON_CLUSTERS,
+    );
     expect(scenarios.flatMap(({ failure }) => failure?.code ?? [])).toEqual(["survives-restart"]);
   });
 });

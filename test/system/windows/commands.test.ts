@@ -203,7 +203,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     const output = await wine
       .raftLite(sandbox, "lab", "--cmd", template, "--out", "my report")
       .succeeds(LAB_WITHIN_MS);
-    expect(output).toContain("9 of 9 scenarios held.");
+    expect(output).toContain("10 of 11 scenarios held, 1 left out.");
     expect(existsSync(join(sandbox.directory, "my report/report.html"))).toBe(true);
     for (const port of readFileSync(join(sandbox.directory, "ports"), "utf8").match(/\d+/g)!)
       await freed(Number(port));

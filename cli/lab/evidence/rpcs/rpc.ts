@@ -28,6 +28,17 @@ export interface RpcReply {
   readonly isYes: boolean | null;
 }
 
+/** The names that programs give the fields of a request, in lower case and without underscores. */
+export const FIELD_NAMES = {
+  term: ["term", "currentterm", "leaderterm", "candidateterm"],
+  entries: ["entries", "log", "logs", "logentries", "newentries", "suffix", "entry", "command", "cmd"],
+  prevLogIndex: ["prevlogindex", "previndex", "prevlogidx", "previdx"],
+  prevLogTerm: ["prevlogterm", "prevterm"],
+  leaderCommit: ["leadercommit", "leadercommitindex", "commitindex", "commit"],
+  lastLogIndex: ["lastlogindex", "lastindex", "lastlogidx"],
+  lastLogTerm: ["lastlogterm", "lastterm"],
+};
+
 const ENVELOPES = ["data", "args", "params", "payload", "result"];
 const YES_FIELDS = ["votegranted", "granted", "vote", "success", "accepted", "ack", "ok"];
 
@@ -35,20 +46,20 @@ const YES_FIELDS = ["votegranted", "granted", "vote", "success", "accepted", "ac
 export function readRpc({ line, body }: HttpMessage): RpcRequest {
   const json = parseJson(body);
   const field = fieldReader(flattened(json));
-  const number = (...names: string[]) => whole(names.map(field).find((value) => value !== undefined));
+  const number = (names: string[]) => whole(names.map(field).find((value) => value !== undefined));
   const route = line.replace(/(\?.*)? HTTP\S+$/, "");
-  const term = number("term", "currentterm", "leaderterm", "candidateterm");
+  const term = number(FIELD_NAMES.term);
   return {
     type: term === null ? "other" : typeOf(route, field),
     route,
     isJson: json !== undefined,
     term,
     entries: entriesIn(flattened(json)),
-    prevLogIndex: number("prevlogindex", "previndex", "prevlogidx", "previdx"),
-    prevLogTerm: number("prevlogterm", "prevterm"),
-    leaderCommit: number("leadercommit", "leadercommitindex", "commitindex", "commit"),
-    lastLogIndex: number("lastlogindex", "lastindex", "lastlogidx"),
-    lastLogTerm: number("lastlogterm", "lastterm"),
+    prevLogIndex: number(FIELD_NAMES.prevLogIndex),
+    prevLogTerm: number(FIELD_NAMES.prevLogTerm),
+    leaderCommit: number(FIELD_NAMES.leaderCommit),
+    lastLogIndex: number(FIELD_NAMES.lastLogIndex),
+    lastLogTerm: number(FIELD_NAMES.lastLogTerm),
   };
 }
 
@@ -86,8 +97,7 @@ function typeOf(route: string, field: (name: string) => unknown): RpcRequest["ty
 
 /** Extracts an RPC's entries. An entry without a command is a leader's no-op. */
 function entriesIn(fields: Record<string, unknown>): LabEntry[] {
-  const names = ["entries", "log", "logs", "logentries", "newentries", "suffix", "entry", "command", "cmd"];
-  const named = names.map(fieldReader(fields)).filter((value) => value !== undefined);
+  const named = FIELD_NAMES.entries.map(fieldReader(fields)).filter((value) => value !== undefined);
   const found =
     named.length === 0
       ? Object.values(fields).find(isEntryList)

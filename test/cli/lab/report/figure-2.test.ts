@@ -25,7 +25,7 @@ test("the guide counts the rules that the lab can check, and its examples are ne
 });
 
 test("the rules of a skipped or unselected scenario are reported as unchecked", () => {
-  const scenarios = [...ALL_HELD.slice(0, 8), { name: "old-log", result: "left out" } as const];
+  const scenarios = [...ALL_HELD.toSpliced(8, 2), { name: "old-log", result: "left out" } as const];
   expect(uncheckedRules(scenarios, ALL_EVIDENCE).filter((text) => !NEVER_CHECKED.includes(text))).toEqual(
     (["saves-term", "saves-log", "compares-lengths"] as const).map((name) => FIGURE_2[name].text),
   );

@@ -48,6 +48,12 @@ export const WHOLE_PAPER: readonly Edit[] = [
   ],
 ];
 
+/** Only then can leaderCommit be beyond the entries of the same call. */
+export const ONE_ENTRY_PER_CALL: readonly Edit[] = [
+  ["end = len(self.log)", "end = min(len(self.log), next_index + 1)"],
+  ["self.log[next_index:]", "self.log[next_index:end]"],
+];
+
 const SAVED = "[self.term, self.voted_for, self.log]";
 const IS_CONFLICT = 'self.term_at(index) != entry["term"]';
 const IS_RECENT = '(request["last_log_term"], request["last_log_index"]) >= own';
@@ -78,7 +84,10 @@ export const BROKEN_RULES: Record<keyof typeof FIGURE_2, readonly Edit[]> = {
     ["        last_new =", "            else:\n                self.log.append(entry)\n        last_new ="],
   ],
   "follows-commit": [['request["leader_commit"]', "-1"]],
-  "limits-commit": [['min(request["leader_commit"], last_new)', 'request["leader_commit"]']],
+  "limits-commit": [
+    ...ONE_ENTRY_PER_CALL,
+    ['min(request["leader_commit"], last_new)', 'request["leader_commit"]'],
+  ],
   "refuses-old-candidate": [['granted = request["term"] == self.term', "granted = True"]],
   "votes-once": [['in (None, request["candidate_id"])', "!= args.id"]],
   "compares-lengths": [[IS_RECENT, 'request["last_log_term"] >= own[0]']],

@@ -1,0 +1,111 @@
+import { readEntry } from "../evidence/entry.ts";
+import type { Exchange } from "../evidence/exchange.ts";
+import type { Identity, SampleReply, SampleRequest } from "./messages.ts";
+import { flatFields, rawEntries, replyTo } from "./messages.ts";
+
+/** A request of the tested node. */
+export interface NodeCall extends SampleRequest {
+  readonly to: PlayedPeer;
+  /** Whether the node still waits for the reply. */
+  readonly isOpen: () => boolean;
+  /** Whether the reply went out on an open connection. */
+  isAnswered: boolean;
+  exchange: Exchange;
+}
+
+/** Decides whether a call arrives. A promise means that it arrives, and that its reply is delayed until the promise resolves. */
+export type Network = (call: NodeCall) => boolean | Promise<void>;
+
+export const ALL: Network = () => true;
+export const PRE_VOTES: Network = ({ rpc }) => rpc.type === "pre-vote";
+export const VOTES: Network = ({ rpc }) => rpc.type === "pre-vote" || rpc.type === "vote";
+
+/** The program's own messages, from which the lab makes those of the peers. */
+export class Samples {
+  /** The node's first request of each type. With an empty log, it shows how the program writes position 0. */
+  readonly requests = new Map<SampleRequest["rpc"]["type"], SampleRequest>();
+  /** The node's replies, by route and by `outcome`. */
+  readonly #replies = new Map<string, SampleReply>();
+  /** The fields of a success that grow with the confirmed log, such as matchIndex. */
+  growing: readonly string[] = [];
+
+  add(outcome: "yes" | "no" | "gap", reply: SampleReply): void {
+    this.#replies.set(`${reply.request.rpc.type} ${reply.request.rpc.route} ${outcome}`, reply);
+  }
+
+  reply({ rpc }: SampleRequest, outcome: "yes" | "no" | "gap"): SampleReply | undefined {
+    return this.#replies.get(`${rpc.type} ${rpc.route} ${outcome}`);
+  }
+
+  /** Returns the number of entries that an index of a request stands for. A missing index stands for 0. */
+  position({ rpc }: SampleRequest, field: "prevLogIndex" | "lastLogIndex" | "leaderCommit"): number {
+    return (rpc[field] ?? 0) - (this.requests.get(rpc.type)?.rpc[field] ?? 0);
+  }
+}
+
+/** A peer that the lab plays, with a term, a vote, a log and the receivers of Figure 2. So each of its replies is true. */
+export class PlayedPeer implements Identity {
+  readonly id: string;
+  readonly port: number;
+  term = 0;
+  votedFor: string | null = null;
+  log: unknown[] = [];
+  gets: Network = PRE_VOTES;
+  readonly #samples: Samples;
+
+  constructor({ id, port }: Identity, samples: Samples) {
+    this.id = id;
+    this.port = port;
+    this.#samples = samples;
+  }
+
+  /** The term of the entry at this position, from 1. */
+  termAt(position: number): number | undefined {
+    return (position > 0 && readEntry(this.log[position - 1]).term) || undefined;
+  }
+
+  /** Whether the log has the entry that precedes those of an AppendEntries. */
+  fits(call: SampleRequest): boolean {
+    const prev = this.#samples.position(call, "prevLogIndex");
+    return prev === 0 || this.termAt(prev) === call.rpc.prevLogTerm;
+  }
+
+  /** Handles a call. Returns null if the lab does not know how the program would respond. */
+  respond(call: NodeCall): { readonly status: number; readonly body: unknown } | null {
+    const { type, term } = call.rpc;
+    const yes = this.#samples.reply(call, "yes");
+    if (yes === undefined || term === null) return null;
+    if (term > this.term && type !== "pre-vote") Object.assign(this, { term, votedFor: null });
+    const isYes = term >= this.term && (type === "append" ? this.#append(call) : this.#vote(call));
+    const refusal = type === "append" && term === this.term ? "gap" : "no";
+    const sample = isYes ? yes : (this.#samples.reply(call, refusal) ?? (type === "append" ? null : yes));
+    if (sample === null) return null;
+    // Some programs grant a pre-vote in the term that the request names.
+    const echoesTerm = type === "pre-vote" && isYes && yes.term === yes.request.rpc.term;
+    const confirmed = this.#samples.position(call, "prevLogIndex") + call.rpc.entries.length;
+    const growing = type === "append" && isYes ? this.#samples.growing : [];
+    const more = new Map(growing.map((name) => [name, Number(flatFields(yes.body).get(name)) + confirmed]));
+    const body = replyTo(call, sample, { term: echoesTerm ? term : this.term, isYes, more });
+    return { status: sample.status, body };
+  }
+
+  #vote(call: NodeCall): boolean {
+    const { length } = this.log;
+    const lead =
+      (call.rpc.lastLogTerm ?? 0) - (this.termAt(length) ?? 0) ||
+      this.#samples.position(call, "lastLogIndex") - length;
+    if (length > 0 && lead < 0) return false;
+    if (call.rpc.type === "pre-vote") return true;
+    this.votedFor ??= call.from.id;
+    return this.votedFor === call.from.id;
+  }
+
+  #append(call: NodeCall): boolean {
+    if (!this.fits(call)) return false;
+    const prev = this.#samples.position(call, "prevLogIndex");
+    for (const [at, entry] of rawEntries(call).entries())
+      if (this.termAt(prev + at + 1) !== readEntry(entry).term)
+        this.log = [...this.log.slice(0, prev + at), entry];
+    return true;
+  }
+}

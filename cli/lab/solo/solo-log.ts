@@ -1,0 +1,196 @@
+import type { CommandSender } from "../cluster/command-sender.ts";
+import { isCommand, readEntry } from "../evidence/entry.ts";
+import { messageText } from "../evidence/exchange.ts";
+import { indexOf } from "../evidence/status.ts";
+import { need } from "./check.ts";
+import type { RequestValues, SampleReply } from "./messages.ts";
+import { entryIn, otherChanges, rawEntries } from "./messages.ts";
+import type { NodeCall, PlayedPeer } from "./played-peer.ts";
+import { ALL } from "./played-peer.ts";
+import type { SoloNode } from "./solo-node.ts";
+
+export type WriteKey = "x" | "y";
+
+export const COMMANDS: Record<WriteKey, string> = { x: "SET x=1", y: "SET y=2" };
+
+const STALE_LOG = "the node starts with entries of an earlier run. Begin the command with cd {dir}";
+
+/** The position of a write among entries, from 1. 0 if it is absent. */
+export function positionOf(key: WriteKey, entries: readonly unknown[]): number {
+  return entries.findIndex((entry) => isCommand(readEntry(entry), COMMANDS[key])) + 1;
+}
+
+/** Sends a solo node writes and entries, and reads its log. Positions count entries from 1, whatever the program does. */
+export class SoloLog {
+  readonly node: SoloNode;
+  /** Whether each AppendEntries of the program has the log from its start. A follower may rely on that. */
+  sendsWholeLog = false;
+  /** Whether the program's leaderCommit can be beyond the entries of the same call. */
+  sendsShortCalls = false;
+  /** The commitIndex in /status while nothing is committed. null if /status does not count entries. */
+  statusBase: number | null = null;
+  readonly #sender: CommandSender;
+  readonly #entries = new Map<WriteKey, { readonly entry: unknown; readonly position: number }>();
+
+  constructor(node: SoloNode, sender: CommandSender) {
+    this.node = node;
+    this.#sender = sender;
+  }
+
+  /** Learns how the program writes entries and indexes, on several fresh nodes. Call it after `learnReplies`. */
+  async learn(): Promise<void> {
+    const { node } = this;
+    const { samples } = node;
+    const [vote, append] = [samples.requests.get("vote")!, samples.requests.get("append")!];
+    need(
+      vote.rpc.lastLogIndex !== null && vote.rpc.lastLogTerm !== null,
+      "RequestVote has no lastLogIndex and lastLogTerm",
+    );
+    need(vote.rpc.lastLogTerm <= 0, STALE_LOG);
+    await node.elect(node.B, node.B.term);
+    this.#learnEntry("x", await this.write("x"));
+
+    await node.fresh();
+    const term = node.laterTerm(node.B);
+    const empty = await node.append(node.B, term);
+    node.B.log.push(this.entry("x", term, 1));
+    const growth = otherChanges(empty.body, (await this.append(node.B, term, 0, 1)).body);
+    need(
+      [...growth.values()].every((by) => by === 1),
+      "the lab does not understand a field of the reply to AppendEntries",
+    );
+    samples.add("yes", empty);
+    samples.growing = [...growth.keys()];
+    const candidacy = await node.callAbove("vote", term);
+    const isCounted = samples.position(candidacy, "lastLogIndex") === 1 && candidacy.rpc.lastLogTerm === term;
+    need(
+      isCounted && otherChanges(vote.body, candidacy.body).size === 0,
+      "the lab does not understand the fields of RequestVote",
+    );
+
+    await node.fresh();
+    const last = await this.#learnAsLeader();
+    need(
+      otherChanges(append.body, last.body).size === 0,
+      "the lab does not understand a field of AppendEntries",
+    );
+    if (this.sendsWholeLog) return;
+
+    await node.fresh();
+    const gap = { term: node.laterTerm(node.B), entries: [], ...this.#after(1, node.B.term) };
+    const refusal = await node.send(node.B, append, gap);
+    if (!refusal.isYes) samples.add("gap", refusal);
+  }
+
+  #learnEntry(key: WriteKey, call: NodeCall): void {
+    const at = positionOf(key, rawEntries(call));
+    const position = this.node.samples.position(call, "prevLogIndex") + at;
+    this.#entries.set(key, { entry: rawEntries(call)[at - 1], position });
+  }
+
+  /** The node commits two writes with B, while C lags. Returns its last call to B. */
+  async #learnAsLeader(): Promise<NodeCall> {
+    const { node } = this;
+    const { B, C, samples } = node;
+    const before = (await node.status())?.commitIndex ?? null;
+    await node.elect(B);
+    need((await node.callAbove("vote")).rpc.lastLogTerm! <= 0, STALE_LOG);
+    await this.replicate("x", B);
+    const y = await this.replicate("y", B);
+    this.#learnEntry("y", await this.carrying("y"));
+    const last = await node.until("leaderCommit does not count the committed entries", () =>
+      node.calls.find((call) => call.to === B && samples.position(call, "leaderCommit") === y),
+    );
+    await node.moreCalls(B, 2);
+    const newest = node.calls.findLast(({ to }) => to === B)!;
+    this.sendsWholeLog = positionOf("x", rawEntries(newest)) > 0;
+    need(
+      this.sendsWholeLog || samples.position(newest, "prevLogIndex") === y,
+      "prevLogIndex does not count the entries",
+    );
+    if (before !== null && (await node.status())?.commitIndex === before + y) this.statusBase = before;
+    if (node.calls.findLast(({ to }) => to === C)?.rpc.type === "append") await node.moreCalls(C, 1);
+    this.sendsShortCalls = node.calls.some(
+      (call) =>
+        call.rpc.type === "append" &&
+        samples.position(call, "leaderCommit") >
+          samples.position(call, "prevLogIndex") + call.rpc.entries.length,
+    );
+    return last;
+  }
+
+  /** Returns the program's entry for a write, in another term and position. */
+  entry(key: WriteKey, term: number, position: number): unknown {
+    const sample = this.#entries.get(key)!;
+    return entryIn(term, sample.entry, position - sample.position);
+  }
+
+  #after(position: number, term: number | undefined): RequestValues {
+    const base = this.node.samples.requests.get("append")!.rpc.prevLogIndex ?? 0;
+    return { prevLogIndex: base + position, prevLogTerm: term };
+  }
+
+  /** Sends the leader's entries after position `from`, up to `to`. */
+  append(leader: PlayedPeer, term: number, from: number, to: number, commit = 0): Promise<SampleReply> {
+    const prev = this.sendsWholeLog ? 0 : from;
+    return this.node.append(leader, term, {
+      ...this.#after(prev, leader.termAt(prev)),
+      entries: leader.log.slice(prev, to),
+      leaderCommit: (this.node.samples.requests.get("append")!.rpc.leaderCommit ?? 0) + commit,
+    });
+  }
+
+  /** Sends a RequestVote for the candidate's own log. */
+  ask(candidate: PlayedPeer, term: number): Promise<SampleReply> {
+    const { length } = candidate.log;
+    const lastLogIndex = this.node.samples.requests.get("vote")!.rpc.lastLogIndex! + length;
+    return this.node.ask(candidate, term, { lastLogIndex, lastLogTerm: candidate.termAt(length) });
+  }
+
+  /** Sends a write, without waiting for its response. */
+  submit(key: WriteKey): void {
+    const { url, place, shown } = this.node;
+    const step = { atMs: place.journal.now, from: "lab", to: "A" };
+    const write = { exchange: { ...step, request: COMMANDS[key], reply: "(no response yet)" } };
+    shown.push(write);
+    void this.#sender.send(url, COMMANDS[key], place.waitTimeoutMs).then(({ path, body, text }) => {
+      write.exchange = { ...step, request: messageText(`POST ${path}`, body), reply: text };
+    });
+  }
+
+  carrying(key: WriteKey): Promise<NodeCall> {
+    return this.node.until(`A sent no AppendEntries with ${COMMANDS[key]}`, () => {
+      need(this.#sender.obstacle === null, "the lab found no way to send a command");
+      return this.node.calls.find((call) => positionOf(key, rawEntries(call)) > 0);
+    });
+  }
+
+  /** Sends a write, and returns the first call that carries it. */
+  write(key: WriteKey): Promise<NodeCall> {
+    this.submit(key);
+    return this.carrying(key);
+  }
+
+  /** Whether the node's /status or one of its calls shows the write in its log. */
+  async has(key: WriteKey): Promise<boolean> {
+    if (this.node.calls.some((call) => positionOf(key, rawEntries(call)) > 0)) return true;
+    const status = await this.node.status();
+    return status !== null && indexOf(status, COMMANDS[key]) !== null;
+  }
+
+  /** Sends a write, and lets the peer confirm it. Returns its position. */
+  async replicate(key: WriteKey, peer: PlayedPeer): Promise<number> {
+    peer.gets = ALL;
+    await this.write(key);
+    return await this.node.until(`${peer.id} did not get ${COMMANDS[key]}`, () => positionOf(key, peer.log));
+  }
+
+  /** Returns how many entries the node has called committed, in /status or in a call, and the exchange that shows it. */
+  async committed(): Promise<{ readonly count: number; readonly proof: Pick<NodeCall, "exchange"> }> {
+    const { node, statusBase } = this;
+    const status = statusBase === null ? null : await node.status();
+    if (status?.commitIndex != null) return { count: status.commitIndex - statusBase!, proof: status };
+    const proof = node.calls.findLast(({ rpc }) => rpc.type === "append")!;
+    return { count: node.samples.position(proof, "leaderCommit"), proof };
+  }
+}

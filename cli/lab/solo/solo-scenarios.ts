@@ -1,0 +1,164 @@
+import type { Clusters } from "../cluster/clusters.ts";
+import type { LabFindings, LogRule, VoteRule } from "../cluster/findings.ts";
+import type { Failure, ScenarioResult } from "../cluster/result.ts";
+import type { Exchange } from "../evidence/exchange.ts";
+import type { Line } from "../evidence/journal.ts";
+import { RULES } from "../evidence/rules.ts";
+import type { ScenarioName, SoloScenarioName } from "../evidence/scenario-list.ts";
+import { leftOut } from "../failures/blame.ts";
+import { reservePorts } from "../harness/ports.ts";
+import { FIGURE_2 } from "../report/figure-2.ts";
+import type { Program } from "../scenarios/scenario.ts";
+import { unplayed } from "../scenarios/scenario-result.ts";
+import type { Check } from "./check.ts";
+import { need, Retry, Skip } from "./check.ts";
+import { LOG_CHECKS } from "./log-checks.ts";
+import { SoloLog } from "./solo-log.ts";
+import { SoloNode } from "./solo-node.ts";
+import { learnReplies, VOTE_CHECKS } from "./vote-checks.ts";
+
+const QUESTIONS: Record<SoloScenarioName, string> = {
+  "vote-rules": "Does a node follow the rules of voting when messages are late or repeated?",
+  "log-rules": "Does a node follow the rules of the log when messages are late or repeated?",
+};
+const ATTEMPTS = 3;
+const SHOWN_LINES = 15;
+
+type RuleKey = VoteRule | LogRule;
+
+interface BrokenRule extends Pick<Check<unknown>, "expected" | "cost"> {
+  readonly key: RuleKey;
+  readonly finding: string;
+  readonly exchanges: readonly Exchange[];
+  readonly lines: readonly Line[];
+}
+
+interface CheckResults {
+  readonly held: RuleKey[];
+  readonly broken: BrokenRule[];
+  readonly skipped: [key: RuleKey, why: string][];
+}
+
+export function notRun(clusters: Clusters, name: SoloScenarioName): ScenarioResult {
+  return { ...unplayed(clusters.all.at(-1)!, { name, question: QUESTIONS[name] }), result: "not run" };
+}
+
+/** Runs a scenario in which one node of the program runs, and the lab plays its peers. `names` are all chosen scenarios. */
+export async function runSoloScenario(
+  clusters: Clusters,
+  name: SoloScenarioName,
+  program: Program,
+  names: readonly ScenarioName[],
+): Promise<ScenarioResult> {
+  const cluster = clusters.all.at(-1)!;
+  const { findings } = cluster;
+  const start = notRun(clusters, name);
+  const excused = new Map<RuleKey, string>();
+  if (program.isInMemory) excused.set("saves-vote", "the program need not keep its state across a restart");
+  if (!names.includes("old-log")) excused.set("compares-last-terms", "scenario 9 was not chosen");
+  const hasVotes = clusters.all.some(({ observer }) => observer.traffic.ofType("vote").length > 0);
+  if (findings.hasElected && !hasVotes)
+    return leftOut(start, "the lab cannot read the program's RequestVote");
+
+  const { ports, release } = await reservePorts(3);
+  let node = new SoloNode(await clusters.soloPlace(), ports);
+  try {
+    await learn(node).catch(async (error: unknown) => {
+      const suspectsPeerList = error instanceof Skip && node.calls.length === 0 && findings.mayTryPeerForms;
+      await node.close();
+      if (!suspectsPeerList || findings.hasElected || !(await clusters.findPeerForm())) throw error;
+      node = new SoloNode(await clusters.soloPlace(), ports);
+      await learn(node);
+    });
+    const results =
+      name === "vote-rules"
+        ? await runChecks(node, VOTE_CHECKS, node, excused)
+        : await runChecks(node, LOG_CHECKS, await learnLog(node, findings), excused);
+    for (const key of results.held) findings.evidence.add(key);
+    need(results.held.length + results.broken.length > 0, results.skipped[0]?.[1] ?? "");
+    return { ...start, ...described(results), toMs: cluster.now, startLines: [node.startLine] };
+  } catch (error) {
+    if (!(error instanceof Skip)) throw error;
+    return leftOut({ ...start, toMs: cluster.now }, error.message);
+  } finally {
+    await node.close();
+    release();
+  }
+}
+
+/** Runs `play` on a fresh node, and again if a timeout of the node overtook it. */
+async function onFreshNode<Result>(node: SoloNode, play: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    await node.fresh();
+    try {
+      return await play();
+    } catch (error) {
+      if (!(error instanceof Retry) || attempt === ATTEMPTS) throw error;
+    }
+  }
+}
+
+function learn(node: SoloNode): Promise<void> {
+  return onFreshNode(node, () => learnReplies(node));
+}
+
+async function learnLog(node: SoloNode, { sender, testsOnlyElections }: LabFindings): Promise<SoloLog> {
+  // The earlier scenarios sent no write because they needed none, not because the program takes none.
+  if (testsOnlyElections) sender.obstacle = null;
+  need(sender.obstacle === null, "the lab found no way to send a command");
+  const log = new SoloLog(node, sender);
+  await onFreshNode(node, () => log.learn());
+  return log;
+}
+
+async function runChecks<Subject>(
+  node: SoloNode,
+  checks: Partial<Record<RuleKey, Check<Subject>>>,
+  subject: Subject,
+  excused: ReadonlyMap<RuleKey, string>,
+): Promise<CheckResults> {
+  const results: CheckResults = { held: [], broken: [], skipped: [] };
+  const { journal } = node.place;
+  for (const [key, check] of Object.entries(checks) as [RuleKey, Check<Subject>][]) {
+    try {
+      need(!excused.has(key), excused.get(key)!);
+      const fromMs = journal.now;
+      journal.write(null, `checks ${key}`);
+      const finding = await onFreshNode(node, () => check.run(subject));
+      const exchanges = node.shown.map(({ exchange }) => exchange).sort((a, b) => a.atMs - b.atMs);
+      const lines = journal.lines.filter(({ atMs }) => atMs >= fromMs).slice(0, SHOWN_LINES);
+      if (finding === null) results.held.push(key);
+      else results.broken.push({ ...check, key, finding, exchanges, lines });
+    } catch (error) {
+      if (!(error instanceof Skip)) throw error;
+      results.skipped.push([key, error.message]);
+    }
+  }
+  return results;
+}
+
+function described({
+  held,
+  broken,
+  skipped,
+}: CheckResults): Pick<ScenarioResult, "result" | "sentences" | "failure" | "lines"> {
+  const sentences = [
+    "The lab ran node A alone, and played B and C.",
+    ...held.map((key) => `Confirmed ${key}: ${FIGURE_2[key].text}`),
+    ...skipped.map(([key, why]) => `Skipped ${key}, because ${why}.`),
+  ];
+  if (broken.length === 0) return { result: "held", sentences, failure: null, lines: [] };
+  const each = (text: (rule: BrokenRule) => string): string =>
+    broken.map((rule) => (broken.length > 1 ? `(${rule.key}) ${text(rule)}` : text(rule))).join(" ");
+  const failure: Failure = {
+    code: "breaks-rule",
+    rules: broken.map(({ key }) => key),
+    evidence: broken.map(({ key, finding }) => `${key}: ${finding}`).join(". "),
+    cause: `What this can cost a real cluster: ${each(({ cost }) => cost)}`,
+    exchanges: broken.flatMap(({ exchanges }) => exchanges),
+    rule: each(({ key }) => FIGURE_2[key].text),
+    section: RULES["breaks-rule"].section,
+    hint: each(({ expected }) => expected),
+  };
+  return { result: "failed", sentences, failure, lines: broken.flatMap(({ lines }) => lines) };
+}
