@@ -117,8 +117,9 @@ export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
     async run(log) {
       const { node } = log;
       const { B, C } = node;
-      await node.elect(B);
-      const oldTerm = (await log.write("x")).rpc.term;
+      const oldTerm = (await node.elect(B)).rpc.term;
+      log.submit("x");
+      await node.until(`A did not append ${COMMANDS.x}`, () => log.has("x"));
       const middle = node.laterTerm(B);
       B.gets = PRE_VOTES;
       await log.append(B, middle, 0, 0);

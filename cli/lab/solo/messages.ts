@@ -55,6 +55,16 @@ function roleOf(name: string): keyof RequestValues | undefined {
   );
 }
 
+/** Describes a request by its route, its fields, and the values that may mark a type: flags, words and small numbers. */
+export function kindOf({ rpc, body }: SampleRequest): string {
+  const isMark = (name: string, value: unknown): boolean =>
+    roleOf(name) === undefined && /^(\D*|\d\d?)$/.test(String(value));
+  return [
+    rpc.route,
+    ...[...flatFields(body)].map(([name, value]) => name + (isMark(name, value) ? value : "")),
+  ].join();
+}
+
 /** Replaces a node's id or port. A program may use the numbers 1 to 3 for A to C. */
 function renamed(name: string, value: unknown, pairs: readonly (readonly [Identity, Identity])[]): unknown {
   const numberOf = ({ id }: Identity): number => "ABC".indexOf(id) + 1;
@@ -131,11 +141,13 @@ export function entryIn(term: number, sample: unknown, shift: number): unknown {
 }
 
 /** Returns the fields outside Figure 2 whose numbers differ between two messages, with the differences. */
-export function otherChanges(before: unknown, after: unknown): Map<string, number> {
+export function otherChanges(before: unknown, after: unknown, areReplies = false): Map<string, number> {
   const earlier = flatFields(before);
   const changes = new Map<string, number>();
   for (const [name, value] of flatFields(after)) {
-    const isOther = roleOf(name) === undefined && !ID_FIELD.test(name) && !/port$/.test(name);
+    // A reply may give its matchIndex the name of a request's field.
+    const isKnown = areReplies ? roleOf(name) === "term" : roleOf(name) !== undefined;
+    const isOther = !isKnown && !ID_FIELD.test(name) && !/port$/.test(name);
     if (isOther && typeof value !== "string" && JSON.stringify(value) !== JSON.stringify(earlier.get(name)))
       changes.set(name, Number(value) - Number(earlier.get(name)));
   }

@@ -30,6 +30,8 @@ export class SoloLog {
   /** The commitIndex in /status while nothing is committed. null if /status does not count entries. */
   statusBase: number | null = null;
   readonly #sender: CommandSender;
+  /** A call with entries. A heartbeat may lack the field for them. */
+  #carrier: NodeCall | undefined;
   readonly #entries = new Map<WriteKey, { readonly entry: unknown; readonly position: number }>();
 
   constructor(node: SoloNode, sender: CommandSender) {
@@ -47,14 +49,17 @@ export class SoloLog {
       "RequestVote has no lastLogIndex and lastLogTerm",
     );
     need(vote.rpc.lastLogTerm <= 0, STALE_LOG);
-    await node.elect(node.B, node.B.term);
-    this.#learnEntry("x", await this.write("x"));
+    // Any entry will do. A program that begins its term with a no-op may send no write before that is confirmed.
+    const first = await node.elect(node.B, node.B.term);
+    this.#carrier = first.rpc.entries.length > 0 ? first : await this.write("x");
 
     await node.fresh();
     const term = node.laterTerm(node.B);
     const empty = await node.append(node.B, term);
-    node.B.log.push(this.entry("x", term, 1));
-    const growth = otherChanges(empty.body, (await this.append(node.B, term, 0, 1)).body);
+    node.B.log.push(
+      entryIn(term, rawEntries(this.#carrier)[0], -samples.position(this.#carrier, "prevLogIndex")),
+    );
+    const growth = otherChanges(empty.body, (await this.append(node.B, term, 0, 1)).body, true);
     need(
       [...growth.values()].every((by) => by === 1),
       "the lab does not understand a field of the reply to AppendEntries",
@@ -97,7 +102,7 @@ export class SoloLog {
     need((await node.callAbove("vote")).rpc.lastLogTerm! <= 0, STALE_LOG);
     await this.replicate("x", B);
     const y = await this.replicate("y", B);
-    this.#learnEntry("y", await this.carrying("y"));
+    for (const key of ["x", "y"] as const) this.#learnEntry(key, await this.carrying(key));
     const last = await node.until("leaderCommit does not count the committed entries", () =>
       node.calls.find((call) => call.to === B && samples.position(call, "leaderCommit") === y),
     );
@@ -126,18 +131,23 @@ export class SoloLog {
   }
 
   #after(position: number, term: number | undefined): RequestValues {
-    const base = this.node.samples.requests.get("append")!.rpc.prevLogIndex ?? 0;
-    return { prevLogIndex: base + position, prevLogTerm: term };
+    const { prevLogIndex, prevLogTerm } = this.node.samples.requests.get("append")!.rpc;
+    return { prevLogIndex: (prevLogIndex ?? 0) + position, prevLogTerm: term ?? prevLogTerm };
   }
 
   /** Sends the leader's entries after position `from`, up to `to`. */
   append(leader: PlayedPeer, term: number, from: number, to: number, commit = 0): Promise<SampleReply> {
     const prev = this.sendsWholeLog ? 0 : from;
-    return this.node.append(leader, term, {
-      ...this.#after(prev, leader.termAt(prev)),
-      entries: leader.log.slice(prev, to),
-      leaderCommit: (this.node.samples.requests.get("append")!.rpc.leaderCommit ?? 0) + commit,
-    });
+    return this.node.append(
+      leader,
+      term,
+      {
+        ...this.#after(prev, leader.termAt(prev)),
+        entries: leader.log.slice(prev, to),
+        leaderCommit: (this.node.samples.requests.get("append")!.rpc.leaderCommit ?? 0) + commit,
+      },
+      to > prev ? this.#carrier : undefined,
+    );
   }
 
   /** Sends a RequestVote for the candidate's own log. */

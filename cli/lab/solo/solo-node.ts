@@ -216,8 +216,12 @@ export class SoloNode {
   }
 
   /** Sends an AppendEntries, by default one that adds nothing. The check is void unless the node accepts it in that term. */
-  async append(leader: PlayedPeer, term: number, values: RequestValues = {}): Promise<SampleReply> {
-    const sample = this.samples.requests.get("append")!;
+  async append(
+    leader: PlayedPeer,
+    term: number,
+    values: RequestValues = {},
+    sample = this.samples.requests.get("append")!,
+  ): Promise<SampleReply> {
     // Entries of earlier terms are left from an earlier run, and may be committed. So the leader must have them.
     const entries = rawEntries(sample).filter(
       (_, at) => (sample.rpc.entries[at]?.term ?? term) < sample.rpc.term!,

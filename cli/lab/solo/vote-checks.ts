@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { VoteRule } from "../cluster/findings.ts";
 import type { Check, Finding } from "./check.ts";
 import { need, retryUnless, Skip } from "./check.ts";
-import { flatFields } from "./messages.ts";
+import { kindOf } from "./messages.ts";
 import type { NodeCall } from "./played-peer.ts";
 import { ALL, PRE_VOTES } from "./played-peer.ts";
 import type { SoloNode } from "./solo-node.ts";
@@ -35,20 +35,15 @@ export async function learnReplies(node: SoloNode): Promise<void> {
   if (!no.isYes) samples.add("no", no);
   await node.elect(B);
   // A second kind of vote request may be a pre-vote that the lab has taken for a real one.
-  const kinds = node.calls.filter((call) => call.rpc.type === "vote").map(kindOf);
-  need(new Set(kinds).size === 1, "A sends two kinds of RequestVote");
+  for (const peer of [B, C]) {
+    const kinds = node.calls.filter((call) => call.to === peer && call.rpc.type === "vote").map(kindOf);
+    need(new Set(kinds).size <= 1, "A sends two kinds of RequestVote");
+  }
   const oldTerm = node.laterTerm(B);
   const success = await node.append(C, node.laterTerm(C));
   samples.add("yes", success);
   const refusal = await node.send(B, samples.requests.get("append")!, { term: oldTerm, entries: [] });
   samples.add("no", refusal.isYes ? success : refusal);
-}
-
-function kindOf({ rpc, body }: NodeCall): string {
-  const fields = [...flatFields(body)].map(([name, value]) =>
-    typeof value === "boolean" ? name + value : name,
-  );
-  return [rpc.route, ...fields].join();
 }
 
 /**

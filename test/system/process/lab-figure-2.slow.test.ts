@@ -140,8 +140,64 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
     expect(failure!.exchanges.length).toBeGreaterThan(1);
   });
 
+  test("skips a program whose pre-vote it cannot tell from a vote", async ({ sandbox }) => {
+    const marked: Edit[] = [
+      [
+        "return json.load(reply)",
+        'answer = json.load(reply)\n            if answer.get("vote_granted") is False:\n                node.term = max(node.term, answer["term"])\n            return answer',
+      ],
+      [
+        '"/pre_vote", {"term": self.term + 1}',
+        '"/request_vote", {"term": self.term + 1, "candidate_id": args.id, "phase": "pre"}',
+      ],
+      [
+        'request = {"term": self.term, "candidate_id": args.id}',
+        'request = {"term": self.term, "candidate_id": args.id, "phase": "real"}',
+      ],
+      ["request.update(last_log_index=last, last_log_term=self.term_at(last))", "pass"],
+      ['(request["last_log_term"], request["last_log_index"]) >= own', "True"],
+      [
+        "def request_vote(self, request):\n",
+        'def request_vote(self, request):\n        if request["phase"] == "pre":\n            return 200, {"term": self.term, "vote_granted": request["term"] > self.term}\n',
+      ],
+    ];
+    const run = await judge(sandbox, "lab", [...PRE_VOTE, ...marked], "--scenarios", "11");
+    expect(run.scenarios[0]!.sentences).toEqual(["Left out, because A sends two kinds of RequestVote."]);
+  });
+
   test.for<[string, readonly Edit[], string[]]>([
     ["pre-vote", PRE_VOTE, []],
+    [
+      "a no-op and one entry per call",
+      [
+        ...ONE_ENTRY_PER_CALL,
+        [
+          "self.match_index.clear()",
+          'self.match_index.clear()\n                self.log.append({"term": self.term})',
+        ],
+        ["follower, self.term, len(self.log)", "follower, self.term, len(self.log) - 1"],
+      ],
+      [],
+    ],
+    [
+      "null for no entries",
+      [
+        ["self.log[next_index:]", "self.log[next_index:] or None"],
+        ['request["entries"]', 'request["entries"] or []'],
+      ],
+      [],
+    ],
+    [
+      "a matchIndex that it calls last_index",
+      [
+        [
+          '{"term": self.term, "success": True}',
+          '{"term": self.term, "success": True, "last_index": last_new}',
+        ],
+        ["[peer] = end - 1", '[peer] = reply["last_index"]'],
+      ],
+      [],
+    ],
     ["one entry per call", ONE_ENTRY_PER_CALL, []],
     [
       "the whole log in each call",
