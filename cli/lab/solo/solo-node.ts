@@ -138,7 +138,8 @@ export class SoloNode {
 
   #request(path: string, body?: unknown): Promise<JsonReply | string> {
     const { signal, waitTimeoutMs } = this.place;
-    return replyOrReason(this.url + path, { body, signal, timeoutMs: waitTimeoutMs });
+    // A leader may block all requests while a write is uncommitted, so do not wait as long as for an election.
+    return replyOrReason(this.url + path, { body, signal, timeoutMs: Math.ceil(waitTimeoutMs / 4) });
   }
 
   /** Waits for a result. A time limit never fails a program: it skips the check, for the reason `why`. */
