@@ -7,18 +7,20 @@ import { ALL, PRE_VOTES } from "./played-peer.ts";
 import type { SoloLog, WriteKey } from "./solo-log.ts";
 import { COMMANDS, positionOf } from "./solo-log.ts";
 
-/** B sends these writes one by one, and its first call arrives again. Returns the length that the node claims as a candidate. */
+/** B sends these writes one by one, and its first call arrives again. Returns how many of them the node claims as a candidate. */
 async function lengthAfterRepeat(log: SoloLog, keys: readonly WriteKey[]): Promise<number> {
   const { node } = log;
-  const term = node.laterTerm(node.B);
-  for (const [at, key] of keys.entries()) {
+  const term = await log.lead(node.B);
+  const start = node.B.log.length;
+  for (const key of keys) {
+    const at = node.B.log.length;
     node.B.log.push(log.entry(key, term, at + 1));
     await log.append(node.B, term, at, at + 1);
   }
-  await log.append(node.B, term, 0, 1);
+  await log.append(node.B, term, start, start + 1);
   const candidacy = await node.callAbove("vote", term);
   node.shown.push(candidacy);
-  return node.samples.position(candidacy, "lastLogIndex");
+  return node.samples.position(candidacy, "lastLogIndex") - start;
 }
 
 /** Returns `finding` if the node has committed more than `count` entries. */
@@ -46,7 +48,7 @@ export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
       const length = await lengthAfterRepeat(log, ["x"]);
       need(length >= 1, "A lost an entry");
       if (length === 1) return null;
-      return `An AppendEntries with ${COMMANDS.x} arrived twice, and A's next RequestVote showed ${length} entries`;
+      return `An AppendEntries with ${COMMANDS.x} arrived twice, and A's next RequestVote showed ${length} copies`;
     },
   },
   "compares-last-terms": {

@@ -97,6 +97,22 @@ export function requestFrom(sender: Identity, sample: SampleRequest, values: Req
   return body;
 }
 
+/** Returns the node's own request with another position in the log. */
+export function withValues(
+  sample: SampleRequest,
+  values: { readonly prevLogIndex: number; readonly prevLogTerm: number },
+): SampleRequest {
+  const body = replaceFields(sample.body, (name, value) => (values as RequestValues)[roleOf(name)!] ?? value);
+  return { ...sample, body, rpc: { ...sample.rpc, ...values } };
+}
+
+/** Whether a refusal has numbers that describe the log, such as conflictIndex. */
+export function hasHints({ body }: SampleReply): boolean {
+  return [...flatFields(body)].some(
+    ([name, value]) => typeof value === "number" && roleOf(name) !== "term" && !ID_FIELD.test(name),
+  );
+}
+
 interface ReplyValues {
   readonly term: number;
   readonly isYes: boolean;

@@ -1,7 +1,7 @@
 import { readEntry } from "../evidence/entry.ts";
 import type { Exchange } from "../evidence/exchange.ts";
 import type { Identity, SampleReply, SampleRequest } from "./messages.ts";
-import { flatFields, rawEntries, replyTo } from "./messages.ts";
+import { flatFields, hasHints, rawEntries, replyTo, withValues } from "./messages.ts";
 
 /** A request of the tested node. */
 export interface NodeCall extends SampleRequest {
@@ -28,6 +28,18 @@ export class Samples {
   readonly #replies = new Map<string, SampleReply>();
   /** The fields of a success that grow with the confirmed log, such as matchIndex. */
   growing: readonly string[] = [];
+
+  addRequest(call: SampleRequest): void {
+    const { type, term, prevLogIndex, prevLogTerm } = call.rpc;
+    if (this.requests.has(type)) return;
+    // A leader may append a no-op before it sets nextIndex, so that its first call begins at position 1.
+    const followsNoOp = type === "append" && prevLogTerm === term && prevLogIndex !== null;
+    const empty = { prevLogTerm: this.requests.get("vote")?.rpc.lastLogTerm ?? 0 };
+    this.requests.set(
+      type,
+      followsNoOp ? withValues(call, { ...empty, prevLogIndex: prevLogIndex - 1 }) : call,
+    );
+  }
 
   add(outcome: "yes" | "no" | "gap", reply: SampleReply): void {
     this.#replies.set(`${reply.request.rpc.type} ${reply.request.rpc.route} ${outcome}`, reply);
@@ -80,6 +92,8 @@ export class PlayedPeer implements Identity {
     const refusal = type === "append" && term === this.term ? "gap" : "no";
     const sample = isYes ? yes : (this.#samples.reply(call, refusal) ?? (type === "append" ? null : yes));
     if (sample === null) return null;
+    // The node had an empty log when it wrote this refusal, so its conflict hints would be untrue of any other.
+    if (!isYes && refusal === "gap" && this.log.length > 0 && hasHints(sample)) return null;
     // Some programs grant a pre-vote in the term that the request names.
     const echoesTerm = type === "pre-vote" && isYes && yes.term === yes.request.rpc.term;
     const confirmed = this.#samples.position(call, "prevLogIndex") + call.rpc.entries.length;

@@ -32,6 +32,8 @@ export class SoloLog {
   readonly #sender: CommandSender;
   /** A call with entries. A heartbeat may lack the field for them. */
   #carrier: NodeCall | undefined;
+  /** The entry with which the program's leaders begin their term. */
+  #noOp: unknown;
   readonly #entries = new Map<WriteKey, { readonly entry: unknown; readonly position: number }>();
 
   constructor(node: SoloNode, sender: CommandSender) {
@@ -51,7 +53,20 @@ export class SoloLog {
     need(vote.rpc.lastLogTerm <= 0, STALE_LOG);
     // Any entry will do. A program that begins its term with a no-op may send no write before that is confirmed.
     const first = await node.elect(node.B, node.B.term);
-    this.#carrier = first.rpc.entries.length > 0 ? first : await this.write("x");
+    const followsNoOp = samples.position(first, "prevLogIndex") > 0;
+    if (followsNoOp) {
+      await this.#learnGap();
+      await node.fresh();
+      await node.elect(node.B);
+      node.B.gets = ALL;
+    }
+    const hasNoOp = followsNoOp || first.rpc.entries.length > 0;
+    this.#carrier = hasNoOp
+      ? await node.until("A did not send its no-op", () =>
+          node.calls.find(({ rpc }) => rpc.entries.length > 0),
+        )
+      : await this.write("x");
+    if (hasNoOp) this.#noOp = rawEntries(this.#carrier)[0];
 
     await node.fresh();
     const term = node.laterTerm(node.B);
@@ -79,12 +94,25 @@ export class SoloLog {
       otherChanges(append.body, last.body).size === 0,
       "the lab does not understand a field of AppendEntries",
     );
-    if (this.sendsWholeLog) return;
+    if (!this.sendsWholeLog && !followsNoOp) await this.#learnGap();
+  }
 
+  /** Learns how a node refuses a call that begins beyond its log. */
+  async #learnGap(): Promise<void> {
+    const { node } = this;
     await node.fresh();
     const gap = { term: node.laterTerm(node.B), entries: [], ...this.#after(1, node.B.term) };
-    const refusal = await node.send(node.B, append, gap);
-    if (!refusal.isYes) samples.add("gap", refusal);
+    const refusal = await node.send(node.B, node.samples.requests.get("append")!, gap);
+    if (!refusal.isYes) node.samples.add("gap", refusal);
+  }
+
+  /** A peer with an empty log becomes leader, and sends the program's no-op, if it has one. Returns its term. */
+  async lead(leader: PlayedPeer): Promise<number> {
+    const term = this.node.laterTerm(leader);
+    if (this.#noOp === undefined) return term;
+    leader.log.push(entryIn(term, this.#noOp, 0));
+    await this.append(leader, term, 0, 1);
+    return term;
   }
 
   #learnEntry(key: WriteKey, call: NodeCall): void {

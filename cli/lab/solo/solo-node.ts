@@ -116,7 +116,7 @@ export class SoloNode {
     const isOpen = (): boolean => request.socket.writable;
     const body = parseJson(raw);
     const call: NodeCall = { path, body, rpc, from: this.#ids[0], to, isOpen, isAnswered: false, exchange };
-    if (!this.samples.requests.has(rpc.type)) this.samples.requests.set(rpc.type, call);
+    this.samples.addRequest(call);
     this.#highestTerm = Math.max(this.#highestTerm, rpc.term ?? 0);
     calls.push(call);
     const delivery = to.gets(call);

@@ -4,7 +4,9 @@ import { describe, expect } from "vitest";
 import { isSolo } from "../../../cli/lab/evidence/scenario-list.ts";
 import type { PaperRule } from "../../../cli/lab/report/figure-2.ts";
 import { FIGURE_2 } from "../../../cli/lab/report/figure-2.ts";
-import { BROKEN_RULES, ONE_ENTRY_PER_CALL, WHOLE_PAPER } from "../../cli/lab/students/broken-rules.ts";
+import { BROKEN_RULES, WHOLE_PAPER } from "../../cli/lab/students/broken-rules.ts";
+import type { Dialect } from "../../cli/lab/students/dialects.ts";
+import { DIALECTS, LINGERING_PORT, NO_OP } from "../../cli/lab/students/dialects.ts";
 import {
   LOST_FIRST_REQUEST,
   pauseAtWrite,
@@ -17,7 +19,7 @@ import { FURTHER_STUDENTS, sourceOf } from "../../cli/lab/students/programs.ts";
 import { PRE_VOTE } from "../../cli/lab/students/selections.ts";
 import { labRun } from "../../support/process/lab-run.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
-import { test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { SEED } from "../../support/seed.ts";
 
 /** Breaks each rule of the paper's Figure 2 in a correct program. LAB_ROUNDS=10 repeats the correct one. */
@@ -165,51 +167,31 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
     expect(run.scenarios[0]!.sentences).toEqual(["Left out, because A sends two kinds of RequestVote."]);
   });
 
-  test.for<[string, readonly Edit[], string[]]>([
-    ["pre-vote", PRE_VOTE, []],
-    [
-      "a no-op and one entry per call",
-      [
-        ...ONE_ENTRY_PER_CALL,
-        [
-          "self.match_index.clear()",
-          'self.match_index.clear()\n                self.log.append({"term": self.term})',
-        ],
-        ["follower, self.term, len(self.log)", "follower, self.term, len(self.log) - 1"],
-      ],
-      [],
-    ],
-    [
-      "null for no entries",
-      [
-        ["self.log[next_index:]", "self.log[next_index:] or None"],
-        ['request["entries"]', 'request["entries"] or []'],
-      ],
-      [],
-    ],
-    [
-      "a matchIndex that it calls last_index",
-      [
-        [
-          '{"term": self.term, "success": True}',
-          '{"term": self.term, "success": True, "last_index": last_new}',
-        ],
-        ["[peer] = end - 1", '[peer] = reply["last_index"]'],
-      ],
-      [],
-    ],
-    ["one entry per call", ONE_ENTRY_PER_CALL, []],
-    [
-      "the whole log in each call",
-      [...BROKEN_RULES["resets-next-index"], ...BROKEN_RULES["advances-next-index"]],
-      ["limits-commit"],
-    ],
-    ["a needless limit on commitIndex left out", BROKEN_RULES["limits-commit"].slice(-1), ["limits-commit"]],
-  ])("passes a program with %s", rounds, async ([, edits, skipped], { sandbox }) => {
-    const run = await judge(sandbox, "lab", edits, "--scenarios", "11,12");
-    expect(run.summary).toBe("2 of 2 scenarios held.");
-    const unchecked = SOLO.filter(({ text }) => run.unchecked.includes(text)).map(({ name }) => name);
-    expect(unchecked).toEqual(["saves-vote", ...skipped, "compares-last-terms"]);
+  test.for(Object.entries(DIALECTS))("passes a program with %s", rounds, async ([, dialect], { sandbox }) => {
+    const { edits, status = "lab", skipped = [] }: Dialect = dialect;
+    const run = await judge(sandbox, status, edits, "--scenarios", "9-12");
+    expect(run.summary).toBe("4 of 4 scenarios held.");
+    expect(SOLO.filter(({ text }) => run.unchecked.includes(text)).map(({ name }) => name)).toEqual(skipped);
+  });
+
+  test.for(["keeps-matching", "appends-once", "counts-sent"] as const)(
+    "names %s in a program that sets nextIndex after its no-op",
+    async (name, { sandbox }) => {
+      const run = await judge(sandbox, "lab", [...BROKEN_RULES[name], NO_OP], "--scenarios", "12");
+      expect(run.failure?.rules).toEqual([name]);
+    },
+  );
+
+  test("does not fail Raft Lite itself", rounds, async ({ sandbox }) => {
+    const node = `'${process.execPath}' '${join(CHECKOUT, "bin/raft-lite.js")}' node --host 127.0.0.1`;
+    const template = `${node} --id {id} --port {port} --peers {peers} --data-dir {dir}`;
+    const run = await labRun(sandbox, "--cmd", template, "--scenarios", "1,11,12");
+    expect(run.verdict, run.summary).toBe("passed");
+  });
+
+  test("waits until a killed node has closed its port", async ({ sandbox }) => {
+    const run = await judge(sandbox, "lab", [LINGERING_PORT], "--scenarios", "11");
+    expect(run.scenarios[0]!.sentences.filter((text) => text.startsWith("Confirmed"))).toHaveLength(5);
   });
 });
 

@@ -16,7 +16,7 @@ const guide = readFileSync(join(CHECKOUT, "docs/start/test-your-raft.md"), "utf8
 const ELECTIONS = /only elects.*--scenarios ([\d,]+)/.exec(guide)![1]!;
 const lists = [...guide.match(/(?<=--scenarios )[\d,-]+/g)!, "-old-log"];
 if (process.env.LAB_SUBSETS !== undefined) {
-  const numbers = Array.from({ length: 10 }, (_, at) => String(at + 1));
+  const numbers = Array.from({ length: 12 }, (_, at) => String(at + 1));
   const random = new Random(SEED, "subsets");
   const draw = () => random.shuffle(numbers).slice(0, random.int(2, 5)).join();
   lists.push(...numbers, ...Array.from({ length: Number(process.env.LAB_SUBSETS) }, draw));
@@ -35,10 +35,14 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     expect(verdict, summary).toBe("passed");
   });
 
-  test.for(lists)("passes Raft Lite with --scenarios %s", async (list, { sandbox }) => {
-    const { verdict, summary } = await labRun(sandbox, `--scenarios=${list}`);
-    expect(verdict, summary).toBe("passed");
-  });
+  // Scenarios 11 and 12 need --cmd.
+  test.for(lists.filter((list) => !/^(1[12],?)+$/.test(list)))(
+    "passes Raft Lite with --scenarios %s",
+    async (list, { sandbox }) => {
+      const { verdict, summary } = await labRun(sandbox, `--scenarios=${list}`);
+      expect(verdict, summary).toBe("passed");
+    },
+  );
 
   test.for([
     ["without", []],

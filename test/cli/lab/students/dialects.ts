@@ -1,0 +1,152 @@
+import { BROKEN_RULES, ONE_ENTRY_PER_CALL } from "./broken-rules.ts";
+import type { Edit, Student } from "./programs.ts";
+import { PRE_VOTE } from "./selections.ts";
+
+/** Correct variants of the program with WHOLE_PAPER, which the lab must imitate when it plays their peers. */
+
+export interface Dialect {
+  readonly edits: readonly Edit[];
+  readonly status?: Student["status"];
+  /** The rules that do not apply to the program, or that it gives the lab no way to see. */
+  readonly skipped?: readonly string[];
+}
+
+const START = "in_thread(node.run_timer)";
+
+/** The leader appends a no-op, and then sets nextIndex. */
+export const NO_OP: Edit = [
+  "self.match_index.clear()",
+  'self.match_index.clear()\n                self.log.append({"term": self.term})\n                self.save()',
+];
+
+/** The node exits on an entry that no copy of it would send: a write at the start of a term. */
+const NEEDS_NO_OP: Edit = [
+  "self.log[index:] = [entry]\n",
+  'self.log[index:] = [entry]\n                if "cmd" in entry and self.term_at(index - 1) != entry["term"]:\n                    os._exit(1)\n',
+];
+
+/** Translates every request, reply and status between the program and the network with the Python functions `out` and `back`. */
+function onTheWire(functions: string): Edit {
+  return [
+    START,
+    `${functions}
+
+def call(peer, path, body, send=call):
+    reply = send(peer, path, out(body))
+    return reply and back(reply)
+
+
+def translated(handler):
+    def handle(request):
+        code, reply = handler(back(request))
+        return code, out(reply)
+
+    return handle
+
+
+ROUTES = {route: translated(handler) for route, handler in ROUTES.items()}
+node.status = lambda status=node.status: out(status())
+${START}`,
+  ];
+}
+
+const FROM_ONE = onTheWire(`
+def moved(body, by):
+    return {key: value + by if key.lower().endswith(("index", "commit")) else value for key, value in body.items()}
+
+
+out, back = lambda body: moved(body, 1), lambda body: moved(body, -1)
+`);
+
+const CAMEL_CASE = onTheWire(`
+import re
+
+out = lambda body: {re.sub("_(.)", lambda found: found[1].upper(), key): value for key, value in body.items()}
+back = lambda body: {re.sub("[A-Z]", lambda found: "_" + found[0].lower(), key): value for key, value in body.items()}
+`);
+
+const IGNORES_CANDIDATES: readonly Edit[] = [
+  [
+    "        self.match_index, self.applied =",
+    "        self.heard_at = -1\n        self.match_index, self.applied =",
+  ],
+  ["        prev, entries =", "        self.heard_at = time.monotonic()\n        prev, entries ="],
+  [
+    "def request_vote(self, request):\n",
+    `def request_vote(self, request):
+        if self.state == "Leader" or time.monotonic() < self.heard_at + 0.6:
+            return 200, {"term": self.term, "vote_granted": False}
+`,
+  ],
+];
+
+const CONFLICT_HINT: readonly Edit[] = [
+  ["False}\n        for", 'False, "conflict_index": max(0, min(prev, len(self.log)))}\n        for'],
+  ["next_index = max(0, next_index - 1)", 'next_index = reply.get("conflict_index", next_index)'],
+];
+
+export const DIALECTS: Record<string, Dialect> = {
+  "indexes from 1": { edits: [FROM_ONE] },
+  "names in camel case": { edits: [CAMEL_CASE] },
+  "pre-vote": { edits: PRE_VOTE },
+  "nodes that ignore candidates while they have a leader": { edits: IGNORES_CANDIDATES },
+  "a no-op and one entry per call": {
+    edits: [
+      ...ONE_ENTRY_PER_CALL,
+      NO_OP,
+      NEEDS_NO_OP,
+      ["follower, self.term, len(self.log)", "follower, self.term, len(self.log) - 1"],
+    ],
+  },
+  "nextIndex set after a no-op, and conflict hints": {
+    edits: [NO_OP, NEEDS_NO_OP, ...CONFLICT_HINT, FROM_ONE],
+    skipped: ["commits-own-term"],
+  },
+  "null for no entries": {
+    edits: [
+      ["self.log[next_index:]", "self.log[next_index:] or None"],
+      ['request["entries"]', 'request["entries"] or []'],
+    ],
+  },
+  "a matchIndex that it calls last_index": {
+    edits: [
+      [
+        '{"term": self.term, "success": True}',
+        '{"term": self.term, "success": True, "last_index": last_new}',
+      ],
+      ["[peer] = end - 1", '[peer] = reply["last_index"]'],
+    ],
+  },
+  "one entry per call": { edits: ONE_ENTRY_PER_CALL },
+  "the whole log in each call": {
+    edits: [...BROKEN_RULES["resets-next-index"], ...BROKEN_RULES["advances-next-index"]],
+    skipped: ["limits-commit"],
+  },
+  "a needless limit on commitIndex left out": {
+    edits: BROKEN_RULES["limits-commit"].slice(-1),
+    skipped: ["limits-commit"],
+  },
+  "no /status": { edits: [], status: "none", skipped: ["limits-commit"] },
+};
+
+/** A child outside the node's process group keeps its port open for a moment after the node is killed. */
+export const LINGERING_PORT: Edit = [
+  START,
+  `from http.server import ThreadingHTTPServer
+
+
+def serve_forever(server, serve=ThreadingHTTPServer.serve_forever):
+    parent = os.getpid()
+    if os.fork() == 0:
+        os.setsid()
+        os.closerange(0, 3)
+        while os.getppid() == parent:
+            time.sleep(0.01)
+        time.sleep(0.5)
+        os._exit(0)
+    ${START}
+    serve(server)
+
+
+ThreadingHTTPServer.serve_forever = serve_forever`,
+];
