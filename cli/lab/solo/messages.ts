@@ -31,6 +31,7 @@ export type RequestValues = Partial<Record<keyof typeof FIELD_NAMES, unknown>>;
 type Replacer = (name: string, value: unknown) => unknown;
 
 const ID_FIELD = /^(id|from|to|sender|voter|(node|leader|candidate|follower|sender|server|voter|peer)(id)?)$/;
+const SENDER_FIELD = /^(leader|candidate)(id)?$/;
 
 /** Copies a JSON value. Arrays are not entered. `name` is in lower case, without underscores. */
 function replaceFields(value: unknown, replace: Replacer, name = ""): unknown {
@@ -65,9 +66,21 @@ export function kindOf({ rpc, body }: SampleRequest): string {
   ].join();
 }
 
-/** Replaces a node's id or port. A program may use the numbers 1 to 3 for A to C. */
-function renamed(name: string, value: unknown, pairs: readonly (readonly [Identity, Identity])[]): unknown {
-  const numberOf = ({ id }: Identity): number => "ABC".indexOf(id) + 1;
+/** Returns the number that a program may use for A, which is 0 or 1, from one of A's requests. */
+function firstNumberIn({ body }: SampleRequest): number {
+  return [...flatFields(body)].some(([name, value]) => SENDER_FIELD.test(name) && String(value) === "0")
+    ? 0
+    : 1;
+}
+
+/** Replaces a node's id or port. A program may number the nodes from `first`. */
+function renamed(
+  name: string,
+  value: unknown,
+  pairs: readonly (readonly [Identity, Identity])[],
+  first: number,
+): unknown {
+  const numberOf = ({ id }: Identity): number => "ABC".indexOf(id) + first;
   for (const [before, after] of pairs) {
     const isNumbered = ID_FIELD.test(name) && String(value) === String(numberOf(before));
     if (isNumbered) return typeof value === "number" ? numberOf(after) : String(numberOf(after));
@@ -84,14 +97,20 @@ function renamed(name: string, value: unknown, pairs: readonly (readonly [Identi
 /** Returns the node's own request as `sender` would send it to the node. */
 export function requestFrom(sender: Identity, sample: SampleRequest, values: RequestValues): unknown {
   const pairs = [[sample.from, sender] as const, [sample.to, sample.from] as const];
+  const first = firstNumberIn(sample);
   let namesSender = false;
   const body = replaceFields(sample.body, (name, value) => {
     const role = roleOf(name);
     if (role === "entries" && !Array.isArray(value)) return value;
     if (role !== undefined) return values[role] ?? value;
     if (value === sample.rpc.term && /term/.test(name)) return values.term;
-    namesSender ||= renamed(name, value, pairs.slice(0, 1)) !== value;
-    return renamed(name, value, pairs);
+    const isSender = renamed(name, value, pairs.slice(0, 1), first) !== value;
+    need(
+      isSender || !/^candidate(id)?$/.test(name),
+      "the lab does not understand the candidate ID in RequestVote",
+    );
+    namesSender ||= isSender;
+    return renamed(name, value, pairs, first);
   });
   need(namesSender || sample.rpc.type !== "vote", "the lab found no candidate ID in RequestVote");
   return body;
@@ -130,7 +149,7 @@ export function replyTo(request: SampleRequest, sample: SampleReply, values: Rep
     if (roleOf(name) === "term") return values.term;
     if (value === sample.request.rpc.term && /term/.test(name)) return request.rpc.term;
     if (askedThen.get(name) === value && !ID_FIELD.test(name)) return asked.get(name) ?? value;
-    return value === sample.isYes ? values.isYes : renamed(name, value, pairs);
+    return value === sample.isYes ? values.isYes : renamed(name, value, pairs, firstNumberIn(request));
   });
 }
 

@@ -20,6 +20,9 @@ export const ALL: Network = () => true;
 export const PRE_VOTES: Network = ({ rpc }) => rpc.type === "pre-vote";
 export const VOTES: Network = ({ rpc }) => rpc.type === "pre-vote" || rpc.type === "vote";
 
+/** `stale` refuses a request of an earlier term, and `no` one of the current term. */
+type Outcome = "yes" | "no" | "stale";
+
 /** The program's own messages, from which the lab makes those of the peers. */
 export class Samples {
   /** The node's first request of each type. With an empty log, it shows how the program writes position 0. */
@@ -28,6 +31,8 @@ export class Samples {
   readonly #replies = new Map<string, SampleReply>();
   /** The fields of a success that grow with the confirmed log, such as matchIndex. */
   growing: readonly string[] = [];
+  /** Those of them that count only the entries of the call. */
+  counting: readonly string[] = [];
 
   addRequest(call: SampleRequest): void {
     const { type, term, prevLogIndex, prevLogTerm } = call.rpc;
@@ -41,11 +46,11 @@ export class Samples {
     );
   }
 
-  add(outcome: "yes" | "no" | "gap", reply: SampleReply): void {
+  add(outcome: Outcome, reply: SampleReply): void {
     this.#replies.set(`${reply.request.rpc.type} ${reply.request.rpc.route} ${outcome}`, reply);
   }
 
-  reply({ rpc }: SampleRequest, outcome: "yes" | "no" | "gap"): SampleReply | undefined {
+  reply({ rpc }: SampleRequest, outcome: Outcome): SampleReply | undefined {
     return this.#replies.get(`${rpc.type} ${rpc.route} ${outcome}`);
   }
 
@@ -89,16 +94,19 @@ export class PlayedPeer implements Identity {
     if (yes === undefined || term === null) return null;
     if (term > this.term && type !== "pre-vote") Object.assign(this, { term, votedFor: null });
     const isYes = term >= this.term && (type === "append" ? this.#append(call) : this.#vote(call));
-    const refusal = type === "append" && term === this.term ? "gap" : "no";
+    const refusal = term < this.term ? "stale" : "no";
     const sample = isYes ? yes : (this.#samples.reply(call, refusal) ?? (type === "append" ? null : yes));
     if (sample === null) return null;
     // The node had an empty log when it wrote this refusal, so its conflict hints would be untrue of any other.
-    if (!isYes && refusal === "gap" && this.log.length > 0 && hasHints(sample)) return null;
+    if (type === "append" && !isYes && refusal === "no" && this.log.length > 0 && hasHints(sample))
+      return null;
     // Some programs grant a pre-vote in the term that the request names.
     const echoesTerm = type === "pre-vote" && isYes && yes.term === yes.request.rpc.term;
-    const confirmed = this.#samples.position(call, "prevLogIndex") + call.rpc.entries.length;
-    const growing = type === "append" && isYes ? this.#samples.growing : [];
-    const more = new Map(growing.map((name) => [name, Number(flatFields(yes.body).get(name)) + confirmed]));
+    const prev = this.#samples.position(call, "prevLogIndex");
+    const { growing, counting } = this.#samples;
+    const grown = (name: string): number =>
+      Number(flatFields(yes.body).get(name)) + (counting.includes(name) ? 0 : prev) + call.rpc.entries.length;
+    const more = new Map((type === "append" && isYes ? growing : []).map((name) => [name, grown(name)]));
     const body = replyTo(call, sample, { term: echoesTerm ? term : this.term, isYes, more });
     return { status: sample.status, body };
   }
@@ -108,7 +116,7 @@ export class PlayedPeer implements Identity {
     const lead =
       (call.rpc.lastLogTerm ?? 0) - (this.termAt(length) ?? 0) ||
       this.#samples.position(call, "lastLogIndex") - length;
-    if (length > 0 && lead < 0) return false;
+    if (length > 0 && call.rpc.lastLogTerm !== null && lead < 0) return false;
     if (call.rpc.type === "pre-vote") return true;
     this.votedFor ??= call.from.id;
     return this.votedFor === call.from.id;

@@ -87,6 +87,11 @@ export class SoloLog {
       isCounted && otherChanges(vote.body, candidacy.body).size === 0,
       "the lab does not understand the fields of RequestVote",
     );
+    if (growth.size > 0) {
+      const heartbeat = await this.append(node.B, node.laterTerm(node.B), 1, 1);
+      const kept = otherChanges(empty.body, heartbeat.body, true);
+      samples.counting = samples.growing.filter((name) => !kept.has(name));
+    }
 
     await node.fresh();
     const last = await this.#learnAsLeader();
@@ -103,7 +108,7 @@ export class SoloLog {
     await node.fresh();
     const gap = { term: node.laterTerm(node.B), entries: [], ...this.#after(1, node.B.term) };
     const refusal = await node.send(node.B, node.samples.requests.get("append")!, gap);
-    if (!refusal.isYes) node.samples.add("gap", refusal);
+    if (!refusal.isYes) node.samples.add("no", refusal);
   }
 
   /** A peer with an empty log becomes leader, and sends the program's no-op, if it has one. Returns its term. */

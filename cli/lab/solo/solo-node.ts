@@ -228,7 +228,8 @@ export class SoloNode {
       (_, at) => (sample.rpc.entries[at]?.term ?? term) < sample.rpc.term!,
     );
     const reply = await this.send(leader, sample, { entries, ...values, term });
-    retryUnless(reply.isYes && (reply.term ?? term) === term, "A did not accept an AppendEntries");
+    // A node may read its term for the reply before it adopts the leader's.
+    retryUnless(reply.isYes && (reply.term ?? term) <= term, "A did not accept an AppendEntries");
     return reply;
   }
 

@@ -33,6 +33,8 @@ export async function learnReplies(node: SoloNode): Promise<void> {
   samples.add("yes", yes);
   const no = await node.ask(C, term);
   if (!no.isYes) samples.add("no", no);
+  const stale = await node.ask(C, term - 1);
+  if (!stale.isYes) samples.add("stale", stale);
   await node.elect(B);
   // A second kind of vote request may be a pre-vote that the lab has taken for a real one.
   for (const peer of [B, C]) {
@@ -43,7 +45,7 @@ export async function learnReplies(node: SoloNode): Promise<void> {
   const success = await node.append(C, node.laterTerm(C));
   samples.add("yes", success);
   const refusal = await node.send(B, samples.requests.get("append")!, { term: oldTerm, entries: [] });
-  samples.add("no", refusal.isYes ? success : refusal);
+  samples.add("stale", refusal.isYes ? success : refusal);
 }
 
 /**
@@ -193,7 +195,10 @@ export const VOTE_CHECKS: Record<VoteRule, Check<SoloNode>> = {
     cost: "An outdated leader keeps accepting writes that can never commit, and an outdated candidate keeps losing elections.",
     async run(node) {
       const term = (await node.elect(node.B)).rpc.term!;
-      need(node.samples.reply(node.samples.requests.get("append")!, "no")?.term, "A's replies have no term");
+      need(
+        node.samples.reply(node.samples.requests.get("append")!, "stale")?.term,
+        "A's replies have no term",
+      );
       const asLeader = await refuseCalls(node, term, "AppendEntries");
       // With pre-vote, a node that is behind never sends a real RequestVote.
       if (asLeader !== null || node.samples.requests.has("pre-vote")) return asLeader;

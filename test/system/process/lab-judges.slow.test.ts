@@ -20,7 +20,10 @@ const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 
 describe.concurrent.for(Object.entries(PROGRAMS))("the lab checks a program in %s", ([, program]) => {
   test("the lab passes a correct program", rounds, async ({ sandbox }) => {
-    const { code, summary, notes } = await labRun(sandbox, "--cmd", program);
+    const { code, summary, notes, scenarios } = await labRun(sandbox, "--cmd", program);
+    expect(scenarios[11]!.sentences).toEqual([
+      "Left out, because RequestVote has no lastLogIndex and lastLogTerm.",
+    ]);
     expect({ code, summary, notes }).toEqual({
       code: 0,
       summary: "11 of 12 scenarios held, 1 left out.",

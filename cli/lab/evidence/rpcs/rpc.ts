@@ -40,7 +40,7 @@ export const FIELD_NAMES = {
 };
 
 const ENVELOPES = ["data", "args", "params", "payload", "result"];
-const YES_FIELDS = ["votegranted", "granted", "vote", "success", "accepted", "ack", "ok"];
+const YES_FIELDS = ["votegranted", "granted", "grant", "vote", "success", "accepted", "ack", "ok"];
 
 /** Parses an RPC, accepting the various names that students use for routes and fields. */
 export function readRpc({ line, body }: HttpMessage): RpcRequest {

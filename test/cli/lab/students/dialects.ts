@@ -117,6 +117,47 @@ export const DIALECTS: Record<string, Dialect> = {
       ["[peer] = end - 1", '[peer] = reply["last_index"]'],
     ],
   },
+  "a count of the accepted entries in each success": {
+    edits: [
+      NO_OP,
+      ['"success": True}\n\n    def client', '"success": True, "count": len(entries)}\n\n    def client'],
+      ["next_index = end\n", 'end = next_index = min(len(self.log), next_index + reply["count"])\n'],
+    ],
+    skipped: ["commits-own-term"],
+  },
+  "a reason in each refusal of a vote": {
+    edits: [
+      [
+        '"vote_granted": granted}',
+        '"vote_granted": granted, "reason": "stale" if request["term"] < self.term else "other"}',
+      ],
+      ['self.see_term(reply["term"])', 'self.see_term(reply["term"] if reply["reason"] == "stale" else 0)'],
+    ],
+  },
+  "replies that carry the term from before the request": {
+    edits: [
+      [
+        START,
+        `ROUTES = {
+    route: lambda request, handler=handler: (lambda term, result: (result[0], {**result[1], "term": term}))(node.term, handler(request))
+    for route, handler in ROUTES.items()
+}
+${START}`,
+      ],
+    ],
+  },
+  "nodes numbered from 0, and an address beside the number": {
+    edits: [
+      ['"candidate_id": args.id}', '"candidate_id": ord(args.id) - 65, "address": f"127.0.0.1:{args.port}"}'],
+      ['args.id, "Candidate"', 'ord(args.id) - 65, "Candidate"'],
+    ],
+  },
+  "a vote called grant, beside an ok": {
+    edits: [
+      ['"vote_granted": granted}', '"ok": True, "grant": granted}'],
+      ['reply["vote_granted"]', 'reply["grant"]'],
+    ],
+  },
   "one entry per call": { edits: ONE_ENTRY_PER_CALL },
   "the whole log in each call": {
     edits: [...BROKEN_RULES["resets-next-index"], ...BROKEN_RULES["advances-next-index"]],
