@@ -30,6 +30,7 @@ export class SoloLog {
   /** The commitIndex in /status while nothing is committed. null if /status does not count entries. */
   statusBase: number | null = null;
   readonly #sender: CommandSender;
+  #sending: Promise<void> | undefined;
   /** A call with entries. A heartbeat may lack the field for them. */
   #carrier: NodeCall | undefined;
   /** The entry with which the program's leaders begin their term. */
@@ -196,7 +197,7 @@ export class SoloLog {
     const step = { atMs: place.journal.now, from: "lab", to: "A" };
     const write = { exchange: { ...step, request: COMMANDS[key], reply: "(no response yet)" } };
     shown.push(write);
-    void this.#sender.send(url, COMMANDS[key], place.waitTimeoutMs).then(({ path, body, text }) => {
+    this.#sending = this.#sender.send(url, COMMANDS[key], place.waitTimeoutMs).then(({ path, body, text }) => {
       write.exchange = { ...step, request: messageText(`POST ${path}`, body), reply: text };
     });
   }
@@ -209,9 +210,12 @@ export class SoloLog {
   }
 
   /** Sends a write, and returns the first call that carries it. */
-  write(key: WriteKey): Promise<NodeCall> {
+  async write(key: WriteKey): Promise<NodeCall> {
     this.submit(key);
-    return this.carrying(key);
+    const call = await this.carrying(key);
+    // The sender learns the route from a response, and can search for it with only one write at a time.
+    if (this.#sender.route === null) await this.#sending;
+    return call;
   }
 
   /** Whether the node's /status or one of its calls shows the write in its log. */

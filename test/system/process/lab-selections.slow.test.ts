@@ -30,7 +30,7 @@ function judge(sandbox: Sandbox, edits: readonly Edit[], list: string, ...words:
 }
 
 describe.concurrent("the lab", { timeout: 180_000 }, () => {
-  test.for(lists)("passes a correct program with --scenarios %s", async (list, { sandbox }) => {
+  test.for([...new Set([...lists, "12"])])("passes a correct program with --scenarios %s", async (list, { sandbox }) => {
     const { verdict, summary } = await judge(sandbox, WHOLE_PAPER, list);
     expect(verdict, summary).toBe("passed");
   });
