@@ -5,6 +5,7 @@ import { openStateMachine } from "./open-state-machine.ts";
 import type { Persistence } from "./persistence.ts";
 import { findNone } from "./persistence.ts";
 import type { StateMachine } from "./state-machine.ts";
+import type { SnapshotLimits } from "./stored-state.ts";
 import { StoredState } from "./stored-state.ts";
 import { describeCopy, TableCopies } from "./table-copies.ts";
 
@@ -25,7 +26,7 @@ export function persistenceOf(
   machine: StateMachine,
   storage: DurableStorage,
   hooks: PersistenceHooks,
-  snapshotAfterBytes?: number,
+  limits?: SnapshotLimits,
 ): Persistence {
   const { volatile, snapshot, restore, stateTables, copy } = machine;
   if (stateTables !== undefined) {
@@ -42,7 +43,7 @@ export function persistenceOf(
   }
   if (!volatile) return inOwnTables(machine, storage, hooks);
   if (snapshot === undefined || restore === undefined) return IN_LOG;
-  return new StoredState(storage, machine, hooks.cannotStore, snapshotAfterBytes);
+  return new StoredState(storage, machine, hooks.cannotStore, limits);
 }
 
 /**

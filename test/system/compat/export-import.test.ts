@@ -1,5 +1,6 @@
 import { expect } from "vitest";
 import { openCopiesSite } from "../../support/edge/copies-site.ts";
+import { eachAtOnce } from "../../support/edge/counted-groups.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
 
@@ -38,5 +39,23 @@ test.skipIf(firstReleaseMissing !== null)(
     await ask("copy/save");
     await deploy({ folders: [old, old, old, old] });
     expect([await ask("friday/restore"), await ask("friday/count")]).toEqual(["done", 21]);
+  },
+);
+
+test.skipIf(firstReleaseMissing !== null)(
+  "a large object that was snapshotted after few entries has the same state after a rollback to 0.10",
+  { timeout: 300_000 },
+  async ({ sandbox }) => {
+    const [now, old] = [PRESENT.folder, unpackRelease("tenth").folder];
+    const { ask, deploy } = await openCopiesSite(sandbox);
+    const book = (count: number) => eachAtOnce(Array(count).fill("friday/book/1"), 16, ask);
+    await deploy({ folders: [old, old, old, old] });
+    await ask("friday/book/1500");
+    await book(300);
+    await deploy({ folders: [now, now, now, now] });
+    await book(600);
+    await ask("friday/save");
+    await deploy({ folders: [old, old, old, old] });
+    expect([await ask("friday/equals"), await ask("friday/book/1")]).toEqual([true, 2401]);
   },
 );

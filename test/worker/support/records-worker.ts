@@ -23,6 +23,9 @@ const definition = {
         records.set(`record-${id}`, { id, owner: `owner-${id}`, note, visits: 0 });
       }
     },
+    pad({ records }: State, length: number): void {
+      for (const record of records.values()) record.note += "x".repeat(length);
+    },
     visit: ({ records }: State, id: number): number => ++records.get(`record-${id}`)!.visits,
   },
 };
@@ -45,6 +48,6 @@ export default {
     if (counts !== null) return counts;
     const [, className, name = "", command, number] = new URL(request.url).pathname.split("/");
     const group = groups[className as keyof typeof groups].getByName(name);
-    return Response.json((await group[command as "fill" | "visit"](Number(number))) ?? null);
+    return Response.json((await group[command as "fill" | "pad" | "visit"](Number(number))) ?? null);
   },
 };
