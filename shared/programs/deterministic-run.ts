@@ -10,7 +10,10 @@ export interface Moment {
    * next.
    */
   readonly time: number;
-  /** The Raft index of the command's entry, which is unique to the command. */
+  /**
+   * The Raft index of the command's entry. It is unique only within one group or cluster, and starts again in a copy, so do
+   * not store it as an ID. Keep a counter in the state instead.
+   */
   readonly index: LogIndex;
 }
 

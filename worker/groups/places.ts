@@ -49,6 +49,10 @@ export interface GroupPlace {
  */
 export type PlaceGroup = (name: string) => GroupPlace;
 
+const NO_JURISDICTION =
+  "the platform rejected the jurisdiction that place returned. Local workerd (wrangler dev, Vitest) does not support " +
+  "jurisdictions, so omit it there";
+
 /** The three Durable Objects of one group. Member A of NAME is the Durable Object `A/NAME`. */
 export class MemberStubs {
   /**
@@ -64,19 +68,19 @@ export class MemberStubs {
   constructor({ config, durableObjects, warn }: Environment, name: string, place: PlaceGroup | undefined) {
     const namespace = durableObjects as GroupNamespace;
     this.#name = name;
+    let cause = "place threw an error";
     try {
       const { locations, jurisdiction } = place === undefined ? defaultPlace(config) : checked(place(name));
       this.#locations = locations;
       const hints = MEMBER_IDS.map((id, at) => ({ id, location: locations[at]! }));
       const warning = place === undefined ? null : locationWarning(hints, jurisdiction);
       if (warning !== null) warn(`place: ${warning}`);
+      cause = NO_JURISDICTION;
       this.#namespace = jurisdiction === undefined ? namespace : namespace.jurisdiction(jurisdiction);
     } catch (error) {
       if (error instanceof RaftLiteError) throw error;
       console.error(`raft-lite: no place for the group ${printable(`"${name}": ${errorLine(error)}`)}`);
-      throw badConfiguration(
-        "place has thrown, or the platform lacks its jurisdiction; the Worker's log says more",
-      );
+      throw badConfiguration(`${cause}. See the Worker's log for details`);
     }
   }
 

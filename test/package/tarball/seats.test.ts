@@ -2,7 +2,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
-import { afterAll, beforeAll, describe, expect } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished } from "vitest";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
@@ -190,21 +190,18 @@ describe("the `defineObject` guide", () => {
     expect(shell("vitest run show.test", folder)).toMatch(/Tests +1 passed/);
   });
 
-  test("the guide's scheduled copy goes to R2, and restores the object", () => {
-    writeFileSync(
-      join(folder, "test/copies.test.ts"),
-      `import { expect, test } from "vitest";
-       import { restore, scheduled } from "../src/copies.ts";
-       import { shows } from "../src/shows.ts";
-       test("restore", async () => {
-         await shows.getByName("friday").hold("1A");
-         await scheduled({ scheduledTime: Date.UTC(2027, 0, 2, 3) });
-         await shows.getByName("friday").hold("1B");
-         await restore("2027-01-02");
-         expect(await shows.getByName("friday").held()).toEqual(["1A"]);
-       });`,
-    );
-    expect(shell("vitest run copies", folder)).toMatch(/Tests +1 passed/);
+  test("the guide's recipe backs up every group, and restores them from R2's list alone", () => {
+    const files = {
+      "src/index.ts": `import { shows } from "./backed-up-shows.ts";
+        export class Show extends shows.Member {}
+        export default {};`,
+      "src/backed-up-shows.ts": readFileSync(join(folder, "src/backed-up-shows.ts"), "utf8"),
+    };
+    const backups = guideProject("backups", files, blocksOf("docs/guides/objects.md", "jsonc")[0]!);
+    onTestFinished(() => rmSync(backups, { recursive: true, force: true }));
+    cpSync(join(folder, "vitest.config.ts"), join(backups, "vitest.config.ts"));
+    cpSync(join(import.meta.dirname, "backup-recipe.txt"), join(backups, "test/backups.test.ts"));
+    expect(shell("vitest run", backups)).toMatch(/Tests +4 passed/);
   });
 
   test("the example Worker in the `defineObject` guide reports a seat reservation over its WebSocket", async ({

@@ -1,5 +1,5 @@
 import { reset } from "cloudflare:test";
-import { DurableObject } from "cloudflare:workers";
+import { DurableObject, env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
@@ -48,6 +48,14 @@ describe("createRaftGroups", () => {
     expect([ownKeys.mock.calls, get.mock.calls]).toEqual([[], []]);
     await expect(room.count()).rejects.toThrow(/^RAFT_GROUPS is bound to no class/);
     expect((await groups.fetch(new Request("http://edge.example/g/room/status"))).status).toBe(500);
+  });
+
+  it("a jurisdiction under local workerd fails with an error that names that cause", async () => {
+    const place = () => ({ locations: ["weur", "eeur", "weur"], jurisdiction: "eu" }) as const;
+    const groups = createRaftGroups(DurableObject, { env, binding: "STAGED", machine: counter, place });
+    await expect(groups.getByName("room").count()).rejects.toThrow(
+      /Local workerd .* does not support jurisdictions/,
+    );
   });
 
   it("the result of `createRaftGroups` has no `getByName` unless the `machine` option is set", () => {
