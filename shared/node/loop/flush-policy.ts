@@ -41,7 +41,7 @@ export class FlushPolicy {
   get defers(): boolean {
     const { lifecycle, raft, diskQuota, applier, log } = this.#context;
     if (!lifecycle.defersFlush || !raft.quiet || diskQuota.isFull) return false;
-    if (applier.applied - log.applied >= MAX_REPLAYED) return false;
+    if (applier.applied - log.applied >= MAX_REPLAYED || applier.hasUnwrittenSnapshot) return false;
     return !(this.#compaction.hasMuchData && this.#hasUnflushedDeletion());
   }
 

@@ -15,6 +15,8 @@ export interface Persistence {
   copy(): DescribedCopy | null;
   /** Called for each entry, before the state machine applies it. */
   recordApplied?(entry: LogEntry): void;
+  /** Called after `recordApplied` if that entry is the last committed one. */
+  recordCaughtUp?(): void;
 
   // ---- a state in tables, which the state machine flushes together with the applied index ----
 

@@ -201,7 +201,7 @@ describe("the `defineObject` guide", () => {
     onTestFinished(() => rmSync(backups, { recursive: true, force: true }));
     cpSync(join(folder, "vitest.config.ts"), join(backups, "vitest.config.ts"));
     cpSync(join(import.meta.dirname, "backup-recipe.txt"), join(backups, "test/backups.test.ts"));
-    expect(shell("vitest run", backups)).toMatch(/Tests +4 passed/);
+    expect(shell("vitest run", backups)).toMatch(/Tests +5 passed/);
   });
 
   test("the example Worker in the `defineObject` guide reports a seat reservation over its WebSocket", async ({
