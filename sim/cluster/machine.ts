@@ -47,6 +47,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly backlogLimits?: BacklogLimits | undefined;
   /** The log compaction limits. By default the machine's id selects one of three sets of small limits. */
   readonly compaction?: Partial<CompactionLimits>;
+  /** @internal */
+  readonly compactionStepMs?: number | undefined;
   readonly clock: MachineClock;
   readonly maxSyncMs: number;
   createStateMachine(): Machine;
