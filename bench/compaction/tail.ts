@@ -1,0 +1,95 @@
+import { load, putEveryKey, send } from "../compare/speed.ts";
+import { inTurn, quantiles, sum, whole } from "../support/figures.ts";
+import { readFlags } from "../support/flags.ts";
+import { markdownHead, markdownRow } from "../support/tables.ts";
+import type { BenchCluster } from "../systems/clusters.ts";
+import { RaftLiteCluster } from "../systems/clusters.ts";
+import { contendersOf, withClusters } from "../systems/contenders.ts";
+import { PUT } from "../systems/requests.ts";
+import { countCompactions, usedBytes } from "./used-bytes.ts";
+
+const USAGE = `npm run bench -- tail [--rates 500,2000] [--rounds 2] [--seconds 45] [--beside etcd] [--with COMMIT]
+
+Sends half gets and half puts at random times, and counts each latency from the planned time. The systems alternate in rounds. Before
+each round, Raft Lite's log is filled so far that a compaction falls into the round. Linux only.`;
+
+const flags = readFlags(USAGE, { rates: "500,2000", rounds: 2, seconds: 45, beside: "etcd", with: "" });
+
+const MIXED = { ...PUT, isMixed: true };
+const CLIENTS = 256;
+const PUTS_PER_STEP = 2000;
+/** About as many as Raft Lite needs for its first compaction. */
+const WARM_UP_PUTS = 50_000;
+const LEAD_IN_MS = 1000;
+
+/** The size of the data at which a compaction begins, and how much a put adds. */
+interface Cycle {
+  readonly peakBytes: number;
+  readonly putBytes: number;
+}
+
+async function putUntilCompaction(cluster: RaftLiteCluster): Promise<Cycle> {
+  const leader = await cluster.ready();
+  const first = await usedBytes(cluster, leader);
+  for (let [puts, peakBytes] = [0, first]; puts < 4 * WARM_UP_PUTS; puts += PUTS_PER_STEP) {
+    await send(cluster, PUT, 64, PUTS_PER_STEP);
+    const used = await usedBytes(cluster, leader);
+    if (used < peakBytes) return { peakBytes, putBytes: (peakBytes - first) / puts };
+    peakBytes = used;
+  }
+  throw new Error("the log was not compacted");
+}
+
+const cycles = new Map<BenchCluster, Cycle>();
+
+async function warmUp(cluster: BenchCluster): Promise<void> {
+  await cluster.createKeys(10_000);
+  await putEveryKey(cluster);
+  if (cluster instanceof RaftLiteCluster) cycles.set(cluster, await putUntilCompaction(cluster));
+  else await send(cluster, PUT, 64, WARM_UP_PUTS);
+  await send(cluster, MIXED, 8, 8000);
+}
+
+async function measure(cluster: BenchCluster, perSecond: number) {
+  const leader = await cluster.ready();
+  const isOurs = cluster instanceof RaftLiteCluster;
+  if (isOurs) {
+    const { peakBytes, putBytes } = cycles.get(cluster)!;
+    const putsAhead = (peakBytes - (await usedBytes(cluster, leader))) / putBytes;
+    const missing = Math.round(putsAhead - (perSecond * flags.seconds) / 4);
+    if (missing > PUTS_PER_STEP) await send(cluster, PUT, 64, missing);
+  }
+  await cluster.idle();
+  const job = { dialect: cluster.dialect, workload: MIXED, ports: [cluster.port(leader)], clients: CLIENTS };
+  const running = load({ ...job, perSecond, warmUpMs: LEAD_IN_MS, measureMs: 1000 * flags.seconds });
+  const compactions = isOurs ? await countCompactions(cluster, leader, running) : 0;
+  return { ...(await running), compactions };
+}
+
+await withClusters(contendersOf(flags, USAGE), async (clusters) => {
+  for (const cluster of clusters) await warmUp(cluster);
+  console.log(
+    markdownHead([
+      "Calls per second",
+      "System",
+      "p50 (ms)",
+      "p99",
+      "p99.9",
+      "Slowest",
+      "Compactions",
+      "Failed",
+    ]),
+  );
+  for (const perSecond of flags.rates.split(",").map(Number)) {
+    for (const [{ name }, rounds] of await inTurn(clusters, flags.rounds, (one) => measure(one, perSecond))) {
+      const latencies = rounds.flatMap(({ latenciesMs = [] }) => latenciesMs);
+      const times = quantiles(latencies, 0.5, 0.99, 0.999, 1).map((ms) =>
+        ms < 10 ? ms.toFixed(1) : whole(ms),
+      );
+      const counts = (["compactions", "failed"] as const).map((count) =>
+        whole(sum(rounds.map((one) => one[count]))),
+      );
+      console.log(markdownRow([whole(perSecond), name, ...times, ...counts]));
+    }
+  }
+});
