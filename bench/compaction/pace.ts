@@ -5,7 +5,7 @@ import { inTurn, sum, whole } from "../support/figures.ts";
 import { readFlags, refuse } from "../support/flags.ts";
 import { markdownHead, markdownRow } from "../support/tables.ts";
 import { MEMBERS, RaftLiteCluster } from "../systems/clusters.ts";
-import { contendersOf, withClusters } from "../systems/contenders.ts";
+import { contendersOf, withClusters, withSettings } from "../systems/contenders.ts";
 import type { Workload } from "../systems/requests.ts";
 import { LARGE_PUT, PUT } from "../systems/requests.ts";
 
@@ -65,8 +65,7 @@ const contenders = contendersOf({ ...flags, beside: "none" }, USAGE);
 console.log(markdownHead(["Puts", "System", "Puts per second", "Peak database (MB)", "Failed"]));
 for (const part of parts) {
   const own = { flags: part.quota === undefined ? {} : { quota: part.quota } };
-  const withFlags = contenders.map((one) => ({ ...one, create: () => Object.assign(one.create(), own) }));
-  await withClusters(withFlags, async (started) => {
+  await withClusters(withSettings(contenders, own), async (started) => {
     const clusters = started.filter((cluster) => cluster instanceof RaftLiteCluster);
     if (part.idleKeys) await Promise.all(clusters.map((cluster) => addIdleKeys(cluster, part.idleKeys!)));
     for (const [{ name }, rounds] of await inTurn(clusters, flags.rounds, (one) => measure(one, part))) {
