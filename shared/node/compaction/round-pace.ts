@@ -5,14 +5,19 @@ type PaceContext = Uses<"clock" | "diskQuota" | "log" | "options" | "raft">;
 /** After each step, a round rests this many times as long as the step took, but at most `MAX_REST_MS`. */
 const REST_FACTOR = 10;
 const MAX_REST_MS = 100;
-/** A round stops resting when the log has grown by this fraction of its size, or of the free space if that is smaller. */
+/** A round stops resting when the log has grown by this fraction of its size. */
 const GROWTH_SHARE = 1 / 8;
+/**
+ * A round rests only if the free space is this many times the log's size. A burst of writes or a backup may begin during a rest,
+ * and then needs space that the round has not freed yet.
+ */
+const MIN_FREE_FACTOR = 8;
 
 /**
  * Lets a compaction round rest between its steps, so that requests do not queue behind a series of them.
  *
  * A full disk is worse than a stall. So the rests shrink in proportion as new entries use up the round's growth allowance.
- * Under any load, the round then finishes with at most that much more data than it would without rests.
+ * Under a steady load, the round then finishes with at most that much more data than it would without rests.
  */
 export class RoundPace {
   /** The end of the current rest, as of the last `poll`. Infinity if the round is not resting. */
@@ -35,8 +40,9 @@ export class RoundPace {
   /** Lets the round that begins now rest. A Durable Object never does, because its time awake is billed. */
   begin(): void {
     const { log, diskQuota, options } = this.#context;
-    if (options.isDurableObject !== undefined) return;
-    this.#allowance = GROWTH_SHARE * Math.min(log.start.bytes + log.bytes, diskQuota.left);
+    const bytes = log.start.bytes + log.bytes;
+    if (options.isDurableObject !== undefined || diskQuota.left < MIN_FREE_FACTOR * bytes) return;
+    this.#allowance = GROWTH_SHARE * bytes;
     this.#oldBytes = log.bytes;
   }
 

@@ -83,10 +83,9 @@ test("a round stops resting when the disk fills up", async () => {
   expect(await searchMs()).toBeLessThan(200);
 });
 
-test("a round may use only an eighth of the free space for its rests", async () => {
-  const { put, searchMs } = await beginRound({}, 20_000);
-  await put(5);
-  expect(await searchMs()).toBeLessThan(STEPS);
+test("a round rests only if the free space is eight times the log's size", async () => {
+  expect(await (await beginRound({}, 700_000)).searchMs()).toBeLessThan(STEPS);
+  expect(await (await beginRound({}, 900_000)).searchMs()).toBeGreaterThan(18 * STEPS);
 });
 
 test("a Durable Object never rests", async () => {
