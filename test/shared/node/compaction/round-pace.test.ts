@@ -25,7 +25,7 @@ async function beginRound(options: Partial<NodeOptions> = {}, left = 1e9) {
   }
   node.program = () => new SlowStore();
   node.options = options;
-  node.disk = { used: 1e7, quota: 1e12, free: (128 << 20) + left };
+  node.disk = { used: 1e7, quota: 1e12, free: (128 << 20) + 2 * left };
   await node.start();
   await world.until(() => world.leaders.length === 1);
   let puts = 0;
