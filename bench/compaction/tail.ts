@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { load, putEveryKey, send } from "../compare/speed.ts";
 import { inTurn, quantiles, sum, whole } from "../support/figures.ts";
 import { readFlags } from "../support/flags.ts";
@@ -18,9 +19,11 @@ const flags = readFlags(USAGE, { rates: "500,2000", rounds: 2, seconds: 45, besi
 const MIXED = { ...PUT, isMixed: true };
 const CLIENTS = 256;
 const PUTS_PER_STEP = 2000;
-/** About as many as Raft Lite needs for its first compaction. */
-const WARM_UP_PUTS = 50_000;
+/** About as many as Raft Lite needs for two compactions. */
+const WARM_UP_PUTS = 100_000;
 const LEAD_IN_MS = 1000;
+/** The time that a compaction gets to show in the size of the data. */
+const SETTLE_MS = 300;
 
 /** The size of the data at which a compaction begins, and how much a put adds. */
 interface Cycle {
@@ -31,8 +34,9 @@ interface Cycle {
 async function putUntilCompaction(cluster: RaftLiteCluster): Promise<Cycle> {
   const leader = await cluster.ready();
   const first = await usedBytes(cluster, leader);
-  for (let [puts, peakBytes] = [0, first]; puts < 4 * WARM_UP_PUTS; puts += PUTS_PER_STEP) {
+  for (let [puts, peakBytes] = [0, first]; puts < 2 * WARM_UP_PUTS; puts += PUTS_PER_STEP) {
     await send(cluster, PUT, 64, PUTS_PER_STEP);
+    await sleep(SETTLE_MS);
     const used = await usedBytes(cluster, leader);
     if (used < peakBytes) return { peakBytes, putBytes: (peakBytes - first) / puts };
     peakBytes = used;
@@ -45,8 +49,12 @@ const cycles = new Map<BenchCluster, Cycle>();
 async function warmUp(cluster: BenchCluster): Promise<void> {
   await cluster.createKeys(10_000);
   await putEveryKey(cluster);
-  if (cluster instanceof RaftLiteCluster) cycles.set(cluster, await putUntilCompaction(cluster));
-  else await send(cluster, PUT, 64, WARM_UP_PUTS);
+  if (cluster instanceof RaftLiteCluster) {
+    // The first cycle peaks lower, because no entries are retained before it.
+    await putUntilCompaction(cluster);
+    await sleep(10 * SETTLE_MS);
+    cycles.set(cluster, await putUntilCompaction(cluster));
+  } else await send(cluster, PUT, 64, WARM_UP_PUTS);
   await send(cluster, MIXED, 8, 8000);
 }
 

@@ -10,9 +10,9 @@ const FAR_ROUND_TRIP_MS = 4;
 const RPCS_PER_ROUND_TRIP = 8;
 /**
  * No further RPC is pipelined while more payload than this is in flight. On a slow link, the new RPC would wait behind that
- * payload for seconds.
+ * payload for seconds. The entries queue allows the largest value, or the entries after one would need a second round trip.
  */
-export const MAX_BYTES_AHEAD = 256 << 10;
+export const MAX_BYTES_AHEAD: Readonly<Record<SendQueue, number>> = { control: 256 << 10, entries: 1280 << 10 };
 /**
  * The round-trip time is estimated from the fastest RPC in the current and the previous period of this length. The fastest
  * RPC measures the network best, because slower ones include waits for a disk or a CPU.
@@ -56,7 +56,7 @@ export class RpcWindow {
     const { rpcs, bytes } = this.#queues[queue];
     if (rpcs === 0) return Number.NEGATIVE_INFINITY;
     const pacedUntil = this.pacedUntil(queue);
-    const hasRoom = rpcs < MAX_PIPELINED_RPCS && bytes <= MAX_BYTES_AHEAD;
+    const hasRoom = rpcs < MAX_PIPELINED_RPCS && bytes <= MAX_BYTES_AHEAD[queue];
     return hasRoom && Number.isFinite(pacedUntil) ? pacedUntil : Number.POSITIVE_INFINITY;
   }
 

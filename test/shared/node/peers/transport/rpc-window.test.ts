@@ -27,10 +27,17 @@ test.each([
   ["a low-latency peer", measured(3), {}],
   ["a peer that has not answered yet", new RpcWindow(), {}],
   ["an unordered transport", measured(80), { isOrdered: false }],
-  ["a large RPC", measured(80), { bytes: 300_000 }],
+  ["more than the largest value in flight", measured(80), { bytes: 1_400_000 }],
 ])("RPCs are sent one at a time, without pipelining, with %s", (_what, window, rpc) => {
   begin(window, 100, rpc);
   expect(window.opensAt("entries")).toBe(NEVER);
+});
+
+test("entries are pipelined behind the largest value, but other messages are not", () => {
+  const window = measured(80);
+  begin(window, 100, { bytes: 1 << 20 });
+  window.begin({ queue: "control", startedAt: 100, bytes: 300_000 }, true);
+  expect([window.opensAt("entries"), window.opensAt("control")]).toEqual([110, NEVER]);
 });
 
 test("a full pipeline allows another RPC as soon as one in-flight RPC completes", () => {
