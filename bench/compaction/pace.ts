@@ -3,6 +3,7 @@ import { addressOf } from "../compare/discovery/site.ts";
 import { load } from "../compare/speed.ts";
 import { inTurn, sum, whole } from "../support/figures.ts";
 import { readFlags, refuse } from "../support/flags.ts";
+import { memoryOf } from "../support/process-usage.ts";
 import { markdownHead, markdownRow } from "../support/tables.ts";
 import { MEMBERS, RaftLiteCluster } from "../systems/clusters.ts";
 import { contendersOf, withClusters, withSettings } from "../systems/contenders.ts";
@@ -62,18 +63,20 @@ async function measure(cluster: RaftLiteCluster, { workload, clients, seconds }:
 const names = flags.only === "" ? [...PARTS.keys()] : flags.only.split(",");
 const parts = names.map((name) => PARTS.get(name) ?? refuse(`--only: unknown part "${name}"`, USAGE));
 const contenders = contendersOf({ ...flags, beside: "none" }, USAGE);
-console.log(markdownHead(["Puts", "System", "Puts per second", "Peak database (MB)", "Failed"]));
+console.log(markdownHead(["Puts", "System", "Puts per second", "Peak database (MB)", "Failed", "Peak memory (MiB)"]));
 for (const part of parts) {
   const own = { flags: part.quota === undefined ? {} : { quota: part.quota } };
   await withClusters(withSettings(contenders, own), async (started) => {
     const clusters = started.filter((cluster) => cluster instanceof RaftLiteCluster);
     if (part.idleKeys) await Promise.all(clusters.map((cluster) => addIdleKeys(cluster, part.idleKeys!)));
-    for (const [{ name }, rounds] of await inTurn(clusters, flags.rounds, (one) => measure(one, part))) {
+    for (const [cluster, rounds] of await inTurn(clusters, flags.rounds, (one) => measure(one, part))) {
       const total = (figure: "count" | "elapsedMs" | "failed"): number =>
         sum(rounds.map((one) => one[figure]));
       const peak = Math.max(...rounds.map(({ peakBytes }) => peakBytes)) / 1e6;
       const perSecond = whole((1000 * total("count")) / total("elapsedMs"));
-      console.log(markdownRow([part.title, name, perSecond, peak.toFixed(1), whole(total("failed"))]));
+      const memory = Math.max(...MEMBERS.map((member) => memoryOf(cluster.pid(member)).most)) / 2 ** 20;
+      const figures = [perSecond, peak.toFixed(1), whole(total("failed")), whole(memory)];
+      console.log(markdownRow([part.title, cluster.name, ...figures]));
     }
   });
 }
