@@ -63,7 +63,9 @@ async function measure(cluster: RaftLiteCluster, { workload, clients, seconds }:
 const names = flags.only === "" ? [...PARTS.keys()] : flags.only.split(",");
 const parts = names.map((name) => PARTS.get(name) ?? refuse(`--only: unknown part "${name}"`, USAGE));
 const contenders = contendersOf({ ...flags, beside: "none" }, USAGE);
-console.log(markdownHead(["Puts", "System", "Puts per second", "Peak database (MB)", "Failed", "Peak memory (MiB)"]));
+console.log(
+  markdownHead(["Puts", "System", "Puts per second", "Peak database (MB)", "Failed", "Peak memory (MiB)"]),
+);
 for (const part of parts) {
   const own = { flags: part.quota === undefined ? {} : { quota: part.quota } };
   await withClusters(withSettings(contenders, own), async (started) => {

@@ -279,22 +279,13 @@ describe("the launcher of the package", () => {
     expect(output.stderr).toBe("");
   });
 
-  test.skipIf(IS_WINDOWS)(
-    "the package's launcher runs a node with V8 flags, without a child process",
-    async () => {
-      const output = launchPackage("", "node", "--id", "A");
-      expect(await once(output.process, "close")).toEqual([0, null]);
-      expect(output.stdout).toContain(`pid ${output.process.pid}\n`);
-      expect(output.stdout).toContain(`arguments ["node","--id","A"]`);
-      expect(output.stdout).toMatch(/^flags --min-semi-space-size=16,.*--no-parallel-scavenge/m);
-      expect(output.stderr).toBe("");
-    },
-  );
-
-  test("`raft-lite start` gets the V8 flags for its nodes on every platform", async () => {
-    const output = launchPackage("", "start");
+  test("the package's launcher runs a node in its own process, without flags", async () => {
+    const output = launchPackage("", "node", "--id", "A");
     expect(await once(output.process, "close")).toEqual([0, null]);
-    expect(output.stdout).toMatch(/^flags --min-semi-space-size=16,.*--no-parallel-scavenge/m);
+    expect(output.stdout).toContain(`pid ${output.process.pid}\n`);
+    expect(output.stdout).toContain(`arguments ["node","--id","A"]`);
+    expect(output.stdout).toContain("flags \n");
+    expect(output.stderr).toBe("");
   });
 
   test("the package's launcher keeps Node's options when it reruns Node", async () => {

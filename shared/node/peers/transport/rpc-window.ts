@@ -12,7 +12,10 @@ const RPCS_PER_ROUND_TRIP = 8;
  * No further RPC is pipelined while more payload than this is in flight. On a slow link, the new RPC would wait behind that
  * payload for seconds. The entries queue allows the largest value, or the entries after one would need a second round trip.
  */
-export const MAX_BYTES_AHEAD: Readonly<Record<SendQueue, number>> = { control: 256 << 10, entries: 1280 << 10 };
+export const MAX_BYTES_AHEAD: Readonly<Record<SendQueue, number>> = {
+  control: 256 << 10,
+  entries: 1280 << 10,
+};
 /**
  * The round-trip time is estimated from the fastest RPC in the current and the previous period of this length. The fastest
  * RPC measures the network best, because slower ones include waits for a disk or a CPU.
