@@ -197,9 +197,11 @@ export class SoloLog {
     const step = { atMs: place.journal.now, from: "lab", to: "A" };
     const write = { exchange: { ...step, request: COMMANDS[key], reply: "(no response yet)" } };
     shown.push(write);
-    this.#sending = this.#sender.send(url, COMMANDS[key], place.waitTimeoutMs).then(({ path, body, text }) => {
-      write.exchange = { ...step, request: messageText(`POST ${path}`, body), reply: text };
-    });
+    this.#sending = this.#sender
+      .send(url, COMMANDS[key], place.waitTimeoutMs)
+      .then(({ path, body, text }) => {
+        write.exchange = { ...step, request: messageText(`POST ${path}`, body), reply: text };
+      });
   }
 
   carrying(key: WriteKey): Promise<NodeCall> {

@@ -30,10 +30,13 @@ function judge(sandbox: Sandbox, edits: readonly Edit[], list: string, ...words:
 }
 
 describe.concurrent("the lab", { timeout: 180_000 }, () => {
-  test.for([...new Set([...lists, "12"])])("passes a correct program with --scenarios %s", async (list, { sandbox }) => {
-    const { verdict, summary } = await judge(sandbox, WHOLE_PAPER, list);
-    expect(verdict, summary).toBe("passed");
-  });
+  test.for([...new Set([...lists, "12"])])(
+    "passes a correct program with --scenarios %s",
+    async (list, { sandbox }) => {
+      const { verdict, summary } = await judge(sandbox, WHOLE_PAPER, list);
+      expect(verdict, summary).toBe("passed");
+    },
+  );
 
   // Scenarios 11 and 12 need --cmd.
   test.for(lists.filter((list) => !/^(1[12],?)+$/.test(list)))(
