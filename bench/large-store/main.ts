@@ -17,16 +17,22 @@ import { byBatches, byImport, bySinglePuts, VALUE_BYTES } from "./fill.ts";
 import type { watcher } from "./watches-child.ts";
 
 const USAGE = `npm run bench -- large-store [--keys 100000] [--only batches,updates,import,puts,list,watches] [--rounds 5]
-                             [--beside etcd] [--with COMMIT]
+                             [--warm-up 2] [--beside etcd] [--with COMMIT]
 
 Measures the servers' CPU time for gets, updates and lists of 1 kB values, in stores that batches, an import or single puts wrote.
 Also measures how long one program takes to open 5,000 watches. Each part has new clusters. Linux only.`;
 
-const flags = readFlags(USAGE, { keys: 100_000, only: "", rounds: 5, beside: "etcd", with: "" });
+const flags = readFlags(USAGE, {
+  keys: 100_000,
+  only: "",
+  rounds: 5,
+  "warm-up": 2,
+  beside: "etcd",
+  with: "",
+});
 
 const CLIENTS = 64;
 const REQUESTS = 8000;
-const WARM_UP_ROUNDS = 2;
 const HOT_KEYS = 1000;
 const WATCHES = 5000;
 
@@ -89,9 +95,9 @@ for (const [keys, written, fill, rows] of parts) {
   await withClusters(contenders, async (clusters) => {
     for (const cluster of clusters) await fill(cluster, keys);
     for (const [title, unit, measure] of rows) {
-      const rounds = await inTurn(clusters, WARM_UP_ROUNDS + flags.rounds, measure);
+      const rounds = await inTurn(clusters, flags["warm-up"] + flags.rounds, measure);
       const figures = [...rounds.values()].map(
-        (own) => `${whole(median(own.slice(WARM_UP_ROUNDS)))} ${unit}`,
+        (own) => `${whole(median(own.slice(flags["warm-up"])))} ${unit}`,
       );
       console.log(markdownRow([whole(keys), written, title, ...figures]));
     }
