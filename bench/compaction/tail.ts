@@ -7,7 +7,6 @@ import type { BenchCluster } from "../systems/clusters.ts";
 import { RaftLiteCluster } from "../systems/clusters.ts";
 import { contendersOf, withClusters } from "../systems/contenders.ts";
 import { PUT } from "../systems/requests.ts";
-import { countCompactions, usedBytes } from "./used-bytes.ts";
 
 const USAGE = `npm run bench -- tail [--rates 500,2000] [--rounds 2] [--seconds 45] [--beside etcd] [--with COMMIT]
 
@@ -22,56 +21,54 @@ const PUTS_PER_STEP = 2000;
 /** About as many as Raft Lite needs for two compactions. */
 const WARM_UP_PUTS = 100_000;
 const LEAD_IN_MS = 1000;
-/** The time that a compaction gets to show in the size of the data. */
+/** The time that a compaction gets to move the start of the log. */
 const SETTLE_MS = 300;
 
-/** The size of the data at which a compaction begins, and how much a put adds. */
-interface Cycle {
-  readonly peakBytes: number;
-  readonly putBytes: number;
+/** Returns the position of the leader's oldest command, and the number of commands in its log. */
+async function logOf(cluster: RaftLiteCluster): Promise<{ start: number; length: number }> {
+  const reply = await fetch(`${cluster.url(await cluster.ready())}/status?log=all`);
+  const { logStart, log } = (await reply.json()) as { logStart: number; log: unknown[] };
+  return { start: logStart, length: log.length };
 }
 
-async function putUntilCompaction(cluster: RaftLiteCluster): Promise<Cycle> {
-  const leader = await cluster.ready();
-  const first = await usedBytes(cluster, leader);
-  for (let [puts, peakBytes] = [0, first]; puts < 2 * WARM_UP_PUTS; puts += PUTS_PER_STEP) {
+/** Returns the log's length at the next compaction. */
+async function putUntilCompaction(cluster: RaftLiteCluster): Promise<number> {
+  const { start, length } = await logOf(cluster);
+  for (let puts = 0; puts < WARM_UP_PUTS; puts += PUTS_PER_STEP) {
     await send(cluster, PUT, 64, PUTS_PER_STEP);
     await sleep(SETTLE_MS);
-    const used = await usedBytes(cluster, leader);
-    if (used < peakBytes) return { peakBytes, putBytes: (peakBytes - first) / puts };
-    peakBytes = used;
+    if ((await logOf(cluster)).start > start) return length + puts;
   }
   throw new Error("the log was not compacted");
 }
 
-const cycles = new Map<BenchCluster, Cycle>();
+const longestLogs = new Map<BenchCluster, number>();
 
 async function warmUp(cluster: BenchCluster): Promise<void> {
   await cluster.createKeys(10_000);
   await putEveryKey(cluster);
   if (cluster instanceof RaftLiteCluster) {
-    // The first cycle peaks lower, because no entries are retained before it.
-    await putUntilCompaction(cluster);
-    await sleep(10 * SETTLE_MS);
-    cycles.set(cluster, await putUntilCompaction(cluster));
+    longestLogs.set(cluster, await putUntilCompaction(cluster));
+    await send(cluster, PUT, 64, WARM_UP_PUTS / 2);
   } else await send(cluster, PUT, 64, WARM_UP_PUTS);
   await send(cluster, MIXED, 8, 8000);
+  await sleep(10 * SETTLE_MS);
 }
 
 async function measure(cluster: BenchCluster, perSecond: number) {
   const leader = await cluster.ready();
   const isOurs = cluster instanceof RaftLiteCluster;
   if (isOurs) {
-    const { peakBytes, putBytes } = cycles.get(cluster)!;
-    const putsAhead = (peakBytes - (await usedBytes(cluster, leader))) / putBytes;
+    const putsAhead = longestLogs.get(cluster)! - (await logOf(cluster)).length;
     const missing = Math.round(putsAhead - (perSecond * flags.seconds) / 4);
     if (missing > PUTS_PER_STEP) await send(cluster, PUT, 64, missing);
   }
+  const logStart = async (): Promise<number> => (isOurs ? (await logOf(cluster)).start : 0);
+  const before = await logStart();
   await cluster.idle();
   const job = { dialect: cluster.dialect, workload: MIXED, ports: [cluster.port(leader)], clients: CLIENTS };
-  const running = load({ ...job, perSecond, warmUpMs: LEAD_IN_MS, measureMs: 1000 * flags.seconds });
-  const compactions = isOurs ? await countCompactions(cluster, leader, running) : 0;
-  return { ...(await running), compactions };
+  const result = await load({ ...job, perSecond, warmUpMs: LEAD_IN_MS, measureMs: 1000 * flags.seconds });
+  return { ...result, compactions: Number((await logStart()) > before) };
 }
 
 await withClusters(contendersOf(flags, USAGE), async (clusters) => {
@@ -84,7 +81,7 @@ await withClusters(contendersOf(flags, USAGE), async (clusters) => {
       "p99",
       "p99.9",
       "Slowest",
-      "Compactions",
+      "Rounds with a compaction",
       "Failed",
     ]),
   );
