@@ -31,6 +31,24 @@ function link(...messages: readonly NodeMessage[]): PeerLink {
   return made;
 }
 
+test.for([
+  { name: "new entries are pipelined behind a large value", first: 7, rpcAt: 110 },
+  { name: "entries that are already in flight wait for their RPC to end", first: 6, rpcAt: Infinity },
+])("$name", ({ first, rpcAt }) => {
+  const made = link(entries(6, 1, 600_000));
+  const earlier = { queue: "entries", startedAt: 0, bytes: 0 } as const;
+  made.window.begin(earlier, true);
+  made.window.end(earlier, true, 80);
+  made.take("entries");
+  const rpc = { queue: "entries", startedAt: 100, bytes: 600_000 } as const;
+  made.window.begin(rpc, true);
+
+  made.add(entries(first, 1), false);
+  expect(made.rpcAt("entries")).toBe(rpcAt);
+  made.window.end(rpc, true, 200);
+  expect(made.rpcAt("entries")).toBe(-Infinity);
+});
+
 describe("the two send queues of a peer link", () => {
   test("log entries go into the `entries` send queue, and other messages go into the `control` send queue", () => {
     const made = link(heartbeat(), entries(6, 2), vote(2), forward(1, 10), {
