@@ -11,21 +11,21 @@ const GZIP = Buffer.from([0x1f, 0x8b, 0x08]);
 
 /** File types that are not backups: how each begins (read as Latin-1), and the error text for it. */
 const OTHER_FILES: readonly (readonly [mark: string | RegExp, what: string])[] = [
-  ["\x28\xb5\x2f\xfd", "it is compressed with zstd. Unpack it with zstd -d"],
-  ["\xfd7zXZ", "it is compressed with xz. Unpack it with xz -d"],
-  ["BZh", "it is compressed with bzip2. Unpack it with bzip2 -d"],
-  ["\x1f\x8b\x08", "it is compressed with gzip twice. Unpack it once with gunzip"],
+  ["\x28\xb5\x2f\xfd", "it is compressed with zstd. Decompress it with zstd -d"],
+  ["\xfd7zXZ", "it is compressed with xz. Decompress it with xz -d"],
+  ["BZh", "it is compressed with bzip2. Decompress it with bzip2 -d"],
+  ["\x1f\x8b\x08", "it was gzipped twice. Decompress it once with gunzip"],
   ["PK\x03\x04", "it is a zip archive. Extract the backup from it"],
   [/^.{257}ustar/s, "it is a tar archive. Extract the backup from it"],
-  ["SQLite format 3", "it is a database. Make a backup of its directory with backup --data-dir"],
+  ["SQLite format 3", "it is a database. Back up its directory with backup --data-dir"],
   [
     /^(\xff\xfe|\xfe\xff)/,
-    "it is UTF-16 text, which PowerShell's > writes. Make a new backup, and name its file",
+    "it is UTF-16 text, as written by PowerShell's >. Run the backup again with a file name",
   ],
-  [/^(\xef\xbb\xbf)?\s*\[\s*[{\]]/, "it is a JSON list. Load an export of keys with kv import"],
+  [/^(\xef\xbb\xbf)?\s*\[\s*[{\]]/, "it is a JSON array. To load exported keys, use kv import"],
   [
     /^\s*(\{\s*"|<[!a-z])/i,
-    "it is JSON or HTML, such as an error that curl saves without -f. Read it for the cause",
+    "it is JSON or HTML, possibly an error saved by curl without -f. Open it to see the cause",
   ],
 ];
 

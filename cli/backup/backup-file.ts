@@ -28,9 +28,9 @@ export async function* readBackupFile(file: string, open: Open = fromDisk): Asyn
   try {
     for await (const bytes of content) {
       for (const frame of reader.read(bytes)) {
-        if (last?.kind === "end") throw damaged(file, "something follows its end");
+        if (last?.kind === "end") throw damaged(file, "unexpected data after the end marker");
         if (last === undefined) checkHead(file, frame);
-        else if (frame.kind === "head") throw damaged(file, "it has two beginnings");
+        else if (frame.kind === "head") throw damaged(file, "duplicate header");
         last = frame;
         yield frame;
       }
@@ -42,31 +42,32 @@ export async function* readBackupFile(file: string, open: Open = fromDisk): Asyn
       throw damaged(file, String(error.details.problem));
     }
     if (error instanceof RaftLiteError) throw error;
-    if (code === "Z_BUF_ERROR") throw damaged(file, "the end of its gzip data is missing");
-    if (code?.startsWith("Z_")) throw damaged(file, `gzip cannot unpack it (${(error as Error).message})`);
+    if (code === "Z_BUF_ERROR") throw damaged(file, "the gzip data is truncated");
+    if (code?.startsWith("Z_"))
+      throw damaged(file, `gzip decompression failed (${(error as Error).message})`);
     throw new RaftLiteError("backup-unreadable", `cannot read ${file} (${code ?? String(error)})`, {
       cause: error,
     });
   }
   if (last === undefined) throw noBackup(file, content.otherKind);
-  if (last.kind !== "end" || !reader.isBetweenFrames) throw damaged(file, "its end is missing");
+  if (last.kind !== "end" || !reader.isBetweenFrames) throw damaged(file, "it is truncated");
 }
 
 function checkHead(file: string, frame: Frame): void {
   if (frame.kind !== "head") throw noBackup(file);
   const { format } = frame.head;
   if (format === SNAPSHOT_FORMAT) return;
-  const message = `${file} has format ${format}, and this release knows ${SNAPSHOT_FORMAT}: use a newer one`;
+  const message = `${file} has format ${format}, but this release supports format ${SNAPSHOT_FORMAT}; use a newer release`;
   throw new RaftLiteError("backup-too-new", message);
 }
 
 function noBackup(file: string, otherKind?: string): RaftLiteError {
-  const why = otherKind === undefined ? ", or its beginning is damaged" : `: ${otherKind}`;
-  return new RaftLiteError("no-backup", `${file} is no backup of Raft Lite${why}`);
+  const why = otherKind === undefined ? ", or its header is corrupt" : `: ${otherKind}`;
+  return new RaftLiteError("no-backup", `${file} is not a Raft Lite backup${why}`);
 }
 
 function damaged(file: string, problem: string): RaftLiteError {
-  return new RaftLiteError("backup-damaged", `${file} is damaged: ${problem}. Use another backup`);
+  return new RaftLiteError("backup-damaged", `${file} is corrupt: ${problem}. Use another backup`);
 }
 
 export interface BackupContent {

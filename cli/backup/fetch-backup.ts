@@ -24,8 +24,8 @@ export async function* fetchBackup(url: string, token: string | null): AsyncGene
 function refused(url: string, status: number, body: Uint8Array): RaftLiteError {
   const { code, detail } = fieldsOf(parseJson(body));
   if (typeof code !== "string" || typeof detail !== "string")
-    return new RaftLiteError("no-backup", `${url} gives no backup: it answered HTTP ${status}`);
+    return new RaftLiteError("no-backup", `cannot get a backup from ${url}: HTTP ${status}`);
   const hasNoMajority = code === "no-leader" || code === "timeout";
-  const hint = hasNoMajority ? ". Without a majority, stop a node and back up its --data-dir" : "";
+  const hint = hasNoMajority ? ". If there is no quorum, stop a node and back up its --data-dir" : "";
   return new RaftLiteError(code, `${detail}${hint}`);
 }

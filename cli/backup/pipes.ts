@@ -31,7 +31,7 @@ export function openInputPipe(file: string): InputPipe | null {
     const fd = openNamedPipe(file, "r");
     return fd === null ? null : { name: file, stream: new Socket({ fd, writable: false }) };
   }
-  if (isatty(STDIN)) throw usageError("standard input is a terminal: pipe a backup into it, or name a file");
+  if (isatty(STDIN)) throw usageError("standard input is a terminal; pipe in a backup or specify a file");
   return { name: "standard input", stream: process.stdin };
 }
 
@@ -44,7 +44,7 @@ export function openOutputPipe(file: string): OutputPipe | null {
     const fd = openNamedPipe(file, "w");
     return fd === null ? null : outputPipe(file, new Socket({ fd, readable: false }));
   }
-  if (isatty(STDOUT)) throw usageError("standard output is a terminal: redirect it, or name a file");
+  if (isatty(STDOUT)) throw usageError("standard output is a terminal; redirect it or specify a file");
   if (!fstatSync(STDOUT).isFile()) return outputPipe("standard output", process.stdout);
   // Use a file stream, because `process.stdout` does not detect a partial write to a full disk.
   const stream = createWriteStream("", { fd: STDOUT, autoClose: false });

@@ -35,7 +35,7 @@ export async function backUpDirectory(
     if (log.lastIndex === 0 || log.clusterId === null)
       throw new RaftLiteError(
         "no-data",
-        `The node of ${directory} has never been in a cluster: it has no data`,
+        `The node in ${directory} has no data because it never joined a cluster`,
       );
     const tables = ownTables(storage);
     const isSql = hasSqlState(storage.sql);
@@ -76,8 +76,8 @@ function holdsNode(directory: string): boolean {
 function noNodeError(directory: string): RaftLiteError {
   const names = existsSync(directory) && statSync(directory).isDirectory() ? readdirSync(directory) : [];
   const below = names.map((name) => join(directory, name)).filter(holdsNode);
-  const hint = below.length === 0 ? "" : `: name one of ${below.join(", ")}`;
-  return new RaftLiteError("no-data", `${directory} holds no node's data${hint}`);
+  const hint = below.length === 0 ? "" : `; specify one of ${below.join(", ")}`;
+  return new RaftLiteError("no-data", `${directory} contains no node data${hint}`);
 }
 
 function openStorage(directory: string): NodeStorage {
@@ -87,7 +87,7 @@ function openStorage(directory: string): NodeStorage {
     if (!hasCode(error, "directory-in-use")) throw error;
     const { holder } = error.details;
     const who = typeof holder === "number" ? `process ${holder}` : "another process";
-    const message = `The node of ${directory} runs (${who}): stop it first, or back it up with --url`;
+    const message = `The node in ${directory} is running (${who}); stop it first, or back it up with --url`;
     throw new RaftLiteError(error.code, message, { cause: error });
   }
 }
@@ -99,7 +99,7 @@ function ownTables({ sql }: NodeStorage): string[] {
 
 function unknownTables(directory: string, tables: readonly string[]): RaftLiteError {
   const message =
-    `${directory} holds tables of a program's own (${tables.slice(0, 3).join(", ")}): ` +
-    "start its node, and back it up with --url";
+    `${directory} contains application-defined tables (${tables.slice(0, 3).join(", ")}); ` +
+    "start the node and back it up with --url";
   return new RaftLiteError("unknown-tables", message);
 }

@@ -32,8 +32,8 @@ export async function identifyMembers(
     await perform(caller, { ...getCall(prefix || "-"), ask: node, failure: CANNOT_COMPARE }).catch(
       (error: unknown) => {
         if (!(error instanceof RaftLiteError) || error.code !== "forbidden" || prefix !== "") throw error;
-        const advice = "give a prefix that it may read, or use a token with read:*";
-        throw new RaftLiteError("forbidden", `${CANNOT_COMPARE}: the token may not read all keys; ${advice}`);
+        const advice = "specify a prefix that it can read, or use a token with read:*";
+        throw new RaftLiteError("forbidden", `${CANNOT_COMPARE}: the token cannot read all keys; ${advice}`);
       },
     );
     const member = await identify(caller, node, earlier[at]);
@@ -41,7 +41,7 @@ export async function identifyMembers(
     for (const other of members) {
       const both = `${other.node.url} and ${node.url}`;
       if (other.clusterId !== member.clusterId) throw cannotCompare(`${both} belong to different clusters`);
-      if (other.id === member.id) throw cannotCompare(`${both} both lead to member ${member.id}`);
+      if (other.id === member.id) throw cannotCompare(`${both} both point to member ${member.id}`);
     }
     members.push(member);
   }
@@ -49,14 +49,16 @@ export async function identifyMembers(
   for (const { id } of members) missing.delete(id);
   if (missing.size === 0) return members;
   throw cannotCompare(
-    `there is no URL for ${[...missing].join(", ")}; every member must be running, and listed in --url`,
+    `no URL for ${[...missing].join(", ")}; every member must be running and listed in --url`,
   );
 }
 
 async function identify(caller: Caller, node: KnownNode, earlier: Member | undefined): Promise<Member> {
   const { node: id, raft } = await perform(caller, { ...statusCall(node, 0), failure: CANNOT_COMPARE });
   if (earlier !== undefined && earlier.id !== id)
-    throw cannotCompare(`${node.url} led to ${earlier.id} and then to ${id}; use each member's own URL`);
+    throw cannotCompare(
+      `${node.url} responded as ${earlier.id} and then as ${id}; use each member's own URL`,
+    );
   // A peer without an id is a listed address that has never joined.
   return { node, id, clusterId: raft.clusterId, peerIds: raft.peers.flatMap((peer) => peer.id ?? []) };
 }

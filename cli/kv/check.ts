@@ -40,7 +40,7 @@ export async function checkKeys(caller: Caller, prefix: string): Promise<void> {
   const members = memberIds.join(", ");
   await new Output().writeLines(differences.slice(0, MAX_REPORTED));
   if (differences.length === 0)
-    print([`${plural(keyCount, "key")} compared on ${members}: all agree`], process.stderr);
+    print([`${plural(keyCount, "key")} compared on ${members}: no differences`], process.stderr);
   else if (differences.length > MAX_REPORTED)
     endUnmet(
       `${members} differ in more than ${plural(MAX_REPORTED, "key")}; the first ${MAX_REPORTED} are listed`,

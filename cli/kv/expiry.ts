@@ -6,9 +6,9 @@ import { isExpireInMs, MIN_EXPIRE_IN_MS } from "../../shared/protocol/expiry.ts"
 /** Parses the duration of `--expire-in` or `--ttl`, and returns milliseconds. Throws a usage error. */
 export function readExpireIn(flag: string, text: string): number {
   const wrong = (why: string) => usageError(`${flag}: ${JSON.stringify(text)} ${why}`);
-  if (/^\d+(\.\d+)?$/.test(text)) throw wrong("has no unit; write e.g. 30s, 5m, 24h or 7d");
+  if (/^\d+(\.\d+)?$/.test(text)) throw wrong("has no unit; use a duration such as 30s, 5m, 24h or 7d");
   const ms = expiryDurationMs(text);
-  if (ms === null) throw wrong("is not a duration; write e.g. 30s, 5m, 1h30m or 7d");
+  if (ms === null) throw wrong("is not a valid duration; use a value such as 30s, 5m, 1h30m or 7d");
   if (isExpireInMs(ms)) return ms;
   throw wrong(ms < MIN_EXPIRE_IN_MS ? "is shorter than 1s" : "is longer than 10 years (3650d)");
 }
@@ -20,8 +20,8 @@ export function readExpireIn(flag: string, text: string): number {
 export function explainOlderMembers(error: unknown): never {
   if (!(error instanceof ClientError) || !["older-members", "bad-field"].includes(error.code)) throw error;
   const advice =
-    "Keys that expire need release 0.6 or later at every member. If `raft-lite members` shows members that are older or " +
-    "down, upgrade or start them, and repeat the command";
+    "Expiring keys require release 0.6 or later on every member. If `raft-lite members` shows members that are older or " +
+    "down, upgrade or start them, then run the command again";
   const { code, message, outcome, status } = error;
   throw new ClientError(code, `${message}. ${advice}`, outcome, { status, cause: error });
 }

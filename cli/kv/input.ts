@@ -4,7 +4,7 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 
 const REASONS = new Map<string | undefined, string>([
-  ["ENOENT", "there is no such file"],
+  ["ENOENT", "no such file"],
   ["EISDIR", "it is a directory"],
   ["EACCES", "permission denied"],
 ]);
@@ -15,9 +15,9 @@ export function inputName(file: string): string {
 
 /** Reads a file, or standard input for `-`. Returns null if the input exceeds `maxBytes`. */
 export async function readInput(file: string, maxBytes: number): Promise<Uint8Array<ArrayBuffer> | null> {
-  if (file === "") throw usageError("the name of the file is empty");
+  if (file === "") throw usageError("the file name is empty");
   if (file === "-" && isatty(0))
-    throw usageError("standard input is a terminal: pipe into it, or name a file");
+    throw usageError("standard input is a terminal; pipe in the data or specify a file");
   const chunks: Buffer[] = [];
   let size = 0;
   try {

@@ -22,7 +22,7 @@ export function startWatchdog(): Promise<ChildProcess> {
   return new Promise((resolve, reject) => {
     const fail = (why: unknown) =>
       reject(
-        new RaftLiteError("no-watchdog", `could not start the process that watches the command (${why})`),
+        new RaftLiteError("no-watchdog", `failed to start the watchdog process for the command (${why})`),
       );
     child
       .once("message", () => resolve(child))

@@ -36,7 +36,7 @@ async function filesOf(path: string): Promise<string[]> {
     const found = await stat(path);
     if (found.isDirectory()) return await filesIn(path, 0);
     // Reject pipes and devices, because reading them may never end.
-    if (!found.isFile()) throw new Error("it is neither a file nor a directory");
+    if (!found.isFile()) throw new Error("not a file or directory");
     return [path];
   } catch (error) {
     throw unreadable(path, error);
@@ -61,7 +61,7 @@ async function* bytesOf(path: string): AsyncIterable<Uint8Array> {
     yield* createReadStream(path, { highWaterMark: CHUNK_BYTES }) as AsyncIterable<Uint8Array>;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw unreadable(path, error);
-    const message = `${path} was removed while it should be read`;
+    const message = `${path} was removed before it could be read`;
     throw new RaftLiteError("recording-gone", message, { details: { path } });
   }
 }
@@ -69,7 +69,7 @@ async function* bytesOf(path: string): AsyncIterable<Uint8Array> {
 function notFound(path: string): RaftLiteError {
   return new RaftLiteError(
     "recording-not-found",
-    `${path} holds no recording: name the data directory of a node, the directory that --trace named, or one above them`,
+    `no recording found in ${path}; specify a node's data directory, the --trace directory, or a parent of either`,
     { details: { path } },
   );
 }
@@ -77,8 +77,8 @@ function notFound(path: string): RaftLiteError {
 function unreadable(path: string, error: unknown): RaftLiteError {
   if (error instanceof RaftLiteError) return error;
   const { code, message } = error as NodeJS.ErrnoException;
-  const problem = code === "ENOENT" ? "there is no such file or directory" : (code ?? message);
-  return new RaftLiteError("recording-unreadable", `${path} cannot be read: ${problem}`, {
+  const problem = code === "ENOENT" ? "no such file or directory" : (code ?? message);
+  return new RaftLiteError("recording-unreadable", `cannot read ${path}: ${problem}`, {
     details: { path },
     cause: error,
   });

@@ -11,16 +11,16 @@ const MAX_RECORD_LENGTH = 4000;
 export function verdictText(verdict: Verdict): string[] {
   const { recordings, clusters, gaps, findings, findingCount, accepted } = verdict;
   const lines = [...textTable([HEADING, ...recordings.map(rowOf)]), ...clusters.flatMap(clusterText)];
-  if (gaps.length > 0) lines.push("", "Gaps, of which nothing is known:");
+  if (gaps.length > 0) lines.push("", "Gaps that could not be checked:");
   for (const { message, path, line } of gaps) {
     lines.push(`  ${message}${path === null ? "" : ` (${path}:${line})`}`);
   }
   for (const finding of findings) lines.push("", ...findingText(finding));
   lines.push("");
-  const more = findingCount > findings.length ? `, of which the first ${findings.length} are shown` : "";
+  const more = findingCount > findings.length ? ` (showing the first ${findings.length})` : "";
   lines.push(
     accepted
-      ? `Accepted: ${plural(recordings.length, "recording")}, and nothing in them breaks a rule of Raft.`
+      ? `Accepted: ${plural(recordings.length, "recording")}, no Raft rule violations found.`
       : `Refused: ${plural(findingCount, "finding")}${more}.`,
   );
   return lines.map(printable);
@@ -47,7 +47,7 @@ function clusterText({ clusterId, leaders, commit }: ClusterSummary): string[] {
   return [
     "",
     `Cluster ${clusterId}: ${plural(leaders.length, "leader")}, committed up to entry ${commit}`,
-    `  terms led: ${led || "none that is told of"}`,
+    `  terms led: ${led || "none recorded"}`,
   ];
 }
 

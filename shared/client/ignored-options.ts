@@ -24,8 +24,8 @@ function patternOf(names: readonly string[]): RegExp {
 const EXPIRY = patternOf(EXPIRY_NAMES);
 const EXPIRY_OR_PAGES = patternOf([...EXPIRY_NAMES, ...PAGE_NAMES]);
 
-const PAGES_ADVICE = "For a part of a list, call scan(prefix, { limit, after, reverse })";
-const EXPIRY_ADVICE = "For a key that expires, pass expireInMs to put";
+const PAGES_ADVICE = "To paginate, call scan(prefix, { limit, after, reverse })";
+const EXPIRY_ADVICE = "For an expiring key, pass expireInMs to put";
 
 interface ExpiryForm {
   /** The listed names that take effect in this place. */
@@ -34,28 +34,28 @@ interface ExpiryForm {
 }
 
 const TXN_FORM: ExpiryForm = {
-  advice: "For a key that expires, use a put with expireInMs, alone or in an atomic batch",
+  advice: "For an expiring key, use a put with expireInMs, alone or in an atomic batch",
 };
-const UPDATE_ADVICE = "For a key that expires, return { value, expireInMs } from the callback";
-const BATCH_ADVICE = "For a key that expires, write { put, value, expireInMs }";
+const UPDATE_ADVICE = "For an expiring key, return { value, expireInMs } from the callback";
+const BATCH_ADVICE = "For an expiring key, use { put, value, expireInMs }";
 
 /** The places that have a form of their own. All others point to `put`. */
 const EXPIRY_FORMS: Readonly<Record<string, ExpiryForm>> = {
   put: { reads: ["expireInMs"], advice: EXPIRY_ADVICE },
   scan: { reads: ["limit", "after", "reverse"], advice: EXPIRY_ADVICE },
   batch: { advice: BATCH_ADVICE },
-  "an operation of batch": { reads: ["expireInMs", "expiresAtMs"], advice: BATCH_ADVICE },
+  "a batch operation": { reads: ["expireInMs", "expiresAtMs"], advice: BATCH_ADVICE },
   txn: TXN_FORM,
-  "an operation of txn": TXN_FORM,
+  "a txn operation": TXN_FORM,
   update: { advice: UPDATE_ADVICE },
   "the result of update's callback": { reads: ["expireInMs"], advice: UPDATE_ADVICE },
   register: {
     reads: ["ttlMs"],
-    advice: "For a key that goes when its process stops renewing it, pass ttlMs",
+    advice: "To expire the key when it is no longer renewed, pass ttlMs",
   },
   "a lock": {
     reads: ["ttlMs"],
-    advice: "For a lock that ends when its holder stops renewing it, pass ttlMs",
+    advice: "To expire the lock when it is no longer renewed, pass ttlMs",
   },
 };
 

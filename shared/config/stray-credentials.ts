@@ -10,6 +10,6 @@ const PROTECTS = /^(?:raft)?(?:(?:token|secret)s?(?:file)?|tls(?:cert|key|ca)?)$
 export function refuseStrayCredentials(options: object, reads: readonly string[], advice: string): void {
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || reads.includes(name) || !PROTECTS.test(bareName(name))) continue;
-    throw usageError(`${name} is no option, and would protect nothing: ${advice}`);
+    throw usageError(`${name} is not a valid option and would not protect anything; ${advice}`);
   }
 }

@@ -47,7 +47,7 @@ export async function readRecording(
   for (const [number, file] of files) {
     const { segment } = file;
     if (before !== null && segment !== before + 1) {
-      const message = `between files ${before} and ${segment} at least one is missing`;
+      const message = `at least one file is missing between files ${before} and ${segment}`;
       return broken(file, whereOf(number, 1), message);
     }
     before = segment;
@@ -61,7 +61,7 @@ export async function readRecording(
   function takeLine(file: RecordingFile, where: Where, { number, bytes, end }: SegmentLine): boolean {
     isWhole = end === "whole";
     if (end === "too long")
-      return broken(file, where, `this is longer than any record: ${maxLineBytes} bytes and more`);
+      return broken(file, where, `the line is too long to be a record (${maxLineBytes} bytes or more)`);
     if (end === "cut") {
       evidence.gap("tail", `${file.node}: a file ends in the middle of a record`, where);
       return true;
@@ -71,7 +71,7 @@ export async function readRecording(
     const version = number === 1 ? foreignVersion(read.value) : null;
     if (version !== null) throw tooNew(file, version);
     const problem = recordProblem(read.value);
-    if (problem !== null) return broken(file, where, `this is no record: ${problem}`);
+    if (problem !== null) return broken(file, where, `invalid record: ${problem}`);
     const record = read.value as FlightRecord;
     const misplacement = misplaced(file, number, record);
     if (misplacement !== null) return broken(file, where, misplacement);
@@ -87,7 +87,8 @@ export async function readRecording(
    * correct.
    */
   function misplaced(file: RecordingFile, line: number, record: FlightRecord): string | null {
-    if (isFileHeader(record) !== (line === 1)) return "a file begins with its opener, and has no other";
+    if (isFileHeader(record) !== (line === 1))
+      return "a file must have exactly one header, on its first line";
     if (last !== null && record.seq !== last.seq + 1) {
       return `record ${record.seq} comes after record ${last.seq}`;
     }
@@ -96,11 +97,11 @@ export async function readRecording(
 
   function misplacedFile(file: RecordingFile, { node, store, segment, after }: FileHeader): string | null {
     if (node !== file.node || shortStore(store) !== file.store || segment !== file.segment) {
-      return `this is file ${segment} of node ${node}, store ${store}, under another name`;
+      return `the file name does not match its header (file ${segment} of node ${node}, store ${store})`;
     }
     const isAfterAll = last !== null || (fromFirst && segment > 1);
     if (isAfterAll && after !== lastCrc) {
-      return "the file before does not end with the record that this one follows";
+      return "this file does not continue from the last record of the previous file";
     }
     return null;
   }
@@ -108,15 +109,15 @@ export async function readRecording(
   function whatIsWrong(line: Uint8Array): string {
     const place = placeOf(line);
     if (place !== null && last !== null && place.seq !== last.seq + 1) {
-      return `record ${place.seq} comes after record ${last.seq}: records are missing, or not in their order`;
+      return `record ${place.seq} comes after record ${last.seq}: records are missing or out of order`;
     }
-    return "this is not what was written after the record before";
+    return "checksum mismatch: this is not the record that was written after the previous one";
   }
 
   function broken({ node }: RecordingFile, where: Where, message: string): false {
     const records = last === null ? [where] : [lastWhere, where];
     evidence.findings.add("recording-chain", `${node}: ${message}`, ...records);
-    evidence.gap("untold", `${node} is judged up to there only`, where);
+    evidence.gap("untold", `${node} was checked only up to this point`, where);
     return false;
   }
 }
@@ -124,7 +125,7 @@ export async function readRecording(
 function tooNew({ path }: RecordingFile, version: number): RaftLiteError {
   return new RaftLiteError(
     "recording-too-new",
-    `${path} is a recording of version ${version}, and this release reads version ${RECORDING_VERSION}: ` +
+    `${path} uses recording version ${version}, but this release reads version ${RECORDING_VERSION}; ` +
       "verify it with the release that wrote it, or a newer one.",
     { details: { path, version } },
   );

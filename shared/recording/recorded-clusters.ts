@@ -61,7 +61,7 @@ export class RecordedClusters {
     const mine = one.log.lastClaim;
     const theirs = other.log.lastClaim;
     if (mine !== null && theirs !== null) {
-      const message = `clusters ${one.clusterId} and ${other.clusterId} have a member in common, and both have committed`;
+      const message = `clusters ${one.clusterId} and ${other.clusterId} share a member, and both have committed entries`;
       this.#findings.add("one-cluster", message, mine, theirs);
     }
     // Next, check that the two clusters had no different leaders in one term. Skip the check if a node id has different data
@@ -71,7 +71,7 @@ export class RecordedClusters {
     for (const [term, leader] of one.elections.leaders) {
       const rival = other.elections.leaders.get(term);
       if (rival === undefined || rival.store === leader.store) continue;
-      const message = `${leader.node} and ${rival.node} both lead term ${term}`;
+      const message = `${leader.node} and ${rival.node} were both leader in term ${term}`;
       this.#findings.add("election-safety", message, leader.where, rival.where);
     }
   }

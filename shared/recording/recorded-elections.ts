@@ -41,7 +41,7 @@ export class RecordedVotes {
     const votes = getOrAdd(this.#votes, store, () => new Map());
     const known = getOrAdd(votes, term, () => ({ to, where }));
     if (known.to === to) return;
-    const message = `${node} votes in term ${term} for ${known.to} and for ${to}`;
+    const message = `${node} voted for both ${known.to} and ${to} in term ${term}`;
     this.#findings.add("one-vote-per-term", message, known.where, where);
   }
 
@@ -72,7 +72,9 @@ export class RecordedElections {
     const known = getOrAdd(this.leaders, term, () => leadership);
     if (known === leadership || (known.store === store && !isElected)) return;
     const problem =
-      known.store === store ? `${node} becomes leader twice in` : `${known.node} and ${node} both lead`;
+      known.store === store
+        ? `${node} became leader twice in`
+        : `${known.node} and ${node} were both leader in`;
     this.#findings.add("election-safety", `${problem} term ${term}`, known.where, where);
   }
 
@@ -89,10 +91,10 @@ export class RecordedElections {
       const leading = this.leaders.get(term);
       const known = getOrAdd(heard, term, () => following);
       if (leading !== undefined && leading.node !== leader) {
-        const message = `${leading.node} leads term ${term}, in which ${node} follows ${leader}`;
+        const message = `${leading.node} was leader in term ${term}, but ${node} followed ${leader}`;
         this.#findings.add("election-safety", message, leading.where, where);
       } else if (known.leader !== leader) {
-        const message = `in term ${term} ${known.node} follows ${known.leader} and ${node} follows ${leader}`;
+        const message = `in term ${term}, ${known.node} followed ${known.leader} but ${node} followed ${leader}`;
         this.#findings.add("election-safety", message, known.where, where);
       }
     }
@@ -116,7 +118,7 @@ export class RecordedElections {
     const quorum = quorumOf(voters, leadership.runs.last === 0);
     if (voters.length === 0 || voters.length - lacking.length >= quorum) return;
     const names = lacking.map(nameOf).join(", ");
-    const message = `${node} leads term ${term} without the votes of ${names}, of ${voters.length} voters`;
+    const message = `${node} became leader in term ${term} without votes from ${names} (${voters.length} voters in total)`;
     this.#findings.add("elected-by-majority", message, where);
   }
 }

@@ -105,7 +105,7 @@ export class RecordedLog {
     } else if (known.before === undefined) {
       this.#beginnings.set(term, { first, before, where });
     } else if (before !== undefined && known.before !== before) {
-      const message = `entry ${first} of term ${term} stands after one of term ${before} in one log and after one of term ${known.before} in another`;
+      const message = `entry ${first} of term ${term} follows an entry of term ${before} in one log and an entry of term ${known.before} in another`;
       this.#findings.add("log-matching", message, known.where, where);
     }
   }
@@ -115,7 +115,7 @@ export class RecordedLog {
     const table = getOrAdd(this.#hashes, term, () => new HashTable());
     const other = table.note(index, Number.parseInt(hash, 16), where);
     if (other === null) return;
-    const message = `two logs have an entry ${index} of term ${term}, and differ in it or shortly before it`;
+    const message = `two logs both contain entry ${index} of term ${term}, but differ at or shortly before it`;
     this.#findings.add("log-matching", message, other, where);
   }
 
@@ -143,7 +143,7 @@ export class RecordedLog {
         continue;
       }
       if (other.term !== term) {
-        const message = `entry ${next} is committed with term ${other.term} at ${other.node} and with term ${term} at ${node}`;
+        const message = `entry ${next} was committed with term ${other.term} on ${other.node} and with term ${term} on ${node}`;
         this.#findings.add("state-machine-safety", message, other.where, where);
         return;
       }
@@ -199,7 +199,7 @@ export class RecordedLog {
         // uncommitted entry on this node, and a later leader may still commit another node's copy of it (Raft paper, Figure
         // 8).
         if (inTerm > term && !this.#isCommittedBy(inTerm, index)) continue;
-        const message = `${node} lost entry ${index} of term ${term}, which ${part.node} calls committed`;
+        const message = `${node} lost entry ${index} of term ${term}, which ${part.node} reported as committed`;
         this.#findings.add("committed-never-changes", message, part.where, where);
         return;
       }
@@ -232,8 +232,8 @@ export class RecordedLog {
     const committed = this.#committed[this.#firstAtOrAfter(due.index)];
     const own = runs.termAt(due.index);
     if (committed === undefined || committed.first > due.index || own === committed.term) return;
-    const instead = own === undefined ? "none there" : `one of term ${own}`;
-    const message = `${node} leads term ${term} without committed entry ${due.index} of term ${committed.term}: its log has ${instead}`;
+    const instead = own === undefined ? "no entry at that index" : `an entry of term ${own}`;
+    const message = `${node} was leader in term ${term} without committed entry ${due.index} of term ${committed.term}: its log has ${instead}`;
     this.#findings.add("leader-completeness", message, due.where, where);
   }
 
@@ -254,7 +254,7 @@ export class RecordedLog {
         all.length - all.filter(lacks).length >= quorumOf(all, index === 1);
       if (voters.length === 0 || mayHold(voters) || possible.some((one) => mayHold(one.voters))) continue;
       const names = voters.filter(lacks).map(nameOf).join(", ");
-      const message = `${part.node} calls entry ${index} of term ${term} committed, which was never durable at ${names}`;
+      const message = `${part.node} reported entry ${index} of term ${term} as committed, but it was never durable on ${names}`;
       this.#findings.add("committed-on-quorum", message, part.where);
       return;
     }

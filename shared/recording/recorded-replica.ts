@@ -102,7 +102,7 @@ export class RecordedReplica implements RecordedElectorate {
     // recorder. It would then be back in its durable term, and could acknowledge entries that no record shows.
     this.#log.conclude(this.#durableTerm);
     if (this.#ended === null && isWhole) {
-      this.#node.gap("tail", "may have gone on after the last of its records");
+      this.#node.gap("tail", "may have kept running after its last record");
     }
   }
 
@@ -117,7 +117,7 @@ export class RecordedReplica implements RecordedElectorate {
       return;
     }
     if (this.#ended === "stopped") {
-      node.refuse("recording-is-consistent", "goes on after it stopped", before);
+      node.refuse("recording-is-consistent", "has records after it stopped", before);
     }
     const follow = this.#follows[record.event] as ((record: FlightRecord) => void) | undefined;
     follow?.(record);
@@ -131,7 +131,7 @@ export class RecordedReplica implements RecordedElectorate {
     if (dropped > 0) node.gap("dropped", `could not write ${dropped} records`);
     if (this.#boot > 0 && event === "rotated") {
       if (boot === this.#boot && this.#isIn(state)) return;
-      const problem = "goes on from a state that its records do not lead to";
+      const problem = "continued from a state that does not match its earlier records";
       node.refuse("recording-is-consistent", problem, before);
       return;
     }
@@ -154,7 +154,7 @@ export class RecordedReplica implements RecordedElectorate {
     if (event === "started" && boot === 1) return;
     this.#unknownTerms.push({ first: 0, last: state.durableTerm - 1 });
     const from = `start ${boot}, term ${state.term} and entry ${state.last}`;
-    this.#node.gap("head", `is told of from ${from} on`);
+    this.#node.gap("head", `has no records before ${from}`);
   }
 
   #isIn(state: RecordedState): boolean {
@@ -168,18 +168,18 @@ export class RecordedReplica implements RecordedElectorate {
     const node = this.#node;
     const { commit } = this.#log.indexes;
     if (boot < this.#boot || (event === "started" && boot === this.#boot)) {
-      node.refuse("boot-is-fresh", `starts for the time ${boot} after time ${this.#boot}`, before);
+      node.refuse("boot-is-fresh", `recorded start ${boot} after start ${this.#boot}`, before);
     }
     const term = state.durableTerm;
     if (term < this.#durableTerm) {
-      const problem = `is back in term ${term}; term ${this.#durableTerm} was durable`;
+      const problem = `went back to term ${term} although term ${this.#durableTerm} was durable`;
       node.refuse("monotonic-term", problem, before);
     } else if (term === this.#durableTerm && this.#vote !== null && state.vote !== this.#vote) {
-      const now = `comes back with a vote for ${state.vote ?? "nobody"}`;
-      node.refuse("one-vote-per-term", `voted in term ${term} for ${this.#vote}, and ${now}`, before);
+      const now = `came back with a vote for ${state.vote ?? "no candidate"}`;
+      node.refuse("one-vote-per-term", `voted for ${this.#vote} in term ${term}, but ${now}`, before);
     }
     if (boot === this.#boot && state.commit < commit) {
-      node.refuse("monotonic-commit", `goes back from commit index ${commit} to ${state.commit}`, before);
+      node.refuse("monotonic-commit", `went back from commit index ${commit} to ${state.commit}`, before);
     }
     const first = this.#vote === null ? this.#durableTerm : this.#durableTerm + 1;
     if (first < term) this.#unknownTerms.push({ first, last: term - 1 });
@@ -196,7 +196,7 @@ export class RecordedReplica implements RecordedElectorate {
 
   #raise(term: Term): void {
     const node = this.#node;
-    if (term <= node.term) node.refuse("monotonic-term", `goes from term ${node.term} to ${term}`);
+    if (term <= node.term) node.refuse("monotonic-term", `went from term ${node.term} to ${term}`);
     node.term = term;
     node.leads = false;
   }
@@ -204,11 +204,11 @@ export class RecordedReplica implements RecordedElectorate {
   #makeDurable({ term, vote }: Taken<"hard-state">): void {
     const node = this.#node;
     if (term < this.#durableTerm || term > node.term) {
-      const problem = `makes term ${term} durable in term ${node.term}, after ${this.#durableTerm}`;
+      const problem = `persisted term ${term} while in term ${node.term}, after persisting term ${this.#durableTerm}`;
       node.refuse("monotonic-term", problem);
     }
     if (term === this.#durableTerm && this.#vote !== null && vote !== this.#vote) {
-      const problem = `changes its vote in term ${term} from ${this.#vote} to ${vote ?? "nobody"}`;
+      const problem = `changed its vote in term ${term} from ${this.#vote} to ${vote ?? "no candidate"}`;
       node.refuse("one-vote-per-term", problem);
     }
     this.#durableTerm = term;
@@ -220,7 +220,7 @@ export class RecordedReplica implements RecordedElectorate {
     this.#castVote(term, to);
     const isDurable = this.#durableTerm > term || (this.#durableTerm === term && this.#vote === to);
     if (isDurable) return;
-    this.#node.refuse("vote-is-durable", `gives ${to} a vote in term ${term} that a crash could take back`);
+    this.#node.refuse("vote-is-durable", `voted for ${to} in term ${term} before the vote was durable`);
   }
 
   #castVote(term: Term, to: NodeId): void {
@@ -232,10 +232,10 @@ export class RecordedReplica implements RecordedElectorate {
     const node = this.#node;
     const { term, clusterId } = election;
     if (term !== node.term) {
-      node.refuse("recording-is-consistent", `leads term ${term} while it is in term ${node.term}`);
+      node.refuse("recording-is-consistent", `became leader of term ${term} while in term ${node.term}`);
     }
     if (this.#durableTerm !== term || this.#vote !== node.id) {
-      const problem = `leads term ${term} with a vote of its own that a crash could take back`;
+      const problem = `became leader in term ${term} before its own vote was durable`;
       node.refuse("vote-is-durable", problem);
     }
     node.leads = true;

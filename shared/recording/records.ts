@@ -189,7 +189,7 @@ const shapes = new Map(
  * software may have written the line.
  */
 export function recordProblem(value: unknown): string | null {
-  if (typeof value !== "object" || value === null || Array.isArray(value)) return "it is no JSON object";
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return "not a JSON object";
   const record = fieldsOf(value);
   const { event } = record;
   const shape = shapes.get(event as string);
@@ -197,12 +197,12 @@ export function recordProblem(value: unknown): string | null {
     // Keep the message short: show at most 80 characters of a string, and only the type of any other value, which may be
     // huge.
     const shown = typeof event === "string" ? JSON.stringify(event.slice(0, 80)) : typeof event;
-    return `it has no event that this version knows: ${shown}`;
+    return `event ${shown} is unknown to this version`;
   }
   const wrong = firstInvalidField(record, { seq: count, ...stamp, ...shape });
-  if (wrong !== null) return `its "${wrong}" is not what it should be`;
+  if (wrong !== null) return `field "${wrong}" is missing or invalid`;
   if (event === "progress" && !entriesAreWhole(value as ProgressRecord))
-    return "it tells half of what entries came";
+    return "the fields for the appended entries are incomplete";
   return null;
 }
 
@@ -251,5 +251,5 @@ export function quorumOf(voters: readonly RecordedVoter[], isBootstrap: boolean)
 
 /** Returns a voter's name for use in messages. */
 export function nameOf(voter: RecordedVoter): string {
-  return voter === null ? "a slot that nobody has taken" : voter[0];
+  return voter === null ? "an unclaimed voter slot" : voter[0];
 }

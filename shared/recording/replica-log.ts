@@ -98,10 +98,10 @@ export class ReplicaLog {
     const at = this.#firstLost(state, due);
     if (at === null) return;
     const term = this.runs.termAt(at) ?? 0;
-    const what = `comes back without entry ${at} of term ${term}`;
+    const what = `came back without entry ${at} of term ${term}`;
     const isReplaced = at <= state.last && term < state.term;
     if (at <= this.#reached.commit) {
-      this.#node.refuse("committed-never-changes", `${what}, which it called committed`, before);
+      this.#node.refuse("committed-never-changes", `${what}, which it had reported as committed`, before);
     } else if (!isReplaced) {
       this.#node.refuse("durable-survives-restart", `${what}, which was durable`, before);
     }
@@ -147,16 +147,16 @@ export class ReplicaLog {
 
   truncate(from: LogIndex, last: LogIndex): void {
     const { id: node, term, leads, where } = this.#node;
-    const what = `removes its entries ${from} to ${last}`;
+    const what = `removed entries ${from} to ${last}`;
     if (last !== this.runs.last || from > last) {
-      this.#node.refuse("recording-is-consistent", `${what}; its log ends at ${this.runs.last}`);
+      this.#node.refuse("recording-is-consistent", `${what}, but its log ends at ${this.runs.last}`);
       return;
     }
-    if (leads) this.#node.refuse("leader-append-only", `${what} while it leads term ${term}`);
+    if (leads) this.#node.refuse("leader-append-only", `${what} while it was leader in term ${term}`);
     if (from <= this.#reached.commit) {
       this.#node.refuse(
         "committed-never-changes",
-        `${what}; it called entry ${this.#reached.commit} committed`,
+        `${what} after reporting entry ${this.#reached.commit} as committed`,
       );
     }
     this.#log?.removals.push({ node, inTerm: term, stretches: this.runs.stretches(from, last), where });
@@ -187,7 +187,7 @@ export class ReplicaLog {
     if (commit !== undefined) this.#setCommit(commit, this.#node.leads);
     if (applied !== undefined) this.#setApplied(applied);
     if (readIndex !== undefined && readIndex > this.#reached.applied) {
-      const problem = `answers a read at ${readIndex} and has applied ${this.#reached.applied}`;
+      const problem = `served a read at index ${readIndex}, but had only applied up to ${this.#reached.applied}`;
       this.#node.refuse("read-follows-applied", problem);
     }
   }
@@ -195,14 +195,14 @@ export class ReplicaLog {
   #append(progress: ProgressRecord): void {
     const { first = 0, last = 0, runs = [], configurations = [] } = progress;
     const lastRun = runs.at(-1);
-    const what = `appends entries ${first} to ${last}`;
+    const what = `appended entries ${first} to ${last}`;
     if (first !== this.runs.last + 1 || lastRun === undefined || lastRun[0] > last) {
       this.#node.refuse("recording-is-consistent", `${what} to a log that ends at ${this.runs.last}`);
       return;
     }
     if (runs[0]![1] < this.runs.lastTerm || lastRun[1] > this.#node.term) {
       const terms = `terms ${runs[0]![1]} to ${lastRun[1]}`;
-      const problem = `${what} of ${terms} after one of term ${this.runs.lastTerm}, in term ${this.#node.term}`;
+      const problem = `${what} of ${terms} after an entry of term ${this.runs.lastTerm}, while in term ${this.#node.term}`;
       this.#node.refuse("recording-is-consistent", problem);
       return;
     }
@@ -230,7 +230,7 @@ export class ReplicaLog {
 
   #setDurable(durable: LogIndex): void {
     if (durable > this.runs.last) {
-      const problem = `calls entry ${durable} durable; its log ends at ${this.runs.last}`;
+      const problem = `reported entry ${durable} as durable, but its log ends at ${this.runs.last}`;
       this.#node.refuse("within-the-log", problem);
       return;
     }
@@ -249,7 +249,7 @@ export class ReplicaLog {
 
   #setAcknowledged(acknowledged: LogIndex): void {
     if (acknowledged > this.#reached.durable) {
-      const problem = `acknowledges entry ${acknowledged}; its log is durable up to ${this.#reached.durable}`;
+      const problem = `acknowledged entry ${acknowledged}, but its log is only durable up to ${this.#reached.durable}`;
       this.#node.refuse("acknowledgement-is-durable", problem);
     }
     this.#reached.acknowledged = acknowledged;
@@ -258,17 +258,17 @@ export class ReplicaLog {
   #setCommit(commit: LogIndex, asLeader: boolean): void {
     const { id: node, term, where } = this.#node;
     if (commit > this.runs.last) {
-      const problem = `calls entry ${commit} committed; its log ends at ${this.runs.last}`;
+      const problem = `reported entry ${commit} as committed, but its log ends at ${this.runs.last}`;
       this.#node.refuse("within-the-log", problem);
       return;
     }
     if (commit <= this.#reached.commit) {
-      this.#node.refuse("monotonic-commit", `goes from commit index ${this.#reached.commit} to ${commit}`);
+      this.#node.refuse("monotonic-commit", `went from commit index ${this.#reached.commit} to ${commit}`);
       return;
     }
     const entryTerm = this.runs.termAt(commit);
     if (asLeader && entryTerm !== undefined && entryTerm !== term) {
-      const problem = `leads term ${term} and commits up to entry ${commit} of term ${entryTerm}`;
+      const problem = `was leader in term ${term}, but committed up to entry ${commit} of term ${entryTerm}`;
       this.#node.refuse("own-term-commit", problem);
     }
     const voters = this.#configurations.at(-1)?.voters ?? [];
@@ -289,11 +289,11 @@ export class ReplicaLog {
     if (applied <= this.#reached.applied) {
       this.#node.refuse(
         "monotonic-applied",
-        `goes from applied index ${this.#reached.applied} to ${applied}`,
+        `went from applied index ${this.#reached.applied} to ${applied}`,
       );
     }
     if (applied > this.#reached.commit) {
-      const problem = `applies entry ${applied}; its commit index is ${this.#reached.commit}`;
+      const problem = `applied entry ${applied}, but its commit index is ${this.#reached.commit}`;
       this.#node.refuse("applied-follows-commit", problem);
     }
     this.#reached.applied = applied;

@@ -83,7 +83,7 @@ function noteMissing(evidence: Evidence, recordings: readonly RecordingSummary[]
       for (const store of stores) {
         if (recorded.has(`${id} ${store}`)) continue;
         const name = stores.size > 1 ? `${id} with store ${store}` : id;
-        evidence.gap("missing", `there is no recording of ${name}, a member of cluster ${clusterId}`, null);
+        evidence.gap("missing", `no recording found for ${name}, a member of cluster ${clusterId}`, null);
       }
     }
   }
@@ -100,8 +100,8 @@ function summaryOf({ clusterId, log, elections }: RecordedCluster): ClusterSumma
 function givenTwice(one: RecordingFile, other: RecordingFile): RaftLiteError {
   return new RaftLiteError(
     "recording-given-twice",
-    `${one.path} and ${other.path} are both file ${one.segment} of node ${one.node}, store ${one.store}: ` +
-      "hand in one of them; the other is a copy, or was written by a copy of the data directory.",
+    `${one.path} and ${other.path} are both file ${one.segment} of node ${one.node}, store ${one.store}; ` +
+      "pass only one of them. The other is a copy, or was written by a copy of the data directory.",
     { details: { paths: [one.path, other.path] } },
   );
 }

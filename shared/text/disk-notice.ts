@@ -40,8 +40,7 @@ const NEARLY_FULL = 0.15;
  * The share of the quota that values may fill. The rest is the reserve: for deletions, configurations, terms and votes.
  */
 export const FOR_VALUES = 0.9;
-const ADVICE =
-  "Delete keys, free space on the disk, or raise the quota (--quota, or RAFT_QUOTA of a Worker).";
+const ADVICE = "Delete keys, free up disk space, or raise the quota (--quota, or RAFT_QUOTA on a Worker).";
 
 /** Builds the disk warning for the `nodes` that respond. Returns null if none of them reports low disk space. */
 export function diskNotice(nodes: readonly NodeDisk[], voters: number): DiskNotice | null {
@@ -56,16 +55,16 @@ export function diskNotice(nodes: readonly NodeDisk[], voters: number): DiskNoti
   if (short.length === 0 && !writesRefused) return null;
   const lines = short.map(({ id, used, quota, left, full }) => {
     const sizes = `${sizeText(used)} of ${sizeText(quota)} used`;
-    const cause = used + left + 1 < FOR_VALUES * quota ? "; its file system is the limit" : "";
+    const cause = used + left + 1 < FOR_VALUES * quota ? "; limited by the file system" : "";
     return full
       ? `${id} is full: ${sizes}${cause}.`
-      : `${id} is nearly full: ${sizes}, room for ${sizeText(left)}${cause}.`;
+      : `${id} is nearly full: ${sizes}, ${sizeText(left)} left${cause}.`;
   });
   const outlook = nodes.some(({ isLeader }) => isLeader)
     ? "Writes are still accepted."
-    : "Writes are refused when the leader or a majority is full.";
+    : "Writes are rejected when the leader or a majority is full.";
   const title = writesRefused
-    ? "Full: writes are refused. Reads and deletions go on."
+    ? "Storage is full. Writes are rejected; reads and deletes still work."
     : `Space is running out. ${outlook}`;
   return { writesRefused, title, lines: [...lines, ADVICE] };
 }

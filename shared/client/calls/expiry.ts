@@ -18,16 +18,15 @@ type ExpiryFields = { readonly expireIn: string } | { readonly expiresAt: number
 export function expiryFields(operation: object): ExpiryFields | null {
   const { expireInMs, expiresAtMs } = fieldsOf(operation);
   if (expiresAtMs !== undefined) {
-    if (expireInMs !== undefined)
-      throw badInput("bad-expiry", "a put takes a duration or a moment, not both");
+    if (expireInMs !== undefined) throw badInput("bad-expiry", "pass a duration or an expiry time, not both");
     if (isExpiresAt(expiresAtMs)) return { expiresAt: expiresAtMs };
-    throw badInput("bad-expiry", `the moment of expiry is ${shown(expiresAtMs)}, not ${MOMENT_RANGE}`);
+    throw badInput("bad-expiry", `the expiry time must be ${MOMENT_RANGE}, got ${shown(expiresAtMs)}`);
   }
   if (expireInMs === undefined) return null;
   if (isExpireInMs(expireInMs)) return { expireIn: `${Math.ceil(expireInMs)}ms` };
   throw badInput(
     "bad-expiry",
-    `expireInMs is ${shown(expireInMs)}, not a number of milliseconds from 1000 (1 s) to 10 years`,
+    `expireInMs must be a number from 1000 ms (1 s) to 10 years, got ${shown(expireInMs)}`,
   );
 }
 

@@ -72,7 +72,7 @@ export function networkReason(error: unknown): string {
   const { code = fieldsOf(error).code, message: inner } = fieldsOf(cause);
   if (code === "ECONNREFUSED") return "connection refused";
   if (code === "ENOTFOUND" || code === "EAI_AGAIN") return "no such host";
-  if (code === "UND_ERR_CONNECT_TIMEOUT") return "no connection in time";
+  if (code === "UND_ERR_CONNECT_TIMEOUT") return "connection timed out";
   if (typeof inner === "string" && inner !== "") return inner;
   return typeof outer === "string" && outer !== "" ? outer : "the connection failed";
 }
