@@ -149,7 +149,9 @@ async function takePlaceOrExit(): Promise<void> {
     isStateTaken = !lockUntilExit(join(state, "raft-lite.lock"));
   } catch (error) {
     const line = devLine({ "--persist-to": "DIR" });
-    console.error(`${state} cannot be used (${(error as Error).message}): choose another DIR with: ${line}`);
+    console.error(
+      `cannot use ${state} (${(error as Error).message}); choose a writable DIR and run: ${line}`,
+    );
     process.exit(1);
   }
   if (!isPortTaken && !isStateTaken) return;
@@ -161,8 +163,8 @@ async function takePlaceOrExit(): Promise<void> {
   });
   console.error(
     isStateTaken
-      ? `${state} is in use by another npm run dev: stop that one, or start a second cluster with: ${line}`
-      : `port ${port} is in use: stop what listens there, or choose another with: ${line}`,
+      ? `${state} is in use by another npm run dev; stop it, or start a second cluster with: ${line}`
+      : `port ${port} is in use; stop the process that is using it, or choose a different port with: ${line}`,
   );
   process.exit(1);
 }
@@ -184,13 +186,13 @@ async function greet(url: string): Promise<void> {
   const [first = "A", ...others] = nodes;
   console.log(`
 Nodes:   ${[first, ...others].map((id) => `${url}/${id}`).join("  ")}
-         ${url} asks whichever leads
-Watch:   ${url}/ in a browser
+         ${url} routes to the leader
+Web UI:  ${url}/
 Try:     ${firstWriteLines(url, { raftLite: "npx raft-lite" }).join("\n         ")}
          curl ${quoted(`${url}/${others[0] ?? first}/status`)}
          curl -X POST ${quoted(`${url}/${first}/chaos/stop`)}
-         (in place of stop: start, crash, cut, reconnect)
-Afresh:  CTRL+C, then ${removalLine(state)}
+         (other actions: start, crash, cut, reconnect)
+Reset:   press Ctrl+C, then run ${removalLine(state)}
 `);
   for (const id of nodes) await reportFaults(id, `${url}/${id}/chaos`);
 }

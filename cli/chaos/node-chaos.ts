@@ -55,7 +55,7 @@ export class NodeChaos {
     return new Promise<ChaosResult>((resolve) => {
       this.#waiting.set(number, resolve);
       process.send?.({ number, id, operation } satisfies ChaosRequest, (error: Error | null) => {
-        if (error) resolve({ refused: "the cluster is being stopped" });
+        if (error) resolve({ refused: "the cluster is shutting down" });
       });
     }).finally(() => this.#waiting.delete(number));
   }
@@ -63,8 +63,7 @@ export class NodeChaos {
   #execute(id: string, operation: ChaosOperation): ChaosResult {
     if (id !== this.#node?.id || (operation !== "state" && !this.actions.includes(operation))) {
       return {
-        refused:
-          "a node that was started by hand can only cut its own links: stop and start it in its terminal",
+        refused: "a manually started node can only cut its own links; stop and start it from its terminal",
       };
     }
     if (operation !== "state") this.#cutOff(operation === "cut");

@@ -90,10 +90,11 @@ async function isGroupUrl(ask: Ask, url: string): Promise<boolean> {
 export async function findTarget(ask: Ask, cluster: ChaosCluster, name: string): Promise<ChaosTarget> {
   const ids = cluster.nodes.map(({ id }) => id);
   const id = name === "leader" && !ids.includes(name) ? await findLeader(ask, cluster) : name;
-  if (id === null) throw new RaftLiteError("no-leader", "the cluster has no leader: name the node by its id");
+  if (id === null)
+    throw new RaftLiteError("no-leader", "the cluster has no leader; specify the node by its ID");
   const node = cluster.nodes.find((one) => one.id === id);
   if (node !== undefined) return node;
-  throw new RaftLiteError("unknown-node", `there is no node ${id}; the nodes are ${ids.join(", ")}`);
+  throw new RaftLiteError("unknown-node", `node ${id} not found; the nodes are ${ids.join(", ")}`);
 }
 
 /**

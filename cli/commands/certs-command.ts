@@ -16,7 +16,7 @@ export function certsCommand(): Command {
     .option("--hosts <list...>", "host names and IP addresses of the nodes (default: same as the last run)")
     .option("--days <days>", "how long the certificate is valid", "730")
     .action(async (directory: string, flags: { hosts?: string[]; days: string }) => {
-      if (directory === "") throw usageError("the name of the directory is empty");
+      if (directory === "") throw usageError("the directory name is empty");
       const days = wholeNumber("--days", flags.days, 1, 3650);
       const words = listItems(flags.hosts ?? []);
       // Imported lazily, so that other commands do not load this module.
@@ -24,12 +24,15 @@ export function certsCommand(): Command {
       const set = await writeCertificates(directory, [...new Set(words.map(readCertifiedHost))], days);
       const [cert, key, ca] = [set.certFile, set.keyFile, set.caFile].map(quoted);
       print([
-        `Made a certificate for ${set.hosts.join(", ")}, valid for ${days} days, under ${set.isNewCa ? "a new" : "the same"} CA.`,
+        `Created a certificate for ${set.hosts.join(", ")}, valid for ${days} days ` +
+          `and signed by ${set.isNewCa ? "a new" : "the existing"} CA.`,
         `Nodes:   --tls-cert ${cert} --tls-key ${key} --tls-ca ${ca}`,
         `Clients: --ca ${ca}, or curl --cacert ${ca}`,
-        `Keep ${set.caKeyFile} for renewals. No node needs it.`,
+        `Keep ${set.caKeyFile} for renewals. The nodes do not need it.`,
         ...(days > APPLE_MAX_DAYS
-          ? [`macOS and iOS refuse it: they take --days ${APPLE_MAX_DAYS} at most.`]
+          ? [
+              `macOS and iOS will reject this certificate. To support them, pass --days ${APPLE_MAX_DAYS} or less.`,
+            ]
           : []),
       ]);
     });
@@ -43,5 +46,5 @@ function readCertifiedHost(text: string): string {
   if (ipv6 !== null) return ipv6.hostname.slice(1, -1);
   const name = /[/?#\\]/.test(text) ? "" : domainToASCII(text);
   if (/^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name) && !isIP(name)) return name;
-  throw usageError(`--hosts: "${text}" is not a name or an IP address: write it without scheme and port`);
+  throw usageError(`--hosts: "${text}" is not a host name or IP address; omit the scheme and port`);
 }

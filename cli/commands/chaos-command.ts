@@ -31,11 +31,11 @@ const TIMEOUT_MS = 5000;
 const DEFAULT_URLS = Array.from({ length: DEFAULT_NODES }, (_, at) => `${LOCAL_HOST}:${DEFAULT_PORT + at}`);
 
 const DONE: Readonly<Record<ChaosAction, string>> = {
-  stop: "has crashed, and stays down",
-  start: "is started",
-  crash: "has crashed, and comes back by itself",
-  cut: "is cut off: it runs, but no message of another node reaches it or leaves it",
-  reconnect: "is connected again",
+  stop: "was killed and will stay down",
+  start: "was started",
+  crash: "was killed and will restart automatically",
+  cut: "is cut off from its peers, but is still running",
+  reconnect: "was reconnected",
 };
 
 /** For each action that undoes an injected fault: the fault's field in GET /chaos, and its name in messages. */
@@ -70,8 +70,9 @@ async function run(
   flags: ChaosFlags,
   command: Command,
 ): Promise<void> {
-  if (flags.command !== undefined && action !== "cut") throw usageError("--command goes with cut");
-  if (name === undefined && !(action in FAULTS)) throw usageError(`${action} needs a node's id, or "leader"`);
+  if (flags.command !== undefined && action !== "cut")
+    throw usageError("--command can only be used with cut");
+  if (name === undefined && !(action in FAULTS)) throw usageError(`${action} requires a node ID or "leader"`);
   const problem = name === undefined ? null : nodeIdProblem(name);
   if (problem !== null) throw usageError(`${JSON.stringify(name)} ${problem}`);
   const token = givenToken(command);
@@ -96,7 +97,7 @@ async function run(
   print([`${id} ${DONE[staysDown ? "stop" : action]}`]);
   if (flags.command !== undefined) await sendAlone(ask, target!, withoutQuotes(flags.command));
   if (action !== "crash" || staysDown)
-    print([`To end it: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
+    print([`To undo: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
 }
 
 /**
@@ -108,7 +109,9 @@ function createAsk(given: readonly string[], token: string | null): Ask {
     const sent = isGivenServer(given, url) ? token : null;
     const reply = await requestJson(url, { method: "POST", token: sent, timeoutMs: TIMEOUT_MS, ...request });
     if (reply.status !== 401 || sent === token) return reply;
-    const message = `${new URL(url).origin} asks for the token, which goes only to addresses that you give: add it to --url`;
+    const message =
+      `${new URL(url).origin} requires the token, which is sent only to addresses that you specify; ` +
+      "add this address to --url";
     throw new RaftLiteError("address-not-given", message);
   };
 }
@@ -145,7 +148,7 @@ async function endFault(
     lines.push(`${node.id} ${isNeeded ? DONE[action] : `is not ${word}`}`);
   }
   const left = target === null ? [] : faulty.filter(({ id }) => id !== target.id);
-  return [...lines, ...left.map(({ id }) => `${id} is still ${word}. To end it: ${line(action, id)}`)];
+  return [...lines, ...left.map(({ id }) => `${id} is still ${word}. To undo: ${line(action, id)}`)];
 }
 
 async function cause(ask: Ask, url: string, action: ChaosAction): Promise<void> {
@@ -158,7 +161,8 @@ function noChaos(url: string): RaftLiteError {
   return new RaftLiteError(
     "no-chaos",
     // The advice uses `--var`, because wrangler does not pass its environment on to a Cloudflare Worker.
-    `${url} allows no faults: start it with RAFT_CHAOS=1 if it is a process. Start a Worker with: npx wrangler dev --var RAFT_CHAOS:1`,
+    `fault injection is disabled on ${url}. Start a Node process with RAFT_CHAOS=1, ` +
+      "or a Worker with: npx wrangler dev --var RAFT_CHAOS:1",
   );
 }
 
@@ -172,7 +176,7 @@ async function sendAlone(ask: Ask, { id, urls }: ChaosTarget, cmd: string): Prom
   if (reply.status !== 200 && reply.status !== 503) throw failure(url, reply);
   // The node does not know that it is cut off, so its own message blames its peers.
   const problem = fieldsOf(reply.body);
-  const detail = `${id} cannot reach a majority, because it is cut off`;
+  const detail = `${id} cannot reach a majority because it is cut off`;
   const explained = NO_MAJORITY_CODES.has(problem.code) ? { ...reply, body: { ...problem, detail } } : reply;
-  print([`${cmd}: ${reply.status === 200 ? "carried out" : failure(url, explained).message}`]);
+  print([`${cmd}: ${reply.status === 200 ? "succeeded" : failure(url, explained).message}`]);
 }

@@ -196,7 +196,7 @@ async function runUntilStopped<Chosen extends Ec2CommandName>(
     if (name === "logs") return resolve(0);
     // The lab ends by itself, after it has started the node that it crashed.
     if (name === "lab") return;
-    const message = "stopped; what was done is kept, and the same line goes on from there";
+    const message = "interrupted; completed steps are kept, so run the same command again to resume";
     reject(new RaftLiteError("interrupted", message));
   });
   process.exitCode = await Promise.race([command(options, commands.realTools(stop.signal)), stopped]);

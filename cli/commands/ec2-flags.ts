@@ -17,13 +17,13 @@ const MAX_LINES = 10_000;
 export function readNodes(text: string): 3 | 5 {
   if (text === "3") return 3;
   if (text === "5") return 5;
-  throw usageError(`--nodes: "${text}" is neither 3 nor 5`);
+  throw usageError(`--nodes: expected 3 or 5, got "${text}"`);
 }
 
 /** Validates `--instance-type`, which has the form FAMILY.SIZE, such as `t3.small`. */
 export function readInstanceType(text: string): string {
   if (/^[a-z0-9-]+\.[a-z0-9-]+$/.test(text)) return text;
-  throw usageError(`--instance-type: "${text}" is not an instance type, such as t3.small`);
+  throw usageError(`--instance-type: "${text}" is not a valid instance type (for example, t3.small)`);
 }
 
 /** Validates `--instance-profile`, by IAM's rule for names. */
@@ -32,8 +32,8 @@ export function readInstanceProfile(text: string): string {
   const name = /^arn:.*:instance-profile\/(?:.*\/)?([^/]+)$/.exec(text)?.[1];
   throw usageError(
     name === undefined
-      ? `--instance-profile: "${text}" is not the name of an instance profile, such as LabInstanceProfile`
-      : `--instance-profile: "${text}" is an ARN: give only the name, ${name}`,
+      ? `--instance-profile: "${text}" is not a valid instance profile name (for example, LabInstanceProfile)`
+      : `--instance-profile: "${text}" is an ARN; pass only the name, ${name}`,
   );
 }
 
@@ -48,13 +48,15 @@ export function readBackupTo(text: string): string {
   if (text.toLowerCase() === NO_BACKUPS) return NO_BACKUPS;
   const refuse = (problem: string) => usageError(`--backup-to: ${JSON.stringify(text)} ${problem}`);
   const [, bucket, path = ""] = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(\/.*)?$/.exec(text) ?? [];
-  if (bucket === undefined) throw refuse("is not an S3 URL, such as s3://my-bucket/backups, or none");
+  if (bucket === undefined)
+    throw refuse("is not an S3 URL; pass a URL such as s3://my-bucket/backups, or none");
   if (/^raft-lite-.+-\d{12}-[a-z]+(-[a-z]+)+-\d+$/.test(bucket))
-    throw refuse("is in a cluster's own bucket, which `ec2 destroy` empties: use another bucket");
+    throw refuse("is in a cluster's own bucket, which `ec2 destroy` empties; use another bucket");
   const prefix = path.replace(/\/$/, "");
   if (!/^(\/(?!\.\.?(\/|$))[\w.=@+-]+)*$/.test(prefix) || prefix.length > MAX_PREFIX_LENGTH) {
     throw refuse(
-      `has an invalid prefix: use up to ${MAX_PREFIX_LENGTH} letters, digits and _ . = @ + -, in folders other than . and .. with single slashes`,
+      `has an invalid prefix: use up to ${MAX_PREFIX_LENGTH} letters, digits and _ . = @ + -, ` +
+        "with no repeated slashes and no folder named . or ..",
     );
   }
   return `s3://${bucket}${prefix}`;
@@ -68,7 +70,7 @@ export function readSubnets(text: string): string[] {
   const ids = [...new Set(text.split(",").map((id) => id.trim()))];
   const wrong = ids.find((id) => !/^subnet-[0-9a-f]+$/.test(id));
   if (wrong === undefined) return ids;
-  throw usageError(`--subnets: "${wrong}" is not a subnet's id, such as subnet-0a1b2c3d4e5f60718`);
+  throw usageError(`--subnets: "${wrong}" is not a valid subnet ID (for example, subnet-0a1b2c3d4e5f60718)`);
 }
 
 export function readWait(text: string): number {

@@ -39,7 +39,8 @@ function targetOf(command: Command, words: readonly string[]): Target {
   // In a node's container (RAFT_ID is set), check that node by default. Ignore RAFT_ADDRESS there, because it may list the
   // whole cluster, and `health` takes only one address.
   const urls = isTyped || variableText("RAFT_ID") === undefined ? givenUrls(command, words) : [];
-  if (urls.length > 1) throw usageError("health checks one node: give one address with --url, or use status");
+  if (urls.length > 1)
+    throw usageError("health checks only one node; pass a single address to --url, or use status");
   if (urls[0] !== undefined) return { url: urls[0], token: givenToken(command) };
   const address = localAddress(
     readHost(variableText("RAFT_HOST") ?? DEFAULT_HOST, "RAFT_HOST"),

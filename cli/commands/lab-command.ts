@@ -71,7 +71,7 @@ export function labCommand(): Command {
 
 async function runFlags({ patience, json, each, jobs, ...flags }: LabFlags): Promise<void> {
   if (flags.out === "") throw usageError("--out is empty");
-  if (jobs !== undefined && each === undefined) throw usageError("--jobs needs --each");
+  if (jobs !== undefined && each === undefined) throw usageError("--jobs requires --each");
   const waitTimeoutMs = 1000 * wholeNumber("--patience", patience, 1, 600);
   const commandRoute = flags.commandRoute === undefined ? undefined : readRoute(flags.commandRoute);
   const options = { ...flags, commandRoute, waitTimeoutMs };
@@ -114,6 +114,6 @@ async function judgeProgram(options: LabOptions, json: boolean | undefined): Pro
 function readRoute(route: string): string {
   if (/^\/?[\w.~-][\w.~/-]*$/.test(route) || route === "/") return route.replace(/^\/?/, "/");
   throw usageError(
-    `--command-route ${JSON.stringify(route)} is not a path: write e.g. submit or /client/command`,
+    `--command-route ${JSON.stringify(route)} is not a valid path (for example, submit or /client/command)`,
   );
 }

@@ -24,7 +24,7 @@ export function membersCommand(): Command {
       if (["add", "join", "promote"].includes(verb)) {
         const line = commandLine(["node", "--id", "ID", "--join", "URL"]);
         throw usageError(
-          `a new node adds itself, and becomes a voter when it has caught up. Start it with: ${line}`,
+          `a new node adds itself to the cluster and becomes a voter once it has caught up. Start it with: ${line}`,
         );
       }
       const urls = ["list", "ls"].includes(verb) ? words.slice(1) : words;
@@ -59,7 +59,7 @@ function removeCommand(): Command {
         if (hasCode(error, "node-unreachable")) return remove();
         throw error;
       });
-      if (!flags.json) print([`${id} is removed`]);
+      if (!flags.json) print([`Removed member ${id}`]);
       printMembers(members, flags.json);
     });
 }

@@ -51,8 +51,9 @@ export function restoreCommand(): Command {
 
 function linesForProgram({ id, dataDir }: RestoreFlags, address: string): string[] {
   return [
-    `Restored the state of a program: start that program as node ${id} with data directory ${quoted(dataDir)}`,
-    `Restore on this node only, and give it no peers. The others start with empty directories, and join ${address}`,
+    `Restored a program's state. Start that program as node ${id} with data directory ${quoted(dataDir)}`,
+    "Restore only this node, and start it without peers. " +
+      `Start the other nodes with empty directories and have them join ${address}`,
   ];
 }
 
@@ -81,11 +82,11 @@ function linesForStore(keys: number, flags: RestoreFlags, port: number, address:
     return `  ${exactLine(node, words)}`;
   });
   const where = isLocal
-    ? `on other machines, put this one's address for ${hostOf(address)}`
-    : `each on its machine${whereItRuns()}`;
+    ? `on other machines, replace ${hostOf(address)} with this machine's address`
+    : `run each command on its own machine${whereItRuns()}`;
   return [
     `Restored ${keys} keys. Start the new cluster with: ${start}`,
-    `Restore on this node only. Two more join it with empty directories (${where}):`,
+    `Restore only this node. Then add two nodes with empty directories (${where}):`,
     ...joining,
   ];
 }

@@ -27,7 +27,7 @@ export function serviceCommand(): Command {
     .action((flags: NodeFlags & { readonly user?: string }) => {
       if (process.platform === "win32")
         throw usageError(
-          "service makes a unit for systemd, which Windows lacks: run it on the Linux machine that the unit is for",
+          "service generates a systemd unit and is not supported on Windows; run it on the target Linux machine",
         );
       const options = namingVariables(command, () => readProcessSettings(flags, process.env));
       checkForService(options);
@@ -43,21 +43,25 @@ function checkForService(settings: ProcessSettings): void {
   const { id, joins, port, clientPort, secret, secretFile, auditLog = "-", dataDirectory } = settings;
   if (auditLog !== "-" && resolve(auditLog, "..") !== resolve(dataDirectory)) {
     throw usageError(
-      `--audit-log: the service can write only to its data directory: give ${resolve(dataDirectory, "audit.log")}, or - for the journal`,
+      "--audit-log: the service can write only to its data directory; " +
+        `pass ${resolve(dataDirectory, "audit.log")}, or - for the journal`,
     );
   }
   if (joins?.replaces === id) {
     throw usageError(
-      `--replace ${id}: a unit would replace its own member whenever its disk is missing; run that line once with node, and make the unit without --replace`,
+      `--replace ${id}: the service would replace its own member whenever its disk is missing; ` +
+        "run the node command once with these flags, then generate the unit without --replace",
     );
   }
   if (secret !== null && secretFile === undefined) {
-    throw usageError("RAFT_SECRET is not put into a unit, which every user may read: give --secret-file");
+    throw usageError(
+      "cannot put RAFT_SECRET in a unit file, which all users can read; pass --secret-file instead",
+    );
   }
   for (const [flag, value] of Object.entries({ "--port": port, "--client-port": clientPort })) {
     if (value === null || value >= FIRST_UNPRIVILEGED_PORT) continue;
     throw usageError(
-      `${flag}: the service has no privileges, and needs a fixed port from ${FIRST_UNPRIVILEGED_PORT} on`,
+      `${flag}: the service runs unprivileged and needs a fixed port of ${FIRST_UNPRIVILEGED_PORT} or higher`,
     );
   }
 }
@@ -65,7 +69,7 @@ function checkForService(settings: ProcessSettings): void {
 function readUser(given: string | undefined): string {
   const user = given ?? (process.getuid?.() === 0 ? SERVICE_USER : userInfo().username);
   if (/^[a-z_][\w.@-]*$/i.test(user)) return user;
-  throw usageError(`--user: "${user}" is not the name of a user`);
+  throw usageError(`--user: "${user}" is not a valid user name`);
 }
 
 /** Returns the paths of the running Node binary, of this script, and of their libraries. */

@@ -111,7 +111,7 @@ export class AuditLog implements NodeAudit {
   }
 
   #add(line: string): void {
-    if (this.#lines.length > MAX_WAITING) this.#drop(1, "it is written too slowly");
+    if (this.#lines.length > MAX_WAITING) this.#drop(1, "writes to the file are too slow");
     else this.#lines += line;
     this.#writing ??= this.#writeAll();
   }
@@ -149,7 +149,7 @@ export class AuditLog implements NodeAudit {
   }
 
   #drop(lines: number, cause: string): void {
-    if (this.#dropped === 0) warn(`lines of the audit log are being dropped: ${cause}`);
+    if (this.#dropped === 0) warn(`dropping audit log lines: ${cause}`);
     this.#dropped += lines;
   }
 }

@@ -65,7 +65,7 @@ function readVariables(command: Command): void {
     // Allow an empty RAFT_PEERS or RAFT_JOIN if the other is set, because an environment file for all nodes may list both.
     const hasOther = (long === "--peers" || long === "--join") && (all.peers ?? all.join);
     if (NEVER_EMPTY.includes(long!) && !hasOther)
-      throw usageError(`${envVar} is empty: give it a value, or unset it`);
+      throw usageError(`${envVar} is empty; set a value or unset it`);
   }
   const typed = Object.fromEntries(
     Object.entries(all).filter(([name]) => command.getOptionValueSource(name) === "cli"),
@@ -122,7 +122,7 @@ export function dropVariables(node: Command, starter: string): void {
   for (const { long, envVar } of node.options) {
     if (process.env[envVar!] !== undefined && PROTECTIONS.includes(long!))
       throw usageError(
-        `${starter} does not read ${envVar}: run each node with \`${commandLine(["node"])}\`, or unset it`,
+        `${starter} does not read ${envVar}; run each node with \`${commandLine(["node"])}\`, or unset it`,
       );
     delete process.env[envVar!];
   }

@@ -21,21 +21,21 @@ export function explainRestored(error: unknown, command: Command, node: ProcessS
 }
 
 function restoredLines(command: Command, node: ProcessSettings, joiners: readonly Joiner[]): string[] {
-  const cause = `raft-lite: ${node.dataDirectory} was restored from a backup, and is a cluster of its own`;
+  const cause = `raft-lite: ${node.dataDirectory} was restored from a backup and forms a separate cluster`;
   const line = (changes: Changes) => `  ${nodeLine(command, changes)}`;
   const alone = line({ "--peers": null, "--join": null, "--replace": null, "--learner": null });
   if (joiners.length === 0) {
     return [
-      `${cause}: it cannot join another one.`,
-      "A node joins with an empty directory, and gets the data from the cluster:",
+      `${cause}, so it cannot join another one.`,
+      "To join, start with an empty directory. The node will get its data from the cluster:",
       line({ "--data-dir": emptyDirectoryFor(node.id, node) }),
-      "Only if no other node was started from the backup, start the new cluster here:",
+      "Or start the new cluster here, but only if no other node was started from this backup:",
       alone,
     ];
   }
   return [
-    `${cause}: --peers names nodes that are no members of it.`,
-    "Start one restored node without --peers. If several nodes print these lines, follow those of one only:",
+    `${cause}, but --peers lists nodes that are not its members.`,
+    "Start one restored node without --peers. If several nodes print these instructions, follow only one node's:",
     alone,
     ...joiners.flatMap((joiner) => [
       `Then on ${joiner.machine}${isLoopback(joiner.machine) ? "" : whereItRuns()}, with an empty directory:`,

@@ -14,7 +14,10 @@ const CONNECTS_WITHIN_MS = 500;
 export async function sharedPortWarning(host: string, port: number, flag: string): Promise<string | null> {
   if (port === 0 || !(await acceptsConnections(localHost(host), port))) return null;
   if ((await listenError(host, port)) !== null) return null;
-  return `warning: port ${port} is in use by another program, so requests may reach the wrong one: stop that program, or choose another port with ${flag}`;
+  return (
+    `warning: port ${port} is in use by another program, so requests may reach the wrong one; ` +
+    `stop that program or choose another port with ${flag}`
+  );
 }
 
 async function acceptsConnections(host: string, port: number): Promise<boolean> {

@@ -37,16 +37,16 @@ function* obstacles(service: Service, account: UnixAccount): Generator<string, v
   for (const path of [node, script, ...files, ...directories]) {
     for (const parent of [path, realPath(path)].flatMap(parentsOf).filter(isSeen)) {
       if (!may(account, ENTER, parent))
-        yield `user ${user} may not enter ${parent}: allow it, move ${path}, or give another --user`;
+        yield `user ${user} cannot access ${parent}; grant access, move ${path}, or pass a different --user`;
     }
     if (TEMPORARY.test(path) || path.includes("/_npx/"))
-      yield `${path} is in a temporary directory, and may be deleted`;
+      yield `${path} is in a temporary directory and may be deleted`;
   }
-  if (!may(account, ENTER, node)) yield `user ${user} may not run ${node}`;
-  if (!may(account, READ, script)) yield `user ${user} may not read ${script}`;
+  if (!may(account, ENTER, node)) yield `user ${user} cannot execute ${node}`;
+  if (!may(account, READ, script)) yield `user ${user} cannot read ${script}`;
   for (const path of directories.filter((one) => existsSync(one))) {
     if (!may(account, WRITE, path))
-      yield `user ${user} may not write to ${path}: if it is this node's alone, run ${sudo()}chown -R ${user}: ${quoted(path)}`;
+      yield `user ${user} cannot write to ${path}; if only this node uses it, run ${sudo()}chown -R ${user}: ${quoted(path)}`;
   }
 }
 

@@ -71,9 +71,12 @@ export function unitText(service: Service): string {
 
 function checkPaths({ node, files, directories }: Service): void {
   if (/["'\\$]/.test(node))
-    throw usageError(`systemd does not start ${node}: use a Node with a plainer path`);
+    throw usageError(
+      `systemd cannot run ${node}; install Node at a path without quotes, backslashes or dollar signs`,
+    );
   const special = [...files, ...directories].find((path) => /^\/(dev|proc|sys)\//.test(path));
-  if (special !== undefined) throw usageError(`the service cannot use ${special}: give a path on a disk`);
+  if (special !== undefined)
+    throw usageError(`the service cannot use ${special}; pass a path on a regular file system`);
 }
 
 /**
@@ -115,6 +118,6 @@ function settings(name: string, paths: readonly string[]): string[] {
 /** Quotes one word, following "Quoting" in systemd.syntax(7) and "Specifiers" in systemd.unit(5). */
 function quoted(word: string, plain = /^[\w./:=,@+-]+$/): string {
   if (/\p{Cc}/u.test(word))
-    throw usageError(`${JSON.stringify(word)}: a unit cannot hold control characters`);
+    throw usageError(`${JSON.stringify(word)}: a unit file cannot contain control characters`);
   return plain.test(word) ? word : `"${word.replace(/["\\]/g, "\\$&").replaceAll("%", "%%")}"`;
 }

@@ -24,8 +24,9 @@ export function claimClusterDirectory(directory: string, count: number, line: St
     if (found === count) return;
     throw new RaftLiteError(
       "other-cluster-size",
-      `${directory} holds a cluster of ${found}, not ${count}: start it with \`${line({ "--nodes": found })}\`, ` +
-        `take another --data-dir, or start afresh with ${removalLine(directory)}`,
+      `${directory} contains a ${found}-node cluster, not a ${count}-node cluster; ` +
+        `start it with \`${line({ "--nodes": found })}\`, ` +
+        `pass a different --data-dir, or reset it with ${removalLine(directory)}`,
     );
   }
 }
@@ -39,7 +40,8 @@ function readCount(directory: string, file: string, line: StartLine): number {
   }
   throw new RaftLiteError(
     "data-directory-unusable",
-    `${file} does not say how many nodes there are: write {"nodes":3} into it, or start afresh with ${removalLine(directory)}`,
+    `${file} does not contain a valid node count; ` +
+      `write {"nodes":3} to it, or reset the cluster with ${removalLine(directory)}`,
   );
 }
 
@@ -47,7 +49,7 @@ function unusable(directory: string, error: unknown, line: StartLine): RaftLiteE
   const { code, message } = error as NodeJS.ErrnoException;
   return new RaftLiteError(
     "data-directory-unusable",
-    `cannot use ${directory} (${code ?? message}): choose a DIR that you may write to, and run: ${line({ "--data-dir": "DIR" })}`,
+    `cannot use ${directory} (${code ?? message}); choose a writable DIR and run: ${line({ "--data-dir": "DIR" })}`,
     { cause: error },
   );
 }

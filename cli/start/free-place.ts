@@ -48,9 +48,9 @@ async function refusal(
   if (!isRunning)
     return new RaftLiteError(
       "port-in-use",
-      `port ${port} is in use: stop what listens there, or choose another first port with: ${other}`,
+      `port ${port} is in use; stop the process that is using it, or choose a different base port with: ${other}`,
     );
-  const running = `a node already runs on ${dataDirectory}: stop it, or start a second cluster with: ${other}`;
+  const running = `${dataDirectory} is in use by a running node; stop it, or start a second cluster with: ${other}`;
   return port === null
     ? new RaftLiteError("directory-in-use", running)
     : new RaftLiteError("port-in-use", `port ${port} is in use, and ${running}`);

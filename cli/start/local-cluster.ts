@@ -77,7 +77,7 @@ export class LocalCluster {
     const stopped = this.#members.filter((member) => member.stopped).map(({ node }) => node);
     if (this.#isStopping) this.#end.resolve(0);
     else if (stopped.length === 0) {
-      this.#screen.note(["No node is left."]);
+      this.#screen.note(["All nodes have exited."]);
       this.#end.resolve(1);
     } else if (this.#heldPorts.length === 0) {
       const { holdPorts } = await loadStoppedPorts();
@@ -94,9 +94,10 @@ export class LocalCluster {
   async #execute(id: string, operation: ChaosOperation, asker: LocalMember | null): Promise<ChaosResult> {
     const member = this.#members.find(({ node }) => node.id === id);
     const ids = this.#options.nodes.map((node) => node.id);
-    if (member === undefined) return { refused: `start runs no node ${id}, only ${ids.join(", ")}` };
+    if (member === undefined)
+      return { refused: `node ${id} not found; start manages only ${ids.join(", ")}` };
     if (member.child === null && !member.stopped && operation !== "start" && operation !== "state") {
-      return { refused: `node ${id} has ended, or was started again by hand` };
+      return { refused: `node ${id} has exited or was restarted manually` };
     }
     if (operation === "cut" || operation === "reconnect") {
       member.cut = operation === "cut";

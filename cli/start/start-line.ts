@@ -43,12 +43,12 @@ export function refuseFlagsKeptByNpm(start: Command): Command {
   });
   if (kept.length === 0) return start;
   return start.allowExcessArguments().hook("preAction", () => {
-    const cause = `npm has kept ${kept.map(({ flag }) => flag).join(" and ")} for itself`;
+    const cause = `npm treated ${kept.map(({ flag }) => flag).join(" and ")} as its own configuration`;
     const needed = kept.filter(({ value }) => value === null).length;
     // With several values, the exact command cannot be suggested, because npm's variables do not show which value belongs to
     // which flag.
     if (needed > 1 || needed !== start.args.length)
-      throw usageError(`${cause}: type the same flags behind ${startLine(start, {})}`);
+      throw usageError(`${cause}; pass the same flags after ${startLine(start, {})}`);
     const changes = Object.fromEntries(kept.map(({ flag, value }) => [flag, value ?? start.args[0]!]));
     throw usageError(`${cause}. Run: ${startLine(start, changes)}`);
   });

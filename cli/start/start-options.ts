@@ -38,7 +38,8 @@ const MAX_NODES = 9;
 export function readStartOptions(flags: StartFlags): StartOptions {
   const count = wholeNumber("--nodes", flags.nodes, 1, MAX_NODES);
   const first = wholeNumber("--port", flags.port, 1, 65535);
-  if (first + count - 1 > 65535) throw usageError(`--port ${first}: ${count} nodes need ports up to 65535`);
+  if (first + count - 1 > 65535)
+    throw usageError(`--port ${first}: the ports for ${count} nodes would exceed 65535`);
   if (flags.dataDir === "") throw usageError("--data-dir is empty");
   const trace = flags.trace === undefined ? undefined : readTrace(flags.trace, flags.trace);
   const allowOrigins = readOrigins("--allow-origin", flags.allowOrigin ?? []);

@@ -53,11 +53,11 @@ function introduction({ nodes, dataDirectory }: StartOptions): string[] {
   const second = nodes[1] ?? first;
   const tries = [...firstWriteLines(first.url), `curl ${quoted(`${second.url}/status`)}`];
   return [
-    `${nodes.length === 1 ? "A single node" : `${nodes.length} nodes`} on this machine, state under ${dataDirectory}. CTRL+C stops all.`,
+    `Starting ${nodes.length === 1 ? "1 node" : `${nodes.length} nodes`} (data in ${dataDirectory}). Press Ctrl+C to stop.`,
     ...nodes.map(({ id, url }) => `  ${id}  ${url}`),
-    `Watch:   ${first.url}/ in a browser`,
+    `Web UI:  ${first.url}/`,
     ...tries.map((line, at) => `${at === 0 ? "Try:" : "    "}     ${line}`),
-    `Afresh:  CTRL+C, then ${removalLine(dataDirectory)}`,
+    `Reset:   press Ctrl+C, then run ${removalLine(dataDirectory)}`,
     "",
   ];
 }

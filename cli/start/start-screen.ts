@@ -95,5 +95,5 @@ function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen 
 
 /** The line that replaces dropped lines. */
 export function droppedText(lines: number): string {
-  return `${lines} lines dropped: they are not read fast enough`;
+  return `${lines} lines dropped: the output is not being read fast enough`;
 }

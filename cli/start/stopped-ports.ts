@@ -24,7 +24,7 @@ export async function holdPorts(
   const refuse = (request: HttpRequest, error: unknown) => errorReply(nodeHttpHost, request, error);
   const servers = stopped.map(({ id, port }) => {
     const details = { outcome: "none", nodes: nodes.map((node) => node.id), addresses: rules.members() };
-    const message = `node ${id} is stopped, until POST /${id}/chaos/start`;
+    const message = `node ${id} is stopped; start it with POST /${id}/chaos/start`;
     const refusal = httpError(503, "stopped", message, details);
     const answer = (request: HttpRequest) =>
       answerChaos(request, id, execute).then(

@@ -24,7 +24,7 @@ export function warnOfMisspeltVariables(command: Command): void {
     // but belong to other programs.
     if (isRead || !/^[\W_]*r/i.test(name) || variableText(name) === undefined) continue;
     const meant = nearest(name, known) ?? nearest(name.replace(/_FILE$/i, ""), known);
-    if (meant !== undefined) warn(`the variable ${name} is not read: did you mean ${meant}?`);
+    if (meant !== undefined) warn(`environment variable ${name} is not recognized; did you mean ${meant}?`);
   }
 }
 

@@ -17,7 +17,7 @@ import { meantBy } from "./usual-words.ts";
 const WRONG_USAGE = 2;
 /** How long to wait for output to drain before the process exits. Writes to pipes are asynchronous. */
 const FLUSH_WITHIN_MS = 500;
-const HYPHEN_ADVICE = "write -- before an argument that begins with a hyphen";
+const HYPHEN_ADVICE = "put -- before an argument that begins with a hyphen";
 
 /** Runs this process's command line and ends the process with its exit code. */
 export async function runProgram(commands: readonly Command[]): Promise<never> {
@@ -90,13 +90,18 @@ function asksForVersion({ command, words, operands, flags }: TypedLine): boolean
 function checkFlags({ command, operands, flags }: TypedLine): void {
   const help = flags.find(({ name }) => HELP_FLAGS.includes(name));
   if (help !== undefined && operands.length > 0 && takes(command, "value", "command"))
-    throw usageError(`nothing was done, because ${help.name} may be a flag or an argument: ${HYPHEN_ADVICE}`);
+    throw usageError(
+      `nothing was done because ${help.name} could be a flag or an argument; ${HYPHEN_ADVICE}`,
+    );
   // In `lock NAME PROGRAM --ttl 5s`, the flag goes to `lock`, although the user may have meant it for the program. Only
   // warn, because earlier releases accept such a command line.
   const late = command.name() === "lock" ? flags.find(({ after }) => after > 1) : undefined;
   if (late !== undefined && command.options.some(({ long }) => long === late.name))
     print(
-      [`raft-lite: ${late.name} is read as a flag of lock; to pass it on, write -- before the program`],
+      [
+        `raft-lite: ${late.name} is treated as a flag of the lock command; ` +
+          "to pass it to your program, put -- before the program",
+      ],
       process.stderr,
     );
 }

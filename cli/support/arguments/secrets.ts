@@ -22,9 +22,9 @@ export const TOKEN_FLAG = ["--token-file <file>", "file containing the client to
 
 /** Returns the remedy for a 401. */
 export function tokenAdvice(hasToken: boolean): string {
-  if (hasToken) return "check the token in the file of --token-file";
-  const unread = process.env.RAFT_TOKEN ? ", because RAFT_TOKEN is not read" : "";
-  return `give the token by --token-file FILE${unread}`;
+  if (hasToken) return "check the token in the file passed to --token-file";
+  const unread = process.env.RAFT_TOKEN ? " (RAFT_TOKEN is ignored)" : "";
+  return `pass --token-file FILE${unread}`;
 }
 
 /** Reads a client's token from a file of one line; null without a file. Errors never show the token. */
@@ -36,7 +36,9 @@ export function readToken(file: string | undefined): string | null {
     credentialWarnings(`--token-file ${file}`, secret).forEach(warn);
     return secret;
   }
-  const message = `--token-file ${file} must be one line of at most 4096 visible ASCII characters without spaces: the token alone`;
+  const message =
+    `--token-file ${file} must contain only the token: ` +
+    "one line of at most 4096 visible ASCII characters without spaces";
   throw new RaftLiteError("secret-malformed", message);
 }
 
@@ -66,14 +68,14 @@ function decodeCredentials(source: string, bytes: Uint8Array): string {
   const decoded = decodeText(bytes);
   const text = decoded ?? new TextDecoder().decode(bytes);
   const refuse = (problem: string) =>
-    new RaftLiteError("secret-malformed", `${source} ${problem}: save the file in the encoding UTF-8`);
+    new RaftLiteError("secret-malformed", `${source} ${problem}; save the file as UTF-8`);
   const lines = text.split(/\r\n?|\n/).map((line) => line.replace(/(^|\s)#.*/s, ""));
   if (lines.some((line) => line.includes("\0")))
     throw refuse("is binary, or UTF-16 without a byte order mark");
   if (decoded !== null) return text;
   const at = lines.findIndex((line) => line.includes("\ufffd"));
   if (at >= 0)
-    throw refuse(`has a character in line ${at + 1} that is in another encoding, such as Windows-1252`);
+    throw refuse(`has a character on line ${at + 1} in a different encoding, such as Windows-1252`);
   return text;
 }
 

@@ -8,7 +8,7 @@ import { readToken, TOKEN_FLAG } from "../arguments/secrets.ts";
 import { defaultAddresses } from "./default-cluster.ts";
 import { readNodeUrl, trustCa } from "./trusted-ca.ts";
 
-const DEFAULT_URLS: string = `${LOCAL_HOST}:${DEFAULT_PORT}, or the nodes that start runs in this directory`;
+const DEFAULT_URLS: string = `${LOCAL_HOST}:${DEFAULT_PORT}, or the nodes that start is running in this directory`;
 
 /** A command that calls a cluster: it takes `--url` or RAFT_ADDRESS, `--token-file`, and `--ca` or RAFT_CA. */
 export function callingCommand(name: string, defaultUrls: string = DEFAULT_URLS): Command {
@@ -59,7 +59,7 @@ export function connectionWords(command: Command): string[] {
 export function readDuration(flag: string, text: string, min: string, max: string): number {
   const ms = /\d$/.test(text) ? null : durationMs(text);
   if (ms !== null && ms >= durationMs(min)! && ms <= durationMs(max)!) return ms;
-  throw usageError(`${flag}: "${text}" is not a duration from ${min} to ${max}; write e.g. 30s`);
+  throw usageError(`${flag}: "${text}" is not a duration between ${min} and ${max} (for example, 30s)`);
 }
 
 /**

@@ -22,14 +22,14 @@ export function assessCluster(reports: readonly NodeReport[]): ClusterView {
   // A Raft group that has never been written has no leader yet, but counts as having a quorum. A member reports an empty
   // group only after a second member has confirmed it, so two of the three members are up.
   if (answers.length === 0 && reports.some((report) => report.status === null && report.isEmptyGroup))
-    return { leader: null, quorum: true, summary: "the group is empty: its first write creates it" };
+    return { leader: null, quorum: true, summary: "the group is empty; the first write will create it" };
   const clusters = Map.groupBy(
     answers.filter(({ clusterId }) => clusterId !== undefined),
     ({ clusterId }) => clusterId,
   );
   if (clusters.size > 1) {
-    const named = [...clusters].map(([id, nodes]) => `${nodes.map(({ node }) => node).join(", ")} of ${id}`);
-    const summary = printable(`the nodes are of different clusters: ${named.join("; ")}`);
+    const named = [...clusters].map(([id, nodes]) => `${nodes.map(({ node }) => node).join(", ")} in ${id}`);
+    const summary = printable(`the nodes belong to different clusters: ${named.join("; ")}`);
     return { leader: null, quorum: false, summary };
   }
   const view = assessMajority(reports);
@@ -38,7 +38,7 @@ export function assessCluster(reports: readonly NodeReport[]): ClusterView {
     return { ...view, quorum: false, summary: printable(`writes cannot commit: ${problem}`) };
   const denied = reports.filter((report) => report.status === null).find(({ isDenied }) => isDenied);
   if (view.quorum || denied === undefined) return view;
-  const summary = printable(`the cluster's state is unknown: ${denied.url} denies access (${denied.reason})`);
+  const summary = printable(`the cluster's state is unknown: ${denied.url} denied access (${denied.reason})`);
   return { ...view, isUnknown: true, summary };
 }
 
@@ -56,7 +56,7 @@ function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus
   const behind = names(voters.filter(({ lacksEntries }) => lacksEntries));
   const able = leader.clusterSize - behind.length - leader.peers.filter(isDown).length;
   if (behind.length === 0 || able > leader.clusterSize / 2) return null;
-  return `no majority takes the entries of leader ${leader.node}: ${behind.join(", ")} must catch up first`;
+  return `leader ${leader.node} cannot replicate to a majority; ${behind.join(", ")} must catch up first`;
 
   function isDown({ id, problem }: ReportedStatus["peers"][number]): boolean {
     return problem !== undefined && id !== null && !answers.some(({ node }) => node === id);
@@ -70,7 +70,7 @@ function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus
  */
 function assessMajority(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.filter((report) => report.status !== null);
-  if (answers.length === 0) return { leader: null, quorum: false, summary: "no quorum: no node answers" };
+  if (answers.length === 0) return { leader: null, quorum: false, summary: "no quorum: no node responded" };
   const newest = Math.max(...answers.map(({ status }) => status.term));
   const size = Math.max(...answers.map(({ status }) => status.clusterSize));
   const needed = Math.floor(size / 2) + 1;
@@ -90,13 +90,13 @@ function assessMajority(reports: readonly NodeReport[]): ClusterView {
   const isQuiet = answers.filter(({ status }) => status.quiet && status.term === newest);
   const quiet = new Set(isQuiet.map(({ status }) => status.node)).size;
   if (quiet >= needed) {
-    return { leader, quorum: true, summary: `${quiet} of ${size} nodes are quiet until they are needed` };
+    return { leader, quorum: true, summary: `${quiet} of ${size} nodes are quiesced until needed` };
   }
   const healthy = answers.find((report) => report.healthy && report.status.term === newest);
   const asked = reports.filter((report) => report.status !== null || !report.isUnconfirmed);
   if (asked.length < size && healthy !== undefined) {
     const name = healthy.status === leader ? "a majority" : (healthy.status.leader ?? "its leader");
-    return { leader, quorum: true, summary: `${healthy.status.node} is in touch with ${name}` };
+    return { leader, quorum: true, summary: `${healthy.status.node} is in contact with ${name}` };
   }
   const up = new Set(answers.filter(({ status }) => !status.isLearner).map(({ status }) => status.node)).size;
   const required = `a majority is ${needed}`;
@@ -125,7 +125,7 @@ export function assessDisks(reports: readonly NodeReport[]): DiskNotice | null {
 export function statusVerdict(reports: readonly NodeReport[]): { summary: string; exitCode: 0 | 1 } {
   const { quorum, summary } = assessCluster(reports);
   if (!quorum || !assessDisks(reports)?.writesRefused) return { summary, exitCode: quorum ? 0 : 1 };
-  return { summary: `${summary}, but the cluster is full and refuses writes`, exitCode: 1 };
+  return { summary: `${summary}, but the cluster is full and is rejecting writes`, exitCode: 1 };
 }
 
 /** The table of `status` and `start`: a heading, a line for each node, one for each problem, and a notice of full disks. */

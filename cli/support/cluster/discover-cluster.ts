@@ -52,7 +52,8 @@ async function reportOfPeer(
   if (id === null || isMember(source, id, direct.status)) return direct;
   const relayed = await askThrough(source, id, token);
   if (relayed.status !== null) return { url, status: relayed.status, healthy: false };
-  if (direct.status !== null) return { url, ...relayed, reason: "another node answers there" };
+  if (direct.status !== null)
+    return { url, ...relayed, reason: "a different node responded at this address" };
   return { url, ...relayed, reason: direct.reason, ...(direct.isDenied && { isDenied: true }) };
 }
 
@@ -71,7 +72,7 @@ async function reportByRelay(
     id === null ? { status: null } : askThrough(source, id, token),
   ]);
   if (relayed.status === null) {
-    const advice = `no answer through ${source.status.node}: give this address too`;
+    const advice = `no response via ${source.status.node}; add this address to --url`;
     return { url, ...relayed, reason: typeof health === "string" ? health : advice };
   }
   const isOwn = typeof health !== "string" && fieldsOf(health.body).node === id;

@@ -77,7 +77,7 @@ export function replyOrReason(url: string, request: JsonRequest): Promise<JsonRe
 }
 
 /** The reason for a refused connection. */
-export const NOT_LISTENING = "nobody listens there";
+export const NOT_LISTENING = "connection refused";
 
 const REASONS = new Map<string | undefined, string>([
   ["ECONNREFUSED", NOT_LISTENING],
@@ -96,8 +96,8 @@ export function unreachable(url: string, error: unknown, timeoutMs: number): Raf
   const { code, message, name } = error as NodeJS.ErrnoException;
   const handshake = handshakeProblem(error);
   const isLate = name === "AbortError" || name === "TimeoutError";
-  const known = isLate ? `no answer within ${timeoutMs} ms` : REASONS.get(code);
-  const reason = known || handshake || message || code || "the connection failed";
+  const known = isLate ? `no response within ${timeoutMs} ms` : REASONS.get(code);
+  const reason = known || handshake || message || code || "connection failed";
   return new RaftLiteError("unreachable", `cannot reach ${new URL(url).host}: ${reason}`, {
     cause: error,
     details: { reason, refused: code === "ECONNREFUSED", ...(handshake !== null && { outcome: "none" }) },

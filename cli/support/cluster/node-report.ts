@@ -74,21 +74,21 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
       requestJson(`${url}/health`, request),
     ]);
     if (fieldsOf(reply.body).code === TLS_REQUIRED) {
-      return { url, status: null, reason: "speaks TLS: use https:// and --ca" };
+      return { url, status: null, reason: "requires TLS; use https:// and --ca" };
     }
     if (reply.status === 401) {
-      const said = token === null ? "asks for a token" : "refuses the token";
-      return { url, status: null, reason: `${said}: ${tokenAdvice(token !== null)}`, isDenied: true };
+      const said = token === null ? "requires a token" : "rejected the token";
+      return { url, status: null, reason: `${said}; ${tokenAdvice(token !== null)}`, isDenied: true };
     }
     const { code } = fieldsOf(reply.body);
     if (code === "no-group") return { url, status: null, reason: "empty", isEmptyGroup: true };
-    if (code === "stopped") return { url, status: null, reason: "is stopped" };
+    if (code === "stopped") return { url, status: null, reason: "stopped" };
     if (code === "forbidden" || code === "bad-group-name") {
       const reason = printable(String(fieldsOf(reply.body).detail));
       return { url, status: null, reason, ...(code === "forbidden" && { isDenied: true }) };
     }
     const status = reply.status === 200 ? readStatus(reply.body) : null;
-    if (status === null) return { url, status: null, reason: `is no node of ours (HTTP ${reply.status})` };
+    if (status === null) return { url, status: null, reason: `not a Raft Lite node (HTTP ${reply.status})` };
     return { url, status, ...readHealth(health) };
   } catch (error) {
     const details = error instanceof RaftLiteError ? error.details : {};

@@ -4,17 +4,17 @@ import { printable } from "../../../shared/text/printable.ts";
 import { fieldsOf } from "../../../shared/util/json.ts";
 import type { JsonReply } from "./http-json.ts";
 
-export const PERHAPS_DONE = " (it may have been carried out, or still be)";
+export const PERHAPS_DONE = " (outcome unknown: it may have been applied)";
 
 /** Converts a node's problem+json response to an error that also says whether the command may have been executed. */
 export function failure(url: string, { status, body }: JsonReply): RaftLiteError {
   const problem = fieldsOf(body);
   const said = problem.detail ?? problem.error;
   if (typeof said !== "string") {
-    return new RaftLiteError("no-node", `${url} is no node of ours: it answered HTTP ${status}`, { status });
+    return new RaftLiteError("no-node", `${url} is not a Raft Lite node (HTTP ${status})`, { status });
   }
   const code = typeof problem.code === "string" ? problem.code : "refused";
-  const notDone = problem.outcome === "none" ? " (it was not carried out)" : "";
+  const notDone = problem.outcome === "none" ? " (it was not applied)" : "";
   const perhapsDone = warnsOfExecution(said) ? "" : PERHAPS_DONE;
   const outcome = problem.outcome === "unknown" ? perhapsDone : notDone;
   return new RaftLiteError(code, `${said}${outcome}`);

@@ -23,10 +23,13 @@ const TIMEOUT_MS = 10_000;
  * of one attempt. These texts are printed instead if another attempt may have taken effect.
  */
 const REFUSAL_TEXTS: ReadonlyMap<unknown, string> = new Map([
-  ["older-members", "the command is new, and not all members are known to run a program that knows it"],
-  ["call-expired", "the call came after its time limit, by the log's time"],
-  ["call-too-early", "the call's time limit is too far ahead of the log's time"],
-  ["call-id-reused", "this call id was already used for another kind of command"],
+  [
+    "older-members",
+    "the command is new, and some members may run a program version that does not support it",
+  ],
+  ["call-expired", "the call arrived after its deadline, according to the log's clock"],
+  ["call-too-early", "the call's deadline is too far ahead of the log's clock"],
+  ["call-id-reused", "this call ID was already used for a different kind of command"],
 ]);
 
 /**
@@ -90,7 +93,7 @@ function abortingIfNoneReached(urls: readonly string[], noneReached: AbortContro
       const { code, message, details } = unreachable(request.url, fieldsOf(error).cause ?? error, TIMEOUT_MS);
       if (wasNeverSent(error) || details.outcome === "none") mayHaveArrived--;
       untried.delete(new URL(request.url).origin);
-      const advice = details.refused === true ? "; name another node with --url" : "";
+      const advice = details.refused === true ? "; pass another node's address with --url" : "";
       if (untried.size === 0 && mayHaveArrived === 0)
         noneReached.abort(new RaftLiteError(code, message + advice));
       throw error;

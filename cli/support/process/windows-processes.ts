@@ -56,7 +56,7 @@ export function batchLine(program: string, args: readonly string[], env: NodeJS.
   if (file === undefined || !/\.(bat|cmd)$/i.test(file)) return null;
   // Reject line breaks, because cmd.exe would drop everything after them.
   if (args.some((word) => /[\r\n]/.test(word)))
-    throw new Error("a batch file takes no line break in an argument");
+    throw new Error("arguments to a batch file cannot contain line breaks");
   return [file, ...args].map(quotedForWindows).join(" ");
 }
 

@@ -12,7 +12,8 @@ export function errorLine(error: unknown): string {
   // A module can be missing only in a checkout, where some commands need devDependencies. The package includes everything.
   if (missing !== undefined)
     return printable(
-      `raft-lite: ${missing} is not installed: in the checkout, run npm ci --include=dev (NODE_ENV=production and omit=dev make npm skip it)`,
+      `raft-lite: ${missing} is not installed; run npm ci --include=dev in the checkout ` +
+        "(NODE_ENV=production and omit=dev make npm skip it)",
     );
   const known = code === undefined || error.message.includes(code) ? "" : ` (${code})`;
   return printable(`raft-lite: ${error.name}: ${error.message}${known}`);

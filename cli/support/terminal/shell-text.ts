@@ -85,7 +85,7 @@ export function isNpmStart(): boolean {
  * will do.
  */
 export function whereItRuns(): string {
-  return program() === NPX ? ", in a checkout or a project that has the package" : "";
+  return program() === NPX ? ", in a checkout or a project with raft-lite installed" : "";
 }
 
 /** Returns the shortest command that runs this program from the user's shell. Uses npx only if npx would not download anything. */
