@@ -113,8 +113,8 @@ export class DiskFullSupervisor {
 
   #serveStorageFull(): Promise<HttpServer[]> {
     const { id, host, port, clientPort, tls } = this.#settings;
-    const reason = "its disk is full; it goes on by itself when there is room";
-    const error = new RaftLiteError("storage-full", `node ${id} does not run: ${reason}`, {
+    const reason = "its disk is full; it resumes automatically when space is available";
+    const error = new RaftLiteError("storage-full", `node ${id} is not running: ${reason}`, {
       status: 503,
       details: { outcome: "none", node: id, reason },
     });

@@ -83,10 +83,11 @@ async function untilAdmitted(node: JoiningNode, pause: Pause): Promise<boolean> 
     if (leader !== null && !isCut) heardAt = performance.now();
     if (leader === null && raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);
     if (performance.now() > heardAt + JOIN_TIMEOUT_MS) {
-      const advice = "check the addresses, that the cluster has a leader, and that it can reach this node";
+      const advice =
+        "check that the addresses are correct, and that the cluster has a leader that can reach this node";
       throw new RaftLiteError(
         "no-cluster",
-        `no cluster to join has answered for ${JOIN_TIMEOUT_MS / 1000} s: ${advice}`,
+        `cannot join: no cluster responded for ${JOIN_TIMEOUT_MS / 1000} s; ${advice}`,
       );
     }
     if (!(await pause(POLL_EVERY_MS))) return false;

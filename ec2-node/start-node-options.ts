@@ -145,16 +145,16 @@ export function readStartNodeOptions(
   options: Omit<StartNodeOptions, "stateMachine" | "fetch" | "alarm">,
 ): NodeSettings {
   const { id, dataDir, secret, token, tls } = options;
-  const problem = typeof id === "string" ? nodeIdProblem(id) : "is no string";
+  const problem = typeof id === "string" ? nodeIdProblem(id) : "is not a string";
   if (problem !== null) throw usageError(`id: "${id}" ${problem}`);
   if (typeof dataDir !== "string" || dataDir === "") {
-    throw usageError("dataDir must name the directory in which this node keeps its state");
+    throw usageError("dataDir must be the path of this node's data directory");
   }
   const { trace = join(dataDir, TRACE_DIRECTORY) } = options;
   if (trace === "" || (typeof trace !== "string" && trace !== false)) {
-    throw usageError("trace must name the directory in which this node records what it does, or be false");
+    throw usageError("trace must be the path of a directory for this node's recordings, or false");
   }
-  refuseStrayCredentials(options, ["secret", "token", "tls"], "there are secret, token and tls");
+  refuseStrayCredentials(options, ["secret", "token", "tls"], "use secret, token or tls");
   if (tls !== undefined) checkTls(tls);
   // Throws for a malformed secret or token, before the data directory is touched.
   guards({ secret, token });
@@ -197,7 +197,9 @@ function checkTls(tls: TlsSettings): void {
   const { certFile, keyFile, caFile = "", optional = false, ...unknown } = { ...tls };
   const hasPaths = [certFile, keyFile, caFile].every((path) => typeof path === "string");
   if (hasPaths && typeof optional === "boolean" && Object.keys(unknown).length === 0) return;
-  throw usageError("tls takes the paths certFile and keyFile, and may have caFile and optional");
+  throw usageError(
+    "tls requires the paths certFile and keyFile; its only other fields are caFile and optional",
+  );
 }
 
 function readTimings({
@@ -207,7 +209,7 @@ function readTimings({
   waitsToFound,
 }: Partial<Timings>): Timings {
   if ((min === undefined) !== (max === undefined)) {
-    throw usageError("timings: electionTimeoutMinMs and electionTimeoutMaxMs go together");
+    throw usageError("timings: electionTimeoutMinMs and electionTimeoutMaxMs must be set together");
   }
   const shortest = MIN_HEARTBEATS_PER_ELECTION_TIMEOUT;
   const heartbeat = heartbeatMs === undefined ? null : whole("heartbeatMs", heartbeatMs, 1, MAX_HEARTBEAT_MS);

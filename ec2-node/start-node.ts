@@ -155,7 +155,7 @@ function namingOptions(error: unknown): unknown {
   if (!(error instanceof RaftLiteError)) return error;
   const message = error.message.replace(
     /(?<=[ (])--(port|client-port|data-dir|host|id)\b/g,
-    (_, flag: string) => `the option ${flag.replace(/-(.)/, (_, letter: string) => letter.toUpperCase())}`,
+    (_, flag: string) => `the ${flag.replace(/-(.)/, (_, letter: string) => letter.toUpperCase())} option`,
   );
   if (error.stack !== undefined) error.stack = error.stack.replace(error.message, () => message);
   error.message = message;

@@ -65,7 +65,7 @@ function findDamage(read: (into: Buffer, at: number) => boolean): string | null 
     if (!isOfThisLog || !isSum(sum, frame, 16)) damagedAt ||= at;
     else if (damagedAt > 0 && frame.readUInt32BE(4) > 0) transactionsBehind++;
     if (transactionsBehind === PROVES_DAMAGE)
-      return `its write-ahead log does not match its checksum at byte ${damagedAt}, and goes on behind that`;
+      return `its write-ahead log has a checksum mismatch at byte ${damagedAt}, followed by more data`;
     // Checksums are chained from frame to frame. Continue from the stored checksum, not the computed one, so that the intact
     // frames after a damaged frame still verify.
     sum = [frame.readUInt32BE(16), frame.readUInt32BE(20)];

@@ -55,7 +55,7 @@ export class ConnectionLimit {
   /** Returns the error for a request on a connection beyond the limit, or null if the request is served. */
   refusalOf({ socket, method, url = "" }: IncomingMessage): RaftLiteError | null {
     if (!this.#tooMany.has(socket) || isAlwaysServed(method, url)) return null;
-    const message = `this node serves ${this.#most} connections at a time: close some that are idle, or use them for several requests`;
+    const message = `this node has reached its limit of ${this.#most} connections: close idle connections, or reuse them`;
     return new RaftLiteError("too-many-connections", message, { status: 503, details: { outcome: "none" } });
   }
 }

@@ -51,11 +51,10 @@ function replyTo(error: NodeJS.ErrnoException): string {
 function malformed(code: string | undefined): readonly [status: number, code: ErrorCode, detail: string] {
   if (code === "HPE_HEADER_OVERFLOW")
     return [431, "headers-too-large", "the request's headers are too large"];
-  if (code === "ERR_HTTP_REQUEST_TIMEOUT")
-    return [408, "request-timeout", "the request took too long to arrive"];
+  if (code === "ERR_HTTP_REQUEST_TIMEOUT") return [408, "request-timeout", "timed out reading the request"];
   // Suggest percent-encoding, because a likely cause is a non-ASCII key that was typed into a curl command. curl escapes
   // nothing in a URL except spaces.
   if (code === "HPE_INVALID_URL")
-    return [400, "bad-url", "the URL must be percent-encoded, e.g. /v1/kv/%C3%A4 for the key \u00e4"];
+    return [400, "bad-url", "the URL must be percent-encoded, for example /v1/kv/%C3%A4 for the key \u00e4"];
   return [400, "bad-http", "this is not an HTTP/1.1 request"];
 }

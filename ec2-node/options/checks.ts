@@ -32,12 +32,14 @@ export function readPeers(
   joinName = "--join",
 ): PeerAddress[] {
   if (peers !== undefined && joined !== undefined)
-    throw usageError(`${joinName} and ${listName}: a node joins a cluster, or founds one with its peers`);
+    throw usageError(
+      `${joinName} and ${listName} cannot be combined: a node either joins a cluster or creates one with its peers`,
+    );
   const list = joined ?? peers;
   const name = joined === undefined ? listName : joinName;
   const others = list === undefined ? [] : withoutSelf(parsePeers(list, name), self, name);
   if (joined !== undefined && others.length === 0)
-    throw usageError(`${name} names no other node: give the URL of a node of the cluster`);
+    throw usageError(`${name} does not list any other node: pass the URL of a cluster member`);
   return others;
 }
 
@@ -73,7 +75,9 @@ export function readJoinOptions(
   }
   if (replace !== undefined) checkId(replace, `${prefix}replace`);
   if (replace !== undefined && replace !== id && learner)
-    throw usageError(`${prefix}replace and ${prefix}learner: a learner replaces no voter`);
+    throw usageError(
+      `${prefix}replace and ${prefix}learner cannot be combined: a learner cannot replace a voter`,
+    );
   return { ...(replace !== undefined && { replaces: replace }), ...(learner && { stays: true }) };
 }
 
@@ -85,7 +89,7 @@ export function checkId(id: string, flag = "--id"): void {
 /** Throws a usage error if both ports are the same. Both may be 0, which means any free port. */
 export function checkPorts(port: number, clientPort: number | null, name: string, clientName: string): void {
   if (port === 0 || port !== clientPort) return;
-  throw usageError(`${clientName}: ${port} is ${name} too: clients and nodes need a port each`);
+  throw usageError(`${clientName} and ${name} are both ${port}: clients and peers need separate ports`);
 }
 
 /** Reads the base URL given to `flag`. Throws a usage error. */

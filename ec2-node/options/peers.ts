@@ -11,7 +11,7 @@ export interface PeerAddress {
 }
 
 const DIALECTS =
-  "Write host:port, http://host:port, ID=host:port, ID:host:port or ID=URL, with commas between; IPv6 in brackets";
+  "Use a comma-separated list of host:port, http://host:port, ID=host:port, ID:host:port or ID=URL, with IPv6 in brackets";
 
 /** `ID=REST`. A `=` in a URL's path does not match, because a scheme or port comes before it. */
 const ID_EQUALS = /^([^=:/[\]]*)=(.*)$/;
@@ -30,7 +30,7 @@ const ID_COLON_HOST = /^([^:/[\]]*):([^:/[\]]*:[^:/[\]]*(?:\/.*)?)$/;
 export function parsePeers(words: readonly string[], name = "--peers"): PeerAddress[] {
   const pieces = listItems(words);
   if (pieces.length === 0) {
-    throw usageError(`${name} names no peer. ${DIALECTS}; leave ${name} out for a single node`);
+    throw usageError(`${name} is empty. ${DIALECTS}; omit ${name} for a single node`);
   }
   const byAddress = new Map<string, PeerAddress>();
   const byId = new Map<string, string>();
@@ -55,10 +55,10 @@ export function parsePeers(words: readonly string[], name = "--peers"): PeerAddr
 
 function parsePeer(piece: string, name: string): PeerAddress {
   const { id, address } = split(piece);
-  const bad = (problem: string) => wrongItem(name, piece, `is not a peer: ${problem}. ${DIALECTS}`);
+  const bad = (problem: string) => wrongItem(name, piece, `is not a valid peer: ${problem}. ${DIALECTS}`);
   if (id !== null) {
     const problem = nodeIdProblem(id);
-    if (problem !== null) throw bad(`"${id}" ${problem}, so it is no id`);
+    if (problem !== null) throw bad(`the id "${id}" ${problem}`);
   }
   const parsed = baseUrl(address, { portRequired: true });
   if ("problem" in parsed) throw bad(parsed.problem);

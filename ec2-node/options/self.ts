@@ -34,7 +34,7 @@ export function withoutSelf(
     if (peer.address !== self.advertise && !isOwnAddress(new URL(peer.address), self)) return true;
     if (peer.id === null) return false;
     throw usageError(
-      `${name}: ${peer.id}=${peer.address} is the address of this node, whose id is ${self.id}; mend the id, the port or the list`,
+      `${name}: ${peer.id}=${peer.address} is the address of this node, whose id is ${self.id}; fix the id, the port or the list`,
     );
   });
 }

@@ -33,11 +33,11 @@ export async function checkRestoredStart(sql: SqlStorage, node: StartedNode): Pr
   const { id, peers, dataDirectory } = node;
   const cluster = peers.length === 0 ? null : readRestoredCluster(sql, id);
   if (cluster === null) return;
-  const cause = `${dataDirectory} was restored from a backup, and is a cluster of its own`;
+  const cause = `${dataDirectory} was restored from a backup, and is a separate cluster`;
   if (node.joins !== null) {
     if (cluster.joined.length > 0) return;
     const empty = JSON.stringify(emptyDirectoryFor(id, node));
-    const advice = `join with an empty dataDir such as ${empty}, or leave out join to start the new cluster here`;
+    const advice = `join with an empty dataDir such as ${empty}, or omit join to start the new cluster here`;
     throw new RestoredStartError(`${cause}: ${advice}`, []);
   }
   if (nonMembers(peers, cluster.joined).length === 0) return;
@@ -52,7 +52,7 @@ export async function checkRestoredStart(sql: SqlStorage, node: StartedNode): Pr
     JSON.stringify({ id, port, dataDir, join: [join] }),
   );
   const advice = `start ${id} without peers, and the others with empty directories: ${options.join(" and ")}`;
-  throw new RestoredStartError(`${cause}, which not all of its peers have joined: ${advice}`, joiners);
+  throw new RestoredStartError(`${cause} that some of its peers have not joined: ${advice}`, joiners);
 }
 
 /**

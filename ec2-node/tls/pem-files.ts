@@ -17,7 +17,8 @@ export function badFile({ name }: Pick<PemFile, "name">, problem: string): RaftL
 
 /** Reads a PEM file. Throws `bad-tls-file`, like the other functions here. No error message includes the file's content. */
 export function readPem(flag: string, path: string): PemFile {
-  if (path.includes("-----BEGIN")) throw badFile({ name: flag }, "takes the path of a file, not its text");
+  if (path.includes("-----BEGIN"))
+    throw badFile({ name: flag }, "expects a file path, not the file's content");
   const name = `${flag} ${path}`;
   let bytes: Uint8Array;
   try {

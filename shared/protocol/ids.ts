@@ -28,8 +28,8 @@ const ID_PATTERN = /^[A-Za-z0-9_-]{1,32}$/;
  * matches `[A-Za-z0-9_-]{1,32}` and is not the first segment of a route.
  */
 export function nodeIdProblem(text: string): string | null {
-  if (!ID_PATTERN.test(text)) return "is not 1 to 32 of the characters A-Z a-z 0-9 _ -";
-  if (ROUTE_SEGMENTS.has(text)) return "is the name of a route";
+  if (!ID_PATTERN.test(text)) return "must be 1 to 32 characters from A-Z a-z 0-9 _ -";
+  if (ROUTE_SEGMENTS.has(text)) return "is reserved as a route name";
   return null;
 }
 

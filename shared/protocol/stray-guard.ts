@@ -31,7 +31,10 @@ export function strayGuard(
       ? !reads.some((read) => COMPARE.test(read) && fields[read] === value)
       : OTHERS.test(name) || (isBatch && ATOMIC.test(name));
     if (isStray)
-      return { name, message: `${JSON.stringify(name.slice(0, 40))} guards nothing here: ${advice}` };
+      return {
+        name,
+        message: `${JSON.stringify(name.slice(0, 40))} is not a supported condition here: ${advice}`,
+      };
   }
   return null;
 }

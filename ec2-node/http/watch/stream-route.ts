@@ -85,7 +85,11 @@ class WatchStreams {
       const index = currentIndex(context);
       steps = stepsToWrite(line);
       if (!stream.begin(line, index))
-        throw httpError(429, "overloaded", "large values wait for watchers to read them: try again later");
+        throw httpError(
+          429,
+          "overloaded",
+          "too many large values are waiting for watchers to read them: try again later",
+        );
       void slot.ended.then(() => opened.stream.end(false));
       return new PlainResponse(null, { status: 200, headers: headers(index) }, stream);
     } catch (error) {

@@ -253,6 +253,6 @@ function stagedEntry(entry: Entry, data: Payload, ordinal: number): LogEntry {
 
 /** The end of the log has been replaced while it was read. */
 export function logChangedError(): RaftLiteError {
-  const message = "this log has changed while it was read: ask again";
+  const message = "the log changed while it was being read: try again";
   return new RaftLiteError("log-changed", message, { status: 503 });
 }

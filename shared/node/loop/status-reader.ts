@@ -196,46 +196,50 @@ export class StatusReader {
     const { counters } = reporter;
     return [
       gauge("term", "Current term.", view.term),
-      gauge("is_leader", "1 at the leader, 0 elsewhere.", view.role === "Leader" ? 1 : 0),
+      gauge("is_leader", "1 if this node is the leader, 0 otherwise.", view.role === "Leader" ? 1 : 0),
       gauge("has_leader", "1 when a leader is known.", view.leader === null ? 0 : 1),
-      gauge("healthy", "1 when /health answers 200.", this.health().healthy ? 1 : 0),
-      gauge("quiet", "1 while the cluster has gone quiet until it is needed.", view.quiet ? 1 : 0),
+      gauge("healthy", "1 when /health returns 200.", this.health().healthy ? 1 : 0),
+      gauge("quiet", "1 while the cluster is quiesced.", view.quiet ? 1 : 0),
       gauge("last_index", "Raft index of the newest entry.", view.lastIndex),
-      gauge("durable_index", "Raft index up to which the log is durable here.", view.durableIndex),
+      gauge("durable_index", "Raft index up to which the log is durable on this node.", view.durableIndex),
       gauge("commit_index", "Raft index up to which entries are known to be committed.", view.commitIndex),
       gauge("applied_index", "Raft index up to which entries are applied.", applier.applied),
-      gauge("waiting_commands", "Commands that clients wait for here.", commands.count),
-      gauge("waiting_reads", "Linearizable reads that clients wait for here.", reads.count),
-      gauge("waiting_for_change", "Clients that wait here for a change.", blockingQueries.count),
-      gauge("boot", "How often this data directory has been started.", log.boot),
-      gauge("level", "The level that all members understand.", this.#peers.directory.levels.inForce),
-      gauge("known_level", "The highest level that this release understands.", KNOWN_LEVEL),
+      gauge("waiting_commands", "Pending client commands on this node.", commands.count),
+      gauge("waiting_reads", "Pending linearizable reads on this node.", reads.count),
+      gauge("waiting_for_change", "Clients waiting for a change on this node.", blockingQueries.count),
+      gauge("boot", "Number of times a node has started with this data directory.", log.boot),
+      gauge(
+        "level",
+        "Cluster version (level) that all members support.",
+        this.#peers.directory.levels.inForce,
+      ),
+      gauge("known_level", "Highest cluster version (level) that this release supports.", KNOWN_LEVEL),
       ...(space === null
         ? []
         : [
-            gauge("disk_used_bytes", "What this node's data takes, without free pages.", space.used),
-            gauge("disk_quota_bytes", "What it may take; new values are refused above 90%.", space.quota),
-            gauge(
-              "disk_left_bytes",
-              "By how much it may grow until new values are refused.",
-              bytesLeft(space),
-            ),
+            gauge("disk_used_bytes", "Size of this node's data, excluding free pages.", space.used),
+            gauge("disk_quota_bytes", "Disk quota; new values are rejected above 90% of it.", space.quota),
+            gauge("disk_left_bytes", "Space remaining before new values are rejected.", bytesLeft(space)),
             ...this.#fullnessGauges(space),
-            gauge("database_size_bytes", "The database with its free pages.", space.allocated ?? space.used),
+            gauge(
+              "database_size_bytes",
+              "Size of the database, including free pages.",
+              space.allocated ?? space.used,
+            ),
           ]),
       gauge(
         "sync_pending_seconds",
-        "How long the sync in flight has taken; 0 if there is none.",
+        "Elapsed time of the disk sync in progress; 0 if there is none.",
         slowDisk.waitedMs / 1000,
       ),
       ...this.#expiryGauges(),
-      counter("elections_total", "Elections this node has stood for.", counters.elections),
-      counter("commands_total", "Commands accepted from clients here.", counters.commands),
-      counter("reads_total", "Linearizable reads accepted from clients here.", counters.reads),
-      counter("waits_total", "Waits for a change begun here.", blockingQueries.counters.started),
-      counter("waits_woken_total", "Waits for a change that a change ended.", blockingQueries.counters.woken),
-      counter("messages_total", "Messages taken in from other nodes.", counters.messages),
-      counter("truncations_total", "Times a conflicting end of the log was replaced.", counters.truncations),
+      counter("elections_total", "Elections started by this node.", counters.elections),
+      counter("commands_total", "Client commands accepted by this node.", counters.commands),
+      counter("reads_total", "Linearizable reads accepted from clients by this node.", counters.reads),
+      counter("waits_total", "Blocking queries started on this node.", blockingQueries.counters.started),
+      counter("waits_woken_total", "Blocking queries woken by a change.", blockingQueries.counters.woken),
+      counter("messages_total", "Messages received from other nodes.", counters.messages),
+      counter("truncations_total", "Log truncations caused by conflicting entries.", counters.truncations),
       counter("write_groups_total", "Transactions written and synced.", this.#groupCommit.groups),
     ];
   }
@@ -245,17 +249,17 @@ export class StatusReader {
     const expiries = expiriesOf(options.stateMachine);
     if (expiries === undefined) return [];
     const overdueMs = Math.max(0, clock.wallTime() - (expiries.nextAt ?? Number.POSITIVE_INFINITY));
-    const help = "How long the most overdue key has outlived its expiry here; 0 if no key is due.";
+    const help = "Time since the most overdue key on this node should have expired; 0 if no key is due.";
     return [gauge("expiry_overdue_seconds", help, overdueMs / 1000)];
   }
 
   #fullnessGauges(space: DiskSpace): Metric[] {
     const { full, writesRefused = full && this.#context.view.role === "Leader" } = this.#diskStatus(space);
     return [
-      gauge("disk_full", "1 while this node has no room for new values.", full ? 1 : 0),
+      gauge("disk_full", "1 while this node has no disk space for new values.", full ? 1 : 0),
       gauge(
         "writes_refused",
-        "1 at a leader that refuses new values for lack of room.",
+        "1 if this node is the leader and rejects new values for lack of disk space.",
         writesRefused ? 1 : 0,
       ),
     ];
@@ -267,13 +271,13 @@ export class StatusReader {
     return [
       {
         name: "build_info",
-        help: "Always 1. The labels name this node and its release.",
+        help: "Always 1. The labels identify this node and its release.",
         type: "gauge",
         samples: [{ labels: { node: id, version: RELEASE }, value: 1 }],
       },
       {
         name: "follower_lag_entries",
-        help: "At the leader: entries that a follower has not confirmed.",
+        help: "Entries that a follower has not acknowledged. Reported by the leader.",
         type: "gauge",
         samples: view.peers.flatMap((peer) => {
           const value = this.#context.knownLagOf(peer);
@@ -282,7 +286,7 @@ export class StatusReader {
       },
       {
         name: "follower_up",
-        help: "At a leader that is not quiet: 1 when a follower answered within an election timeout.",
+        help: "1 if a follower responded within an election timeout. Reported by the leader, unless it is quiesced.",
         type: "gauge",
         samples: (view.quiet ? [] : view.peers).map(({ id: follower, contactMs }) => ({
           labels: { follower },

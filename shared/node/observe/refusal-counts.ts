@@ -31,7 +31,7 @@ export class RefusalCounts {
   family(): MetricFamily {
     return {
       name: "refused_requests_total",
-      help: "Requests that were answered with an error, by its code.",
+      help: "Requests that returned an error, by error code.",
       type: "counter",
       samples: [...this.#counts].map(([code, value]) => ({ labels: { code }, value })),
     };

@@ -16,10 +16,7 @@ export class SyncTimes {
   }
 
   histogram(): MetricFamily {
-    return this.#histogram.family(
-      "sync_duration_seconds",
-      "How long a group of writes took until it was durable.",
-    );
+    return this.#histogram.family("sync_duration_seconds", "Time taken to make a group of writes durable.");
   }
 
   summary(): Observation["syncMs"] {

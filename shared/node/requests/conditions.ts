@@ -191,7 +191,7 @@ export class NodeConditions {
   /** Returns the error for a refused request whose known outcome is `outcome`. */
   errorOf({ name, text }: NodeCondition<Blocker>, outcome: "none" | "unknown"): RaftLiteError {
     if (name === "quarantined" || name === "contradicted" || name === "diverged")
-      return noLeaderError("this node serves no client", outcome, text);
+      return noLeaderError("this node is not serving clients", outcome, text);
     const code = name === "unfit-program" ? this.#compatibility.problem!.code : name;
     return new RaftLiteError(code, text, { status: 503, details: { outcome } });
   }
@@ -231,7 +231,7 @@ export class NodeConditions {
       case "no-data":
         return catchUp.hasData
           ? null
-          : `node ${id} has no data yet: ask another node, or wait until its /health answers 200`;
+          : `node ${id} has no data yet: try another node, or wait until its /health returns 200`;
       case "follower-lost-entries": {
         const follower = view.peers.find(({ lostEntries }) => lostEntries);
         return follower === undefined ? null : lostEntriesText(follower.id);
@@ -262,7 +262,7 @@ export class NodeConditions {
     const now = clock.now();
     const silentMs = now - (raft.contactAt() ?? now);
     if (silentMs <= maxElectionTimeoutMs) return null;
-    const whom = raft.role === "Leader" ? "no majority" : `nothing of leader ${raft.leader}`;
-    return `${whom} was heard for ${(silentMs / 1000).toFixed(1)} s`;
+    const whom = raft.role === "Leader" ? "a majority" : `leader ${raft.leader}`;
+    return `no contact with ${whom} for ${(silentMs / 1000).toFixed(1)} s`;
   }
 }

@@ -181,8 +181,8 @@ export class ReadIndexQueue {
 
 function unconfirmedError(leader: NodeId | null, whyNoAnswer: () => string | null): RaftLiteError {
   if (leader === null)
-    return noLeaderError("no leader was known in time to confirm the read", "none", whyNoAnswer());
+    return noLeaderError("timed out waiting for a leader to confirm the read", "none", whyNoAnswer());
   const details = { outcome: "none", leader };
-  const message = withCause("no majority confirmed the read in time", whyNoAnswer());
+  const message = withCause("timed out waiting for a majority to confirm the read", whyNoAnswer());
   return new RaftLiteError("timeout", message, { status: 503, details });
 }

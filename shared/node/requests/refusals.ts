@@ -34,7 +34,7 @@ export function deposedError(
   why: () => string | null,
 ): RaftLiteError {
   if (outcome === "none") return notLeaderError(leader, leaderUrl, why);
-  const message = "this node lost its leadership; the command may have been carried out, or may yet be";
+  const message = "this node lost leadership; the command may have been carried out, or may be later";
   return new RaftLiteError("not-leader", message, { status: 503, details: { outcome, leader } });
 }
 
@@ -45,7 +45,7 @@ export function deposedError(
 export const MAX_WAITING = 10_000;
 
 export function overloadedError(waiting: number): RaftLiteError {
-  const message = `too much is waiting at this node (${waiting} requests): try again soon`;
+  const message = `this node is overloaded (${waiting} pending requests): try again soon`;
   return new RaftLiteError("overloaded", message, { status: 429 });
 }
 
@@ -54,12 +54,12 @@ export const STORAGE_FULL = "storage-full";
 
 export function storageFullError(): RaftLiteError {
   const message =
-    "the disks of the cluster are nearly full, and the command was not carried out: delete keys, or give the nodes more room";
+    "the cluster's disks are nearly full, so the command was not carried out: delete keys, or add disk space";
   return new RaftLiteError(STORAGE_FULL, message, { status: 507, details: { outcome: "none" } });
 }
 
 export function tooLargeError(bytes: number, limitBytes: number): RaftLiteError {
-  const message = `a command is at most ${limitBytes} bytes, this one is ${bytes}`;
+  const message = `the command is ${bytes} bytes, which exceeds the limit of ${limitBytes} bytes`;
   return new RaftLiteError("command-too-large", message, { status: 413 });
 }
 
@@ -79,8 +79,8 @@ export function unavailableError(
 /** Returns the error for a command that some members may not support yet. `cause` names those members. */
 export function olderMembersError(cause: string | null = null): RaftLiteError {
   const message =
-    "the command is new, and not all members are known to run a program that knows it: it was not carried out. Send it again " +
-    "when they do";
+    "not all members are known to support this new command, so it was not carried out. Try again " +
+    "when all members run a program that supports it";
   return new RaftLiteError("older-members", withCause(message, cause), {
     status: 409,
     details: { outcome: "none" },
@@ -89,14 +89,13 @@ export function olderMembersError(cause: string | null = null): RaftLiteError {
 
 /** Returns the error for a first expiring put whose timeout was too short for the leader to raise the level. */
 export function levelTimeoutError(leader: NodeId): RaftLiteError {
-  const message = "the leader did not enable expiry in time; the command was not carried out";
+  const message = "timed out waiting for the leader to enable key expiry; the command was not carried out";
   return new RaftLiteError("timeout", message, { status: 503, details: { outcome: "none", leader } });
 }
 
 /** Returns the error for a held command at a node that has not learned in time whether the cluster supports it. */
 export function levelUnknownError(leader: NodeId, cause: string | null): RaftLiteError {
-  const message =
-    "this node did not learn in time whether the cluster supports the command; it was not executed";
+  const message = "timed out checking whether the cluster supports the command; it was not executed";
   return new RaftLiteError("timeout", withCause(message, cause), {
     status: 503,
     details: { outcome: "none", leader },
@@ -107,15 +106,15 @@ export function levelUnknownError(leader: NodeId, cause: string | null): RaftLit
 export function noExpiryError(): RaftLiteError {
   const message =
     "this node's program wraps the key-value store and cannot expire keys: the put was not carried out. Run the store " +
-    "itself, or a subclass of it, at every member";
+    "itself, or a subclass of it, on every member";
   return new RaftLiteError("older-members", message, { status: 409, details: { outcome: "none" } });
 }
 
 /** Returns the error for a stale read on a restarted node whose state may still lack acknowledged commands. */
 export function commitUnknownError(): RaftLiteError {
   const message =
-    "this node was started again and has not found out yet which of its newest entries were committed; " +
-    "it does when there is a leader";
+    "this node has restarted and does not know yet which of its latest entries were committed; " +
+    "try again when there is a leader";
   return new RaftLiteError("commit-unknown", message, { status: 503, details: { outcome: "none" } });
 }
 
@@ -125,12 +124,16 @@ export function commitUnknownError(): RaftLiteError {
  * (`until`).
  */
 export function callExpiredError(until: number, time: number): RaftLiteError {
-  const message = `the call came ${Math.ceil((time - until) / 1000)} s after its time limit, by the log's time; this attempt was not executed`;
+  const message =
+    `the call arrived ${Math.ceil((time - until) / 1000)} s after its deadline, according to the log's clock; ` +
+    "this attempt was not executed";
   return new RaftLiteError("call-expired", message, { status: 503, details: { outcome: "none", time } });
 }
 
 export function callTooEarlyError(until: number, time: number): RaftLiteError {
-  const message = `the call's time limit is ${Math.ceil((until - time) / 1000)} s ahead of the log's time; this attempt was not executed`;
+  const message =
+    `the call's deadline is ${Math.ceil((until - time) / 1000)} s ahead of the log's clock; ` +
+    "this attempt was not executed";
   return new RaftLiteError("call-too-early", message, { status: 503, details: { outcome: "none", time } });
 }
 
@@ -141,12 +144,12 @@ export function callIdReusedError(): RaftLiteError {
 }
 
 export function tooManyCallsError(count: number): RaftLiteError {
-  const message = `this node keeps the ids of ${count} recent writes, and has no room for more: try again soon`;
+  const message = `this node has reached its limit of ${count} recent write ids: try again soon`;
   return new RaftLiteError("overloaded", message, { status: 429 });
 }
 
 export function resultLostError(): RaftLiteError {
-  const message = "the call was carried out once, and its result is no longer kept: read the state";
+  const message = "the call was executed once, but its result is no longer available: read the current state";
   return new RaftLiteError("result-lost", message, {
     status: 500,
     details: { outcome: "unknown", applied: true },

@@ -108,7 +108,7 @@ export class Renewals {
       if (due.group.size === 0) this.#answered.delete(due.group);
       due.reject(
         noLeaderError(
-          "no leader has confirmed the renewal in time",
+          "timed out waiting for a leader to confirm the renewal",
           "unknown",
           this.#conditions.whyNoLeader(),
         ),

@@ -128,6 +128,6 @@ function notStartedError(): RaftLiteError {
 }
 
 function noCopyError(): RaftLiteError {
-  const message = "the state machine of this node offers no copy of its state (StateMachine.stateTables)";
+  const message = "this node's state machine does not support copying its state (StateMachine.stateTables)";
   return new RaftLiteError("no-copy", message, { status: 501 });
 }

@@ -109,13 +109,15 @@ export class CommitWatch {
         isMember(voters, id) && (matchIndex < needed || isUnreached(contactMs)),
     );
     const isAble = (id: NodeId) => Number(!late.some((one) => one.id === id));
-    if (quorumValue(voters, isAble, 0) > 0) return isStuck ? `leader ${self} waits for its disk` : null;
+    if (quorumValue(voters, isAble, 0) > 0) return isStuck ? `leader ${self} is waiting for its disk` : null;
     const causes = late.map(({ id, matchIndex, contactMs }) => {
       const address = this.#known.addressOf(id) ?? "an unknown address";
       const lag = this.#context.lagOf(matchIndex);
-      const seen = isUnreached(contactMs) ? "does not answer" : `lacks ${plural(lag, "entry", "entries")}`;
+      const seen = isUnreached(contactMs)
+        ? "does not respond"
+        : `is missing ${plural(lag, "entry", "entries")}`;
       return `${id} at ${address} ${this.#health.problemAt(address) ?? seen}`;
     });
-    return `no majority takes the entries of leader ${self}: ${causes.join(", ")}`;
+    return `leader ${self} cannot replicate to a majority: ${causes.join(", ")}`;
   }
 }

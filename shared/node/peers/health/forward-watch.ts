@@ -72,7 +72,10 @@ export class ForwardWatch {
   problem(): string | null {
     const blocked = this.#blocked();
     if (blocked === null || this.#commits.writeProblem() !== null) return null;
-    return `this node hears leader ${blocked.leader} but cannot forward writes to it: calls of ${sizeText(blocked.bytes)} keep failing`;
+    return (
+      `this node receives heartbeats from leader ${blocked.leader} but cannot forward writes to it: ` +
+      `RPCs of ${sizeText(blocked.bytes)} keep failing`
+    );
   }
 
   #blocked(): ForwardStreak["subject"] | null {

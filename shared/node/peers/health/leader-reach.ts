@@ -124,9 +124,9 @@ export class LeaderReach {
     const leader = this.#unreached();
     if (leader === null) return null;
     const address = this.#known.addressOf(leader);
-    const start = `this node hears leader ${leader} but cannot call it`;
+    const start = `this node receives heartbeats from leader ${leader} but cannot reach it`;
     if (address === null) return `${start}: its address is not known`;
-    const problem = this.#health.problemAt(address) ?? "leads to another node, or refuses this one";
+    const problem = this.#health.problemAt(address) ?? "belongs to another node, or rejects this node";
     return `${start}: ${address} ${problem}`;
   }
 
