@@ -43,7 +43,7 @@ export async function writeCertificate(work: ApplyContext): Promise<string> {
   for (const id of outdated)
     if (!(await fetchOn(account, instanceOf(now, id)!.id, "certificate"))) missed.push(id);
   if (outdated.length > 0) await overwrite(parameter.Value);
-  return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one after the other`;
+  return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one at a time`;
 }
 
 async function writeCa({ account, issuer }: ApplyContext): Promise<Issued> {

@@ -42,5 +42,8 @@ export async function createOnce<T>(work: ApplyContext, creation: Creation<T>): 
     const seen = await poll(account.pace, () => creation.find(id ?? ""), { withinMs: SEEN_WITHIN_MS });
     if (seen !== undefined) return seen;
   }
-  throw new RaftLiteError("not-seen", `${creation.what} was made and cannot be found: run the command again`);
+  throw new RaftLiteError(
+    "not-seen",
+    `${creation.what} was created but cannot be found: run the command again`,
+  );
 }

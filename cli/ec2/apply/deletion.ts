@@ -43,7 +43,7 @@ export async function deleteGroup(
   await account.callIgnoring(
     /^InvalidGroup(Id)?\.NotFound$/,
     () => account.ec2.deleteSecurityGroup({ GroupId: groupId }),
-    { ...IN_USE, subject: `the security group ${groupId}, while something else uses it` },
+    { ...IN_USE, subject: `the security group ${groupId}, which may still be in use` },
   );
 }
 
@@ -91,7 +91,7 @@ export async function deleteBucket({ account }: ApplyContext): Promise<void> {
     if (refused !== undefined) {
       throw new RaftLiteError(
         "bucket-not-emptied",
-        `${refused.Key} in the bucket ${bucket.Bucket} could not be deleted: ${refused.Code}: empty the bucket, and run the command again`,
+        `cannot delete ${refused.Key} from bucket ${bucket.Bucket} (${refused.Code}): empty the bucket and run the command again`,
       );
     }
   }

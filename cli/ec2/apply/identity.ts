@@ -101,8 +101,8 @@ export async function uploadBundle(work: ApplyContext, { bundle }: StepOf<"uploa
   if (own.sha256 !== bundle.sha256) {
     throw new RaftLiteError(
       "bundle-missing",
-      `the cluster runs the bundle ${bundleText(bundle)}, which is no longer in its bucket, and this is ${bundleText(own)}: ` +
-        `\`${account.commandLine("update")}\` brings all nodes to this one`,
+      `the cluster runs bundle ${bundleText(bundle)}, which is no longer in its bucket: ` +
+        `run \`${account.commandLine("update")}\` to deploy the local bundle, ${bundleText(own)}`,
     );
   }
   const object = {

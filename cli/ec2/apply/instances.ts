@@ -45,7 +45,8 @@ export async function runInstance(work: ApplyContext, { node }: StepOf<"run-inst
   }
   throw new RaftLiteError(
     "launch-failed",
-    `AWS ended ${LAUNCHES} instances of ${node} right after their start: "aws ec2 describe-instances --region ${work.account.region}" shows the reason of each`,
+    `AWS terminated ${LAUNCHES} instances of ${node} right after launch: ` +
+      `run "aws ec2 describe-instances --region ${work.account.region}" to see why`,
   );
 }
 
@@ -167,7 +168,8 @@ export async function waitForInstance(
     if (State?.Name !== "terminated") return State?.Name;
     throw new RaftLiteError(
       "instance-ended",
-      `the instance ${id} was ended (${printable(StateReason?.Message ?? "AWS gives no reason")}): run \`${account.commandLine("up")}\` again`,
+      `instance ${id} was terminated (${printable(StateReason?.Message ?? "no reason given")}): ` +
+        `run \`${account.commandLine("up")}\` again`,
     );
   };
   const isWanted = (state?: InstanceStateName): boolean => state !== undefined && states.includes(state);
@@ -179,7 +181,8 @@ export async function waitForInstance(
   if (isWanted(last)) return;
   throw new RaftLiteError(
     "instance-stuck",
-    `the instance ${id} is ${last ?? "not to be found"} and not ${states[0]} after ${STATE_WITHIN_MS / 1000} s: run the command again`,
+    `timed out after ${STATE_WITHIN_MS / 1000} s waiting for instance ${id} to be ${states[0]} (it is ${last ?? "missing"}): ` +
+      "run the command again",
   );
 }
 

@@ -203,5 +203,5 @@ export function placedNode({ record }: FoundResources, node: NodeName): PlacedNo
 
 function requireGroup({ group }: FoundResources): FoundGroup {
   if (group !== null) return group;
-  throw new RaftLiteError("group-missing", "the cluster's security group is gone: run `up`");
+  throw new RaftLiteError("group-missing", "the cluster's security group no longer exists: run `up`");
 }

@@ -105,7 +105,7 @@ export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-
     throw new RaftLiteError(
       "volume-not-attached",
       `the data volume of ${node} (${volume.id}) could not be attached to ${instance.id} within ${ATTACHED_WITHIN_MS / 1000} s: ` +
-        "run the command again; if it is attached elsewhere, detach it there first",
+        "run the command again; if it is attached elsewhere, detach it first",
     );
   }
   work.found.volumes = changed(work.found.volumes, volume.id, { instanceId: instance.id });

@@ -21,7 +21,7 @@ export async function createTokens({ account, found }: ApplyContext): Promise<st
   if (list === undefined) throw changedMeanwhile(account);
   found.tokens = list;
   const missed = await distributeTokens(account, found);
-  return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one after the other`;
+  return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one at a time`;
 }
 
 /**

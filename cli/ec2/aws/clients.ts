@@ -18,7 +18,7 @@ export async function openClients(region: string | undefined, silenceMs: number 
   // Read AWS_DEFAULT_REGION here, because the JavaScript SDK ignores it, unlike AWS's other SDKs.
   const wanted = region ?? process.env.AWS_REGION ?? process.env.AWS_DEFAULT_REGION;
   if (wanted && !/^[a-z]{2,}(?:-[a-z]+)+-\d+$/.test(wanted)) {
-    throw usageError(`--region: "${wanted}" is not a region of AWS, such as us-east-1`);
+    throw usageError(`--region: "${wanted}" is not an AWS region (for example, us-east-1)`);
   }
   // Use `socketTimeout`, because the SDK's `requestTimeout` only prints a warning.
   const requestHandler = { connectionTimeout: 10_000, socketTimeout: silenceMs };
@@ -35,7 +35,7 @@ export async function openClients(region: string | undefined, silenceMs: number 
       const profile = process.env.AWS_PROFILE;
       const cause = profile ? ` (the profile ${profile} has none, or does not exist)` : "";
       throw usageError(
-        `no region is set${cause}: give --region, such as --region us-east-1, or set AWS_REGION`,
+        `no region is set${cause}: pass --region (for example, --region us-east-1) or set AWS_REGION`,
       );
     }),
     ec2,

@@ -82,11 +82,12 @@ async function fromContainer({ connectionTimeout, socketTimeout }: Timeouts): Re
     const timer = setTimeout(resolve, withinMs, null);
     const outcome = await Promise.race([request().catch((error: Error) => error), expired]);
     clearTimeout(timer);
-    if (outcome === null) throw asSourceError(new Error("the container's endpoint does not answer"));
+    if (outcome === null)
+      throw asSourceError(new Error("the container credentials endpoint is not responding"));
     if ("accessKeyId" in outcome) return outcome;
     const pauseMs = RETRY_PAUSES_MS[attempt];
     if (pauseMs === undefined) {
-      throw asSourceError(new Error(`the container's endpoint keeps failing: ${outcome.message}`));
+      throw asSourceError(new Error(`the container credentials endpoint keeps failing: ${outcome.message}`));
     }
     await sleep(pauseMs);
   }
@@ -98,7 +99,7 @@ function keysInEnvironment(): Awaited<ReturnType<CredentialProvider>> | null {
   const sessionToken = process.env.AWS_SESSION_TOKEN;
   if (!accessKeyId) return null;
   if (secretAccessKey) return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) };
-  const message = "AWS_ACCESS_KEY_ID is set, and AWS_SECRET_ACCESS_KEY is not: set both, or neither";
+  const message = "AWS_ACCESS_KEY_ID is set but AWS_SECRET_ACCESS_KEY is not: set both or neither";
   throw new RaftLiteError("no-credentials", message);
 }
 

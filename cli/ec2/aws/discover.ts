@@ -182,7 +182,7 @@ async function findBucket(account: Account): Promise<FoundResources["bucket"]> {
   const ignoreAbsence = (error: unknown): undefined => {
     if (httpStatus(error) !== 404 && awsCode(error) !== "NoSuchBucket") throw error;
   };
-  const subject = `the bucket ${bucket.Bucket}, which may be another account's`;
+  const subject = `the bucket ${bucket.Bucket}, which may belong to another account`;
   const head = await account.call(() => account.s3.headBucket(bucket).catch(ignoreAbsence), { subject });
   if (head === undefined) return null;
   const tagging = await account.callIgnoring(/^NoSuchTagSet|^NoSuchBucket$/, () =>

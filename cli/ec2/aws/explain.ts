@@ -48,7 +48,7 @@ export function isFailing(error: unknown): boolean {
 }
 
 export const PROFILE_ADVICE =
-  "if the account may create no role, start the cluster with --instance-profile NAME, an existing profile (in a Learner Lab: LabInstanceProfile)";
+  "if the account cannot create roles, pass --instance-profile NAME to use an existing profile (in a Learner Lab: LabInstanceProfile)";
 
 /** The actions that `up` needs only for a role of the cluster's own. */
 export const OWN_ROLE_ACTIONS =
@@ -62,12 +62,12 @@ const EXPIRED = /^(ExpiredToken|ExpiredTokenException|RequestExpired|TokenRefres
 const NOT_ACCEPTED =
   /^(AuthFailure|InvalidClientTokenId|UnrecognizedClientException|SignatureDoesNotMatch|InvalidAccessKeyId|InvalidSignatureException|IncompleteSignature|OptInRequired)$/;
 const UNREACHABLE: Readonly<Record<string, string>> = {
-  ECONNREFUSED: "nobody listens there",
-  ECONNRESET: "the connection was cut",
-  EHOSTUNREACH: "there is no way to it",
-  ENETUNREACH: "there is no network",
-  ETIMEDOUT: "it does not answer",
-  TimeoutError: "it does not answer",
+  ECONNREFUSED: "connection refused",
+  ECONNRESET: "connection reset",
+  EHOSTUNREACH: "no route to host",
+  ENETUNREACH: "network is unreachable",
+  ETIMEDOUT: "timed out",
+  TimeoutError: "timed out",
 };
 
 /** A limit that another command may get around. It is in an error's `details.limit`, for advice.ts. */
@@ -75,8 +75,9 @@ type LimitKind = "vcpus" | "instance-type" | "addresses";
 
 type Explanation = readonly [code: string, message: string, limit?: LimitKind | undefined];
 
-export const MORE_VCPUS = 'ask for more in Service Quotas ("Running On-Demand Standard instances")';
-export const MORE_ADDRESSES = 'release some, or ask for more in Service Quotas ("EC2-VPC Elastic IPs")';
+export const MORE_VCPUS = 'request an increase in Service Quotas ("Running On-Demand Standard instances")';
+export const MORE_ADDRESSES =
+  'release some, or request an increase in Service Quotas ("EC2-VPC Elastic IPs")';
 
 /** Wraps an SDK error in a one-line error that says what happened and what to do. Returns RaftLiteErrors unchanged. */
 export function explain(error: unknown, context: ErrorContext): RaftLiteError {
@@ -94,7 +95,7 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
   const said = firstLine(error);
   if (code === "CredentialsProviderError" || code === "TokenProviderError") {
     if (/expired/i.test(said)) {
-      return ["credentials-expired", `the session of your AWS credentials has expired: ${said}`];
+      return ["credentials-expired", `your AWS session has expired: ${said}`];
     }
     // Keep all lines of the message, because the output of a credential_process follows the first line.
     const reason = printable((error as Error).message.trim().replace(/\s*\n\s*/g, ": "));
@@ -110,7 +111,7 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
   if (system === "ENOTFOUND" || system === "EAI_AGAIN") {
     return [
       "region-unknown",
-      `cannot find AWS in ${region}: is that a region, and does this machine reach the network?`,
+      `cannot resolve the AWS endpoint for ${region}: check the region name and your network connection`,
     ];
   }
   const unreachable = UNREACHABLE[system] ?? UNREACHABLE[code];
@@ -118,7 +119,7 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
   if (isThrottled(error)) {
     return [
       "aws-busy",
-      `${action}: AWS is still too busy (${code}): run the command again later${awsReason(error)}`,
+      `AWS is still throttling ${action} (${code}): run the command again later${awsReason(error)}`,
     ];
   }
   const limit = limitReached(code, context);
@@ -126,13 +127,14 @@ function explanation(error: unknown, context: ErrorContext): Explanation {
   if (action === "ec2:RunInstances" && /instance ?profile/i.test(said)) {
     return [
       "instance-profile-unusable",
-      `EC2 cannot use the instance profile: check the name after --instance-profile, if you gave one; "aws iam list-instance-profiles" lists the profiles${awsReason(error)}`,
+      "EC2 cannot use the instance profile: check the --instance-profile name, " +
+        `if you passed one; "aws iam list-instance-profiles" lists the profiles${awsReason(error)}`,
     ];
   }
   if (isFailing(error)) {
     return [
       "aws-failing",
-      `${action}: AWS fails in ${region} (${code || said}): run the command again later${code && awsReason(error)}`,
+      `${action} failed with an AWS error in ${region} (${code || said}): run the command again later${code && awsReason(error)}`,
     ];
   }
   return ["aws-error", `${action} failed: ${code}${code === "" ? "" : ": "}${said}`];
@@ -145,7 +147,7 @@ function refusalOf(error: unknown, { action, cluster, region, subject }: ErrorCo
   if (LAB_ENDED.test(said)) {
     return [
       "credentials-expired",
-      "the lab's session has ended: start the lab again, and open a new CloudShell or set the lab's new credentials",
+      "the lab session has ended: restart the lab, then open a new CloudShell or set the lab's new credentials",
     ];
   }
   if (EXPIRED.test(code)) {
@@ -154,13 +156,15 @@ function refusalOf(error: unknown, { action, cluster, region, subject }: ErrorCo
   if (NOT_ACCEPTED.test(code)) {
     return [
       "credentials-refused",
-      `AWS does not accept these credentials in ${region} (${code}): are they right, and is this region enabled for the account?`,
+      `AWS rejected the credentials in ${region} (${code}): ` +
+        "check that they are correct and that the region is enabled for the account",
     ];
   }
   if (!DENIED.test(code) && httpStatus(error) !== 403) return null;
   const remedy = /explicit deny|service control policy/.test(said)
-    ? "a policy of the account or its organization forbids it, so more permissions do not help; ask the administrator what is allowed"
-    : `allow it to the user or role of your credentials; \`${ec2Line("doctor", cluster, region)} --policy\` prints a policy with all that is needed`;
+    ? "an account or organization policy denies it, so adding permissions will not help; ask the administrator what is allowed"
+    : "grant it to your IAM user or role; " +
+      `\`${ec2Line("doctor", cluster, region)} --policy\` prints a policy with all required permissions`;
   return [
     "not-permitted",
     `not permitted: ${action}${alsoNeeded(error, action)}${subject === undefined ? "" : ` (${subject})`}: ` +
@@ -182,7 +186,7 @@ export function awsReason(error: unknown): string {
 function alsoNeeded(error: unknown, action: string): string {
   const said = error instanceof Error ? error.message : "";
   const needed = /not authorized to perform:? ([a-z0-9-]+:[A-Za-z]+)/.exec(said)?.[1] ?? action;
-  return needed === action ? "" : `, for want of ${needed}`;
+  return needed === action ? "" : `, which requires ${needed}`;
 }
 
 function limitReached(code: string, { region, subject = "it" }: ErrorContext): Explanation | null {
@@ -192,7 +196,7 @@ function limitReached(code: string, { region, subject = "it" }: ErrorContext): E
     case "InsufficientCapacity":
       return [
         "no-capacity",
-        `AWS has no room at present for ${subject}: run the command again later`,
+        `AWS currently has no capacity for ${subject}: run the command again later`,
         "instance-type",
       ];
     case "Unsupported":
@@ -200,35 +204,36 @@ function limitReached(code: string, { region, subject = "it" }: ErrorContext): E
     case "InvalidInstanceType":
       return [
         "instance-type-not-offered",
-        `AWS does not offer ${subject}: take another --region`,
+        `AWS does not offer ${subject}: choose another --region`,
         "instance-type",
       ];
     case "AddressLimitExceeded":
       return [
         "quota-reached",
-        `the account's quota of Elastic IP addresses in ${region} is reached: ${MORE_ADDRESSES}`,
+        `the account has reached its Elastic IP address quota in ${region}: ${MORE_ADDRESSES}`,
         "addresses",
       ];
     case "VcpuLimitExceeded":
     case "InstanceLimitExceeded":
       return [
         "quota-reached",
-        `the account's quota of running instances in ${region} is reached: ${MORE_VCPUS}`,
+        `the account has reached its quota of running instances in ${region}: ${MORE_VCPUS}`,
         code === "VcpuLimitExceeded" ? "vcpus" : undefined,
       ];
     case "PendingVerification":
-      return ["account-not-ready", `AWS is still checking the account for ${region}: try again later`];
+      return ["account-not-ready", `AWS is still verifying the account for ${region}: try again later`];
     case "Gateway.NotAttached":
       return [
         "no-internet-gateway",
-        "the network has no internet gateway, so a public address is of no use: attach one",
+        "the VPC has no internet gateway, which public addresses require: attach one",
         "addresses",
       ];
   }
   if (!/LimitExceeded|^TooMany/.test(code)) return null;
   return [
     "quota-reached",
-    `a quota of the account in ${region} is reached (${code}) for ${subject}: ask for more in Service Quotas, or delete what is not needed`,
+    `the account has reached a quota in ${region} (${code}) for ${subject}: ` +
+      "request an increase in Service Quotas, or delete unused resources",
   ];
 }
 

@@ -25,7 +25,7 @@ export async function findImage(account: Account, instanceType: string) {
   if (id === undefined) {
     throw new RaftLiteError(
       "no-image",
-      `there is no image of Amazon Linux 2023 for ${architecture} in ${account.region}: take another --region`,
+      `no Amazon Linux 2023 image found for ${architecture} in ${account.region}: choose another --region`,
     );
   }
   const rootDevice = newest?.RootDeviceName ?? ROOT_DEVICE;

@@ -22,7 +22,8 @@ export async function findNetwork(account: Account, given: readonly string[]): P
   if (vpcId === undefined) {
     throw new RaftLiteError(
       "no-default-network",
-      `the account has no default VPC in ${account.region}: give subnets of three zones with --subnets, or make one with "aws ec2 create-default-vpc --region ${account.region}"`,
+      `the account has no default VPC in ${account.region}: pass --subnets with subnets in three zones, ` +
+        `or create a default VPC with "aws ec2 create-default-vpc --region ${account.region}"`,
     );
   }
   const subnets = await findSubnets(account, [
@@ -38,7 +39,8 @@ async function givenNetwork(account: Account, given: readonly string[]): Promise
   if (missing.length > 0) {
     throw new RaftLiteError(
       "subnet-unknown",
-      `there is no subnet ${missing.join(", ")} in ${account.region}: "aws ec2 describe-subnets --region ${account.region}" lists what there is`,
+      `subnet ${missing.join(", ")} not found in ${account.region}: ` +
+        `"aws ec2 describe-subnets --region ${account.region}" lists the available subnets`,
     );
   }
   const vpcs = new Set(subnets.map(({ VpcId = "" }) => VpcId));
@@ -46,7 +48,7 @@ async function givenNetwork(account: Account, given: readonly string[]): Promise
   if (vpcs.size === 1) return { vpcId, subnets: subnets.map(choiceOf) };
   throw new RaftLiteError(
     "subnets-apart",
-    `--subnets: they are of ${vpcs.size} networks (${[...vpcs].join(", ")}), and a cluster is in one`,
+    `--subnets: the subnets are in ${vpcs.size} VPCs (${[...vpcs].join(", ")}), but must all be in one`,
   );
 }
 
@@ -102,7 +104,8 @@ export async function requireOffered(
   if (refused.length === 0) return;
   throw new RaftLiteError(
     "instance-type-not-offered",
-    `${instanceType} is not offered in ${refused.map(({ zone, id }) => `${zone} (${id})`).join(", ")}, where the cluster lives: take another --instance-type`,
+    `${instanceType} is not offered in ${refused.map(({ zone, id }) => `${zone} (${id})`).join(", ")}, ` +
+      "where the cluster runs: choose another --instance-type",
   );
 }
 
@@ -115,7 +118,7 @@ export async function architectureOf(account: Account, instanceType: string): Pr
   if (type === undefined) {
     throw new RaftLiteError(
       "instance-type-not-offered",
-      `there is no instance type ${instanceType} in ${account.region}: take another --instance-type, such as t3.small`,
+      `instance type ${instanceType} not found in ${account.region}: choose another --instance-type, such as t3.small`,
     );
   }
   const architectures = type.ProcessorInfo?.SupportedArchitectures ?? [];
@@ -123,6 +126,6 @@ export async function architectureOf(account: Account, instanceType: string): Pr
   if (architectures.includes("x86_64")) return "x86_64";
   throw new RaftLiteError(
     "instance-type-not-fitting",
-    `${instanceType} runs neither x86_64 nor arm64: take another --instance-type, such as t3.small`,
+    `${instanceType} supports neither x86_64 nor arm64: choose another --instance-type, such as t3.small`,
   );
 }

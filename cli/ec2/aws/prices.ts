@@ -91,8 +91,8 @@ export function estimateCost({ nodes, instanceType, dataGb, isPrivate, subnetAdd
 /** Formats a cost estimate for the printed plan. `region` is the cluster's region. */
 export function costLines(estimate: ReturnType<typeof estimateCost>, region: string): string[] {
   const { items, unknown, usdPerMonth, usdPerHour } = estimate;
-  const rows = [...items, { what: unknown.length === 0 ? "total" : "without it", usdPerMonth }].map(
-    ({ what, usdPerMonth: usd }) => ({ what, amount: usd === null ? "no price known" : dollars(usd) }),
+  const rows = [...items, { what: unknown.length === 0 ? "total" : "subtotal", usdPerMonth }].map(
+    ({ what, usdPerMonth: usd }) => ({ what, amount: usd === null ? "price unknown" : dollars(usd) }),
   );
   const widest = Math.max(...rows.map(({ what }) => what.length));
   const amounts = Math.max(...rows.map(({ amount }) => amount.length));
@@ -100,7 +100,8 @@ export function costLines(estimate: ReturnType<typeof estimateCost>, region: str
   return [
     ...lines.slice(0, -1),
     `${lines.at(-1)} a month, ${dollars(usdPerHour, 3)} an hour`,
-    `An estimate: on-demand list of ${PRICES_REGION}, ${PRICES_OF}${region === PRICES_REGION ? "" : `; ${region} has prices of its own`}.`,
+    `Estimated from on-demand prices in ${PRICES_REGION}, ` +
+      `${PRICES_OF}${region === PRICES_REGION ? "" : `; prices in ${region} may differ`}.`,
     "Traffic between zones and out of the region is extra.",
   ];
 }

@@ -20,7 +20,7 @@ export function isStandardFamily(instanceType: string): boolean {
 export async function vcpuQuota(account: Account): Promise<number | string> {
   try {
     const { Quota } = await account.quotas.getServiceQuota({ ServiceCode: "ec2", QuotaCode: VCPU_QUOTA });
-    return Quota?.Value ?? "Service Quotas gives no number";
+    return Quota?.Value ?? "Service Quotas returned no value";
   } catch (error) {
     if (error instanceof RaftLiteError) return error.message;
     throw error;
@@ -82,10 +82,9 @@ export async function fittingType(
 
 /** Returns the vCPUs that are allowed, in use, and needed for `count` more instances, or the reason why that is not known. */
 export async function vcpuDemand(account: Account, instanceType: string, count: number) {
-  if (!isStandardFamily(instanceType))
-    return `${instanceType} has a quota of its own, which is not looked at`;
+  if (!isStandardFamily(instanceType)) return `${instanceType} has a separate quota, which is not checked`;
   const quota = await vcpuQuota(account);
-  if (typeof quota === "string") return `the quota is not known (${quota})`;
+  if (typeof quota === "string") return `the quota is unknown (${quota})`;
   const [used, each] = await Promise.all([vcpusRunning(account), totalVcpus(account, [instanceType])]);
   return { quota, used, needed: count * each };
 }

@@ -18,6 +18,6 @@ export async function requireRegion(region: string): Promise<void> {
   const [meant] = names.filter((name) => distance(name) <= 3).sort((a, b) => distance(a) - distance(b));
   throw new RaftLiteError(
     "region-unknown",
-    `AWS has no region ${region}${meant === undefined ? ": aws ec2 describe-regions --region us-east-1 lists them" : `: did you mean ${meant}?`}`,
+    `unknown AWS region ${region}${meant === undefined ? ": list the regions with aws ec2 describe-regions --region us-east-1" : `: did you mean ${meant}?`}`,
   );
 }

@@ -42,7 +42,8 @@ export async function runRemotely(
   if (sent === undefined) {
     throw new RaftLiteError(
       "instance-not-managed",
-      `${instanceId} has not reported to Systems Manager: it may be starting still (that takes a minute or two), or have no way to the internet`,
+      `${instanceId} has not registered with Systems Manager: ` +
+        "it may still be starting (this takes a minute or two), or have no internet access",
     );
   }
   const invocation = { CommandId: sent.Command?.CommandId ?? "", InstanceId: instanceId };
@@ -54,7 +55,7 @@ export async function runRemotely(
   if (result === undefined || !hasEnded(result)) {
     throw new RaftLiteError(
       "remote-timeout",
-      `what was asked of ${instanceId} through Systems Manager has not ended: it may yet (command ${invocation.CommandId})`,
+      `timed out waiting for Systems Manager command ${invocation.CommandId} on ${instanceId}: it may still complete`,
     );
   }
   const { Status = "", StandardOutputContent = "", StandardErrorContent = "" } = result;

@@ -16,7 +16,7 @@ const SIMULATED = /^(?:iam|s3|ssm):/;
  */
 export async function simulateOperator(account: Account, instanceProfile?: string) {
   const source = policySource(account);
-  if (source === null) return `IAM cannot be asked about ${account.caller}`;
+  if (source === null) return `cannot run an IAM simulation for ${account.caller}`;
   const denied = new Set<string>();
   let asked = 0;
   // With a given profile, IAM is needed only to pass its role, and the trial launch checks that.

@@ -40,14 +40,14 @@ install_node() {
     if dnf install -y -q nodejs24 || dnf install -y -q nodejs22; then return; fi
     sleep "$pause"
   done
-  fail "Node 22.12 or newer is not here and could not be installed by dnf: see above"
+  fail "Node 22.12 or newer was not found, and dnf failed to install it: see above"
 }
 
 choose_node() {
   find_node || { install_node && find_node; } || fail "the Node that dnf installed is not 22.12 or newer"
   printf 'NODE=%s\nNODE_FLAG=%s\n' "$node" "$flag" >"$here/runtime.new"
   mv -T "$here/runtime.new" "$here/runtime"
-  version=$("$here/raft-lite" --version) || fail "$here does not run under $node: nothing is changed"
+  version=$("$here/raft-lite" --version) || fail "$here does not run under $node: nothing was changed"
 }
 
 prepare_user_and_data() {
@@ -93,11 +93,11 @@ before=$(readlink -e "$BASE/current" || true)
 if ! start_release "$here"; then
   journalctl --unit "$UNIT" --lines 20 --no-pager --output cat >&2 || true
   if [ -z "$before" ] || [ "$before" = "$here" ]; then
-    fail "$version does not answer on port $RAFT_CLIENT_PORT: see above"
+    fail "$version is not responding on port $RAFT_CLIENT_PORT: see above"
   fi
-  say "$version does not answer on port $RAFT_CLIENT_PORT: going back to $before" >&2
-  start_release "$before" || fail "$before does not answer either: see journalctl --unit $UNIT"
-  fail "$version was not installed; the release before it runs"
+  say "$version is not responding on port $RAFT_CLIENT_PORT: rolling back to $before" >&2
+  start_release "$before" || fail "$before is not responding either: see journalctl --unit $UNIT"
+  fail "$version was not installed; the previous release is running"
 fi
 
 [ -z "$before" ] || [ "$before" = "$here" ] || link "$before" previous
@@ -107,4 +107,4 @@ for release in "$BASE"/releases/*; do
   [ "$release" = "$here" ] || [ "$release" = "$kept" ] || rm -rf "$release"
 done
 [ ! -e /etc/raft-lite/backup-to ] || "$here/backup" --schedule
-say "$version runs (node $RAFT_ID of cluster $RAFT_CLUSTER)"
+say "$version is running (node $RAFT_ID of cluster $RAFT_CLUSTER)"

@@ -8,7 +8,9 @@ export function ca(options: CommonOptions, tools: Tools): Promise<number> {
   return DeployContext.run({ ...options, quiet: true }, tools, async (context) => {
     const { record, tls } = await context.existing();
     if (tls?.ca == null) {
-      const why = record.hasTls ? `\`${context.commandLine("up")}\` makes one` : "it was made without TLS";
+      const why = record.hasTls
+        ? `run \`${context.commandLine("up")}\` to create one`
+        : "it was created without TLS";
       throw new RaftLiteError("no-ca", `the cluster ${options.name} has no CA: ${why}`);
     }
     if (options.json) context.document({ ca: tls.ca });

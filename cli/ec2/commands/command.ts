@@ -18,8 +18,8 @@ export function command(options: CommandOptions, tools: Tools): Promise<number> 
     if (chosen?.url == null) {
       throw new RaftLiteError(
         "unreachable",
-        `no node answers here (${nodes.map(({ id, reason }) => `${id}: ${reason}`).join(", ")}): ` +
-          `if your own address has changed, \`${context.commandLine("authorize")}\` lets it in`,
+        `no node is reachable (${nodes.map(({ id, reason }) => `${id}: ${reason}`).join(", ")}): ` +
+          `if your IP address has changed, run \`${context.commandLine("authorize")}\``,
       );
     }
     await tools.sendCommand(chosen.url, options.words.join(" "), {

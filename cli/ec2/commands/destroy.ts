@@ -25,14 +25,16 @@ export function destroy(options: DestroyOptions, tools: Tools): Promise<number> 
     const upAgain = !deleteData && found.record !== null ? await upWords(account, found.record) : "up";
     const steps = planDestroy(found, deleteData);
     if (steps.length > 0) {
-      context.say(`Of the cluster ${account.cluster} in ${account.region}, account ${account.id}:`);
+      context.say(`Resources of cluster ${account.cluster} in ${account.region}, account ${account.id}:`);
       context.show(steps);
       if (!deleteData && found.volumes.length > 0) {
-        context.say(`    ${found.volumes.length} data volumes are kept (--delete-data takes them too)`);
+        context.say(
+          `    ${found.volumes.length} data volumes will be kept (pass --delete-data to delete them too)`,
+        );
       }
-      if (!(await context.mayGoOn("Take all of this away?", options.yes))) return 1;
+      if (!(await context.mayGoOn("Delete these resources?", options.yes))) return 1;
       const again = context.commandLine(deleteData ? "destroy --delete-data" : "destroy");
-      await context.apply(found, steps, `\`${again}\` goes on from there.`);
+      await context.apply(found, steps, `Run \`${again}\` to resume.`);
     }
     // AWS may list deleted resources for a while, so this polls until nothing is left or the timeout passes.
     const until = (left: FoundResources): boolean => planDestroy(left, deleteData).length === 0;
@@ -41,20 +43,20 @@ export function destroy(options: DestroyOptions, tools: Tools): Promise<number> 
         withinMs: GONE_WITHIN_MS,
         until,
       });
-    const left = await context.progress.task("look at what is left", pollUntilGone);
+    const left = await context.progress.task("check for remaining resources", pollUntilGone);
     const volumes = left.volumes.map(({ id, node, zone, sizeGb }) => ({ id, node, zone, sizeGb }));
     const kept = deleteData ? [] : volumes;
     const remaining = planDestroy(left, deleteData);
     for (const { id, node, zone, sizeGb } of kept) {
       context.say(
-        `kept: data volume ${id} (${node ?? "of no node"}, ${sizeGb} GB, ${zone}); \`${context.commandLine(upAgain)}\` takes it up again`,
+        `kept: data volume ${id} (${node ?? "unassigned"}, ${sizeGb} GB, ${zone}); \`${context.commandLine(upAgain)}\` reuses it`,
       );
     }
     const keepsTokens = kept.length > 0 && left.tokens !== undefined;
     if (keepsTokens) context.say(`kept: the tokens (SSM parameter ${account.names.tokens})`);
     context.show(remaining);
-    const isLeft = `nothing tagged ${CLUSTER_TAG}=${account.cluster} is left${kept.length > 0 ? " but the data volumes" : ""}${keepsTokens ? " and the tokens" : ""}`;
-    if (remaining.length > 0) context.say("The above is still there: run the command again.");
+    const isLeft = `nothing tagged ${CLUSTER_TAG}=${account.cluster} is left${kept.length > 0 ? " except the data volumes" : ""}${keepsTokens ? " and the tokens" : ""}`;
+    if (remaining.length > 0) context.say("The resources above still exist. Run the command again.");
     else context.say(steps.length === 0 ? `nothing to do: ${isLeft}` : isLeft);
     context.document({
       region: account.region,

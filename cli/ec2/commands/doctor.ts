@@ -19,8 +19,7 @@ export interface DoctorOptions extends CommonOptions {
 /** Stands for the role of a given instance profile. Its name is not looked up, because the account may hide IAM. */
 const GIVEN_ROLE = "ROLE";
 
-const INTRODUCTION =
-  "The least that the user of these commands must be allowed, as an IAM policy (doctor --policy prints it alone):";
+const INTRODUCTION = "Minimum IAM policy for these commands (doctor --policy prints only the policy):";
 
 /**
  * `raft-lite ec2 doctor`: checks the credentials, region, quotas and permissions that a cluster needs. Changes nothing.
@@ -56,12 +55,12 @@ export async function doctor(options: DoctorOptions, tools: Tools): Promise<numb
     requested.instanceProfile ?? (account && (await findRecord(account).catch(() => null)))?.instanceProfile;
   const policy = operatorPolicy(place, profile && GIVEN_ROLE);
   if (profile !== undefined) {
-    people.write(`note: in the policy, ${GIVEN_ROLE} is yours to fill in: the role of ${profile}\n`);
+    people.write(`note: in the policy, replace ${GIVEN_ROLE} with the role of ${profile}\n`);
   }
   if (options.policy) {
     if (account === null) {
-      const missing = region === undefined ? "ACCOUNT and REGION are" : "ACCOUNT is";
-      people.write(`note: ${missing} yours to fill in: ${checks[0]?.text ?? ""}\n`);
+      const missing = region === undefined ? "ACCOUNT and REGION" : "ACCOUNT";
+      people.write(`note: fill in ${missing} yourself: ${checks[0]?.text ?? ""}\n`);
     }
     tools.stdout.write(`${policy}\n`);
     return 0;

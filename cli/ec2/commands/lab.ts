@@ -74,14 +74,14 @@ async function requireFitness(context: DeployContext, cluster: DeployedCluster):
   if (cluster.record.hasTokens) {
     throw new RaftLiteError(
       "unfit-for-lab",
-      "the lab needs a cluster without tokens, and this one was created with --auth: create one with another --name",
+      "the lab needs a cluster without tokens, but this one was created with --auth: create one with another --name",
     );
   }
   if (nodes.length !== 3 || isPrivate) {
     const has = isPrivate ? "was created with --private" : `has ${nodes.length} nodes`;
     throw new RaftLiteError(
       "unfit-for-lab",
-      `the lab needs three nodes with public addresses, and this cluster ${has}: create one with another --name`,
+      `the lab needs three nodes with public addresses, but this cluster ${has}: create one with another --name`,
     );
   }
   const health = await showHealth(context, cluster);
@@ -91,11 +91,11 @@ async function requireFitness(context: DeployContext, cluster: DeployedCluster):
   );
   if (problem !== "") {
     const advice = health.isUnreachable
-      ? `if your own address has changed, ${line("authorize")} lets it in`
+      ? `if your IP address has changed, run ${line("authorize")}`
       : `see ${line("status")}`;
     throw new RaftLiteError(
       "not-ready",
-      `the lab needs three healthy nodes (${problem}): ${line("start")} starts stopped nodes; ${advice}`,
+      `the lab needs three healthy nodes (${problem}): run ${line("start")} to start stopped nodes; ${advice}`,
     );
   }
   return nodes.map(({ id, zone }) => ({
@@ -128,7 +128,7 @@ async function runScenarios(
   );
   const interrupt = (): void => {
     context.say(
-      "Stopping. The lab first starts a node that it has crashed; a second CTRL+C leaves that to the timer.",
+      "Stopping. The lab first restarts any node that it killed; press Ctrl+C again to leave that to the restart timer.",
     );
     cluster.observer.fail(interrupted());
   };
@@ -142,7 +142,7 @@ async function runScenarios(
       instances,
       aws: { account: account.id, caller: account.caller, region: account.region, cluster: account.cluster },
       pairs,
-      hint: `Read the nodes' lines in the report, and run \`${context.commandLine("status")}\`. This machine's own connection may be the cause.`,
+      hint: `Read the node logs in the report, and run \`${context.commandLine("status")}\`. This machine's network connection may be the cause.`,
       play: async (title, work) => {
         const result = await progress.task(title, work);
         for (const line of scenarioLines(result)) context.say(line);
@@ -154,11 +154,13 @@ async function runScenarios(
     for (const id of cluster.down) {
       await progress
         .task(`start ${id}`, () => startNode(context, deployed, id))
-        .catch(() => context.say(`If ${id} is down, its timer starts it within ${RESTART_AFTER_SECONDS} s.`));
+        .catch(() =>
+          context.say(`If ${id} is down, a timer will restart it within ${RESTART_AFTER_SECONDS} s.`),
+        );
     }
   }
 }
 
 function interrupted(): RaftLiteError {
-  return new RaftLiteError("interrupted", "the lab was interrupted before it had a verdict");
+  return new RaftLiteError("interrupted", "the lab was interrupted before it reached a verdict");
 }

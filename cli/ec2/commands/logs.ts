@@ -67,7 +67,7 @@ async function readNode(
     if (status !== "Success") {
       throw new RaftLiteError(
         "logs-unreadable",
-        `${id}: its journal could not be read (${status}): ${printable(stderr.trim() || "it said nothing")}`,
+        `cannot read the journal of ${id} (${status}): ${printable(stderr.trim() || "no output")}`,
       );
     }
     const read = stdout.split("\n").filter((line) => line !== "");

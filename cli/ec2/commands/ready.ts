@@ -46,7 +46,7 @@ export async function awaitHealth(
     const ask = async () => {
       const health = await askCluster(context, cluster);
       const lacking = missing(health, ids) || (await lackingMembers(context, cluster, ids, health));
-      note(lacking || `${health.view.leader?.node ?? "a quiet cluster"} leads`);
+      note(lacking || `leader: ${health.view.leader?.node ?? "none (quiesced)"}`);
       return { health, lacking };
     };
     return poll(context.tools.pace, ask, { ...pauses, until: ({ lacking }) => lacking === "" });
@@ -55,15 +55,16 @@ export async function awaitHealth(
   const failing = health.nodes.find(({ id, status }) => ids.includes(id) && status === null)?.id ?? ids[0];
   const instance = failing === undefined ? null : instanceOf(cluster, failing);
   if (instance !== null) {
-    context.say(`The last lines of ${failing}'s console (${instance.id}):`);
+    context.say(`Latest console output of ${failing} (${instance.id}):`);
     for (const line of await consoleTail(context.account, instance.id)) context.say(`    ${line}`);
   }
   for (const text of ids.flatMap((id) => badVolumeText(context, cluster, health, id) ?? []))
     context.say(text);
   throw new RaftLiteError(
     "not-ready",
-    `after ${waitSeconds} s: ${lacking}. Everything is kept: \`${context.commandLine("status")}\` shows the nodes, ` +
-      `\`${context.commandLine(`logs --node ${failing}`)}\` what they say, and \`${context.commandLine("authorize")}\` lets this machine in if its address has changed`,
+    `timed out after ${waitSeconds} s (${lacking}). All resources were kept. \`${context.commandLine("status")}\` shows the nodes, ` +
+      `\`${context.commandLine(`logs --node ${failing}`)}\` shows the logs, ` +
+      `and \`${context.commandLine("authorize")}\` restores access if your IP address has changed`,
   );
 }
 
@@ -77,7 +78,7 @@ async function consoleTail(account: Account, InstanceId: string): Promise<string
     const output = (await read(true)) ?? (await read(false));
     const text = Buffer.from(output?.Output ?? "", "base64").toString("utf8");
     const lines = text.split(/\r?\n/).filter((line) => line.trim() !== "");
-    return lines.length === 0 ? ["(nothing yet)"] : lines.slice(-CONSOLE_LINES).map(printable);
+    return lines.length === 0 ? ["(no output yet)"] : lines.slice(-CONSOLE_LINES).map(printable);
   } catch (error) {
     return [`(${messageOf(error)})`];
   }

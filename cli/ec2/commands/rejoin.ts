@@ -37,14 +37,14 @@ export async function rejoin(
   const health = await showHealth(context, found);
   const last = rejoinOf(found, node);
   if (last?.stage === "launched" && isUnderWay(context, found, health, node, last.instance)) {
-    context.say(`An earlier run has started ${last.instance} for ${node}. This one goes on with it.`);
+    context.say(`Resuming with ${last.instance}, which an earlier run launched for ${node}.`);
     const steps = stepsFor(context, found.record, found, [node], node);
     await context.apply(found, steps, goOn(context, node));
     return finish(context, options, found.record, node, steps);
   }
   if (last?.stage === "done" && takesPart(health, node) && !options.force) {
     context.say(
-      `${node} has come back already, and is well. Add --force to give it an empty volume once more.`,
+      `${node} has already rejoined and is healthy. Pass --force to give it an empty volume again.`,
     );
     return finish(context, options, found.record, node, []);
   }
@@ -57,11 +57,14 @@ export async function rejoin(
   const steps = plan(context, record, found, node, asked);
   await preflight(context.account, { ...freed, record });
   context.say(
-    `${node} comes back with its id, its addresses and an empty data volume (${record.instanceType}):`,
+    `${node} will rejoin with the same id and addresses, and an empty data volume (${record.instanceType}):`,
   );
   context.show(steps);
   if (
-    !(await context.mayGoOn(`Give up the data of ${node}, and copy it again from the others?`, options.yes))
+    !(await context.mayGoOn(
+      `Discard the data of ${node} and copy it again from the other nodes?`,
+      options.yes,
+    ))
   )
     return 1;
   // Attach the new volume only after the cluster's record has moved from stage `asked` to `launched`. A rerun that finds the
@@ -96,7 +99,7 @@ async function finish(
   }
   context.say(
     ready === null
-      ? `Not waited for: \`${context.commandLine("status")}\` says when ${node} is back.`
+      ? `Not waiting. Run \`${context.commandLine("status")}\` to see when ${node} is back.`
       : `${node} is a voter again.`,
   );
   const instance = instanceOf(after, node)?.id ?? null;
@@ -145,14 +148,16 @@ async function requirePossible(
   if (member === undefined && rejoinOf(found, node) === undefined) {
     throw new RaftLiteError(
       "not-a-member",
-      `${node} is no member of the cluster, so it has no id to keep: ${line(`replace ${node} --new-node`)} starts a new node in its place`,
+      `${node} is not a member of the cluster, so it has no id to keep: ` +
+        `run ${line(`replace ${node} --new-node`)} to replace it with a new node`,
     );
   }
   const isHeard = statusOf(health, node) === null && (member?.contactMs ?? Infinity) < HEARD_WITHIN_MS;
   if (!evenIfWell && (takesPart(health, node) || isHeard)) {
     throw new RaftLiteError(
       "node-is-well",
-      `${node} takes part in the cluster, and --keep-id would give up its data: ${line(`replace ${node}`)} gives it a new instance with its data; add --force if it is to start empty`,
+      `${node} is an active member, and --keep-id would discard its data: ` +
+        `run ${line(`replace ${node}`)} to move its data to a new instance, or pass --force to start it empty`,
     );
   }
   const others = health.nodes.filter(({ id, status }) => id !== node && status !== null);
@@ -166,7 +171,8 @@ async function requirePossible(
       : "the new instance would get the release of an unfinished rollback";
   throw new RaftLiteError(
     "level-too-low",
-    `a node keeps its id from level ${LEVEL_WITH_REUSED_IDS} on, and ${why}: ${line(`replace ${node} --new-node`)} starts a new node in its place, and ${line("update")} brings this version to the nodes`,
+    `keeping a node's id requires level ${LEVEL_WITH_REUSED_IDS} or higher, but ${why}: ` +
+      `run ${line(`replace ${node} --new-node`)} to replace it with a new node, or ${line("update")} to deploy this version`,
   );
 }
 
@@ -175,11 +181,12 @@ function requireMajority(context: DeployContext, health: ClusterHealth, node: No
   const ill = othersBehind(health, node);
   if ((health.nodes.length - 1 - ill.length) * 2 > health.nodes.length && health.view.quorum) return;
   const why = health.isUnreachable
-    ? `no node answers here. If your own address has changed, \`${context.commandLine("authorize")}\` lets it in`
-    : `${ill.join(", ") || health.view.summary}. Repair those nodes first: \`${context.commandLine("up")}\` brings back every node that has its volume`;
+    ? `no node is reachable. If your IP address has changed, run \`${context.commandLine("authorize")}\``
+    : `${ill.join(", ") || health.view.summary}. Repair those nodes first: ` +
+      `\`${context.commandLine("up")}\` restores every node that still has its volume`;
   throw new RaftLiteError(
     "majority-in-danger",
-    `${node} can come back only while the others have a majority, and ${why}`,
+    `${node} cannot rejoin unless the other nodes have a majority: ${why}`,
   );
 }
 
@@ -232,5 +239,5 @@ function writing(record: ClusterRecord): DeployStep {
 }
 
 function goOn(context: DeployContext, node: NodeName): string {
-  return `\`${context.commandLine(`replace ${node} --keep-id`)}\` goes on from there.`;
+  return `Run \`${context.commandLine(`replace ${node} --keep-id`)}\` to resume.`;
 }

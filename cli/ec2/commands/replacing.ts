@@ -70,7 +70,7 @@ export async function withInstanceType(
   if (instanceType === undefined || instanceType === record.instanceType) return record;
   await requireOffered(context.account, instanceType, record.nodes);
   context.say(
-    `note: the cluster's instance type becomes ${instanceType}; the others get it when they are replaced after ${node}`,
+    `note: the cluster's instance type changes to ${instanceType}; the other nodes switch to it when they are replaced after ${node}`,
   );
   return { ...record, instanceType };
 }

@@ -38,7 +38,7 @@ export function start(options: Ec2StartOptions, tools: Tools): Promise<number> {
     if (failure !== undefined) throw failure.reason;
     started.sort();
     if (started.length === 0)
-      context.say(options.node === undefined ? "No node is stopped." : `${ids[0]} runs already.`);
+      context.say(options.node === undefined ? "No node is stopped." : `${ids[0]} is already running.`);
     else await awaitReturn(context, cluster, started);
     context.document({ started });
     return 0;
@@ -71,8 +71,8 @@ async function awaitReturn(
   if (silent !== undefined) {
     throw new RaftLiteError(
       "not-ready",
-      `${silent.id} was started, but does not answer here (${silent.reason}): see \`${context.commandLine(`logs --node ${silent.id}`)}\`; ` +
-        `if your own address has changed, \`${context.commandLine("authorize")}\` lets it in`,
+      `${silent.id} was started but is not reachable (${silent.reason}): see \`${context.commandLine(`logs --node ${silent.id}`)}\`; ` +
+        `if your IP address has changed, run \`${context.commandLine("authorize")}\``,
     );
   }
   context.say(`Started ${ids.join(", ")}: ${missing(health, ids) || health.view.summary}`);

@@ -28,7 +28,7 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
     const rows = nodes.map((node) => describe(node, cluster, now));
     for (const line of textTable([HEADING, ...rows.map(cellsOf)])) context.say(line);
     for (const { id, reason, status } of nodes) {
-      if (reason !== "") context.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
+      if (reason !== "") context.say(`${id}: ${status === null ? "no response: " : ""}${reason}`);
       // Do not call `hasLostData` if several volumes have the node's id. It may throw `volumes-ambiguous` then, and `status`
       // must still finish.
       const hasSeveral = cluster.volumes.filter(({ node }) => node === id).length > 1;
@@ -40,7 +40,7 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
     }
     if (isUnreachable) {
       context.say(
-        `No node answers here. Has your own address changed? \`${context.commandLine("authorize")}\` lets it in.`,
+        `No node is reachable. If your IP address has changed, run \`${context.commandLine("authorize")}\`.`,
       );
     }
     context.remindOfRenewal(cluster);

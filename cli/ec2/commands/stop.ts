@@ -26,7 +26,7 @@ export function stop(options: Ec2StopOptions, tools: Tools): Promise<number> {
     const wasLeader = health.view.leader?.node === node;
     context.say(
       `${node}${wasLeader ? ", the leader," : ""} is stopped, and its instance is still billed. ` +
-        `\`${context.commandLine(`start ${node}`)}\` starts it again.`,
+        `Run \`${context.commandLine(`start ${node}`)}\` to restart it.`,
     );
     context.document({ node, wasLeader });
     return 0;
@@ -39,7 +39,7 @@ function requireLeader(context: DeployContext, health: ClusterHealth): NodeName 
   const why = health.isUnreachable ? unreachableText(context) : summary;
   throw new RaftLiteError(
     "no-leader",
-    `no leader is known (${why}): name a node, such as ${health.nodes[0]?.id}`,
+    `no leader found (${why}): specify a node, such as ${health.nodes[0]?.id}`,
   );
 }
 
@@ -52,11 +52,12 @@ function requireMajority(context: DeployContext, health: ClusterHealth, node: No
   throw new RaftLiteError(
     "majority-in-danger",
     health.isUnreachable
-      ? `it is unknown whether a majority is left without ${node} (${unreachableText(context)}). --force stops it anyway`
-      : `without ${node} there is no majority (${behind.join(", ")}): run \`${context.commandLine("start")}\` first, or use --force`,
+      ? `cannot tell whether a majority would remain without ${node} (${unreachableText(context)}). Pass --force to stop it anyway`
+      : `the cluster would have no majority without ${node} (${behind.join(", ")}): ` +
+          `run \`${context.commandLine("start")}\` first, or use --force`,
   );
 }
 
 function unreachableText(context: DeployContext): string {
-  return `no node answers here; if your own address has changed, \`${context.commandLine("authorize")}\` lets it in`;
+  return `no node is reachable; if your IP address has changed, run \`${context.commandLine("authorize")}\``;
 }

@@ -50,7 +50,7 @@ function readList(file: string, { stderr }: Tools): string {
     throw refuse('needs a token with the "all" permission, which the ec2 commands use');
   const bytes = Buffer.byteLength(list);
   if (bytes > MAX_LIST_BYTES)
-    throw refuse(`has ${bytes} bytes, and an SSM parameter holds at most ${MAX_LIST_BYTES}`);
+    throw refuse(`is ${bytes} bytes, but an SSM parameter is limited to ${MAX_LIST_BYTES}`);
   if (/\{\{.*\}\}/s.test(list)) throw refuse("contains {{ and }}, which SSM does not allow in a parameter");
   for (const warning of credentialWarnings(what, list)) stderr.write(`warning: ${warning}\n`);
   return list;

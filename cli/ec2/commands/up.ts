@@ -56,7 +56,7 @@ export function up(options: UpOptions, tools: Tools): Promise<number> {
 async function bringUp(context: DeployContext, options: UpOptions, given: string[] | null): Promise<number> {
   const { account, tools } = context;
   const found = await context.discover(options.requested.instanceProfile);
-  const local = await context.progress.task("make the bundle", () => tools.loadBundle());
+  const local = await context.progress.task("build the bundle", () => tools.loadBundle());
   const decided = await decideRecord(context, options, found, local);
   const hasClients = found.group?.rules.some(({ kind }) => kind === "clients");
   const turnsPrivate = decided.isPrivate && found.record?.isPrivate === false;
@@ -85,8 +85,8 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   for (const note of plan.notes) context.say(`note: ${note}`);
   if (record.bundle.sha256 !== local.sha256) {
     context.say(
-      `note: the nodes run ${bundleText(record.bundle)}, and this is ${bundleText(local)}: ` +
-        `\`${context.commandLine("update")}\` brings it to them`,
+      `note: the nodes run ${bundleText(record.bundle)}, but the local bundle is ${bundleText(local)}: ` +
+        `run \`${context.commandLine("update")}\` to deploy it`,
     );
   }
   const cluster: DeployedCluster = { ...found, record };
@@ -115,7 +115,7 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
     context.document({ ...summary(context, plan), dryRun: true, estimate });
     return 0;
   }
-  if (!(await context.mayGoOn(`Carry out these ${plan.steps.length} steps?`, options.yes))) return 1;
+  if (!(await context.mayGoOn(`Apply these ${plan.steps.length} steps?`, options.yes))) return 1;
   // The record does not hold the clients' blocks, and the run may stop before the security group does.
   // The run may also stop before the record is stored, so the flags that protect the data are repeated.
   const again = [
@@ -126,7 +126,7 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   ]
     .filter(Boolean)
     .join(" ");
-  const advice = `\`${context.commandLine(again)}\` goes on from there, \`${context.commandLine("destroy")}\` takes it away.`;
+  const advice = `Run \`${context.commandLine(again)}\` to resume, or \`${context.commandLine("destroy")}\` to clean up.`;
   await withAdvice(account, attempt, () => executePlan(context, plan, found, record, options.wait, advice));
   if (stopsBackups) await stopBackups(context, cluster);
   return finish(context, options, plan, await discover(account), found.record?.backupTo);
@@ -169,7 +169,8 @@ async function decideRecord(
   if (found.record === null) return record;
   if (record.instanceProfile !== undefined && found.role !== null) {
     context.say(
-      `note: an earlier run has left the role ${account.names.role}, and no command changes IAM from now on: delete it by hand, with the instance profile of that name`,
+      `note: an earlier run left the role ${account.names.role} behind, and these commands no longer change IAM: ` +
+        "delete the role and the instance profile of the same name manually",
     );
   }
   if (requested.nodes !== undefined && requested.nodes > record.nodes.length) {
@@ -190,7 +191,7 @@ async function warnIfVpcIsShutOut(
   const blocks = await vpcCidrs(context.account, cluster.record.vpcId);
   if (admitted.some((cidr) => blocks.some((block) => overlap(cidr, block)))) return;
   const words = `authorize --add --client-cidr ${blocks.join(",") || "CIDR"}`;
-  context.say(`note: no client in the VPC may connect: \`${context.commandLine(words)}\` admits them`);
+  context.say(`note: clients in the VPC cannot connect: run \`${context.commandLine(words)}\` to allow them`);
 }
 
 /** Warns if this machine may not connect, as in a new CloudShell. Says nothing if its address cannot be looked up. */
@@ -200,8 +201,8 @@ async function warnIfCallerIsShutOut(context: DeployContext, cluster: DeployedCl
   const own = await context.tools.operatorCidr().catch(() => null);
   if (own === null || admitted.some((cidr) => overlap(cidr, own))) return;
   context.say(
-    `note: your address ${own} is not admitted to the nodes, only ${admitted.join(", ")}: ` +
-      `\`${context.commandLine("authorize")}\` admits yours instead, or with --add as well`,
+    `note: your address ${own} cannot connect to the nodes (allowed: ${admitted.join(", ")}): ` +
+      `run \`${context.commandLine("authorize")}\` to allow it instead, with --add to keep the others`,
   );
 }
 
@@ -218,7 +219,8 @@ async function noteSubnetAddresses(context: DeployContext, { nodes }: ClusterRec
   const ids = (await nodesInPublicSubnets(context.account, nodes)).map(({ id }) => id);
   if (ids.length > 0) {
     context.say(
-      `note: the subnets of ${ids.join(", ")} give each instance a public address, which is billed; a cluster has none only with --subnets that assign none`,
+      `note: the subnets of ${ids.join(", ")} give each instance a public address, ` +
+        "which is billed; to avoid this, pass --subnets that do not assign public addresses",
     );
   }
   return ids.length;
@@ -270,7 +272,7 @@ async function finish(
   if (record === null) {
     throw new RaftLiteError(
       "record-missing",
-      "the cluster's record is gone: another run of `destroy` is deleting the cluster",
+      "the cluster record no longer exists: a concurrent `destroy` is deleting the cluster",
     );
   }
   const cluster: DeployedCluster = { ...found, record };
@@ -297,8 +299,8 @@ async function finish(
   for (const line of firstSteps) context.say(line);
   context.say(
     ready === null
-      ? `Not waited for: \`${context.commandLine("status")}\` says when the nodes have found a leader.`
-      : `\`${context.commandLine("status")}\` shows how it goes on, \`${context.commandLine("destroy")}\` takes it away.`,
+      ? `Not waiting. Run \`${context.commandLine("status")}\` to see when the nodes have elected a leader.`
+      : `Run \`${context.commandLine("status")}\` to check the cluster, or \`${context.commandLine("destroy")}\` to delete it.`,
   );
   const isStarting = ready === null && plan.steps.some(({ kind }) => /^(run|start)-instance$/.test(kind));
   if (isStarting && record.backupTo !== undefined)

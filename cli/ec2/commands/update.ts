@@ -54,16 +54,17 @@ export function update(options: UpdateOptions, tools: Tools): Promise<number> {
     requireInstances(context, order, found);
     context.say(
       `${bundleText(wanted.bundle)} for ${order.join(", then ")}` +
-        `${order.length > 1 ? "; the leader hands over before it stops" : ""}:`,
+        `${order.length > 1 ? "; the leader transfers leadership before it stops" : ""}:`,
     );
     context.show(steps);
     if (record.backupTo !== undefined && WITHOUT_BACKUPS.test(wanted.bundle.version))
       context.say(
-        `warning: ${wanted.bundle.version} cannot take backups, so those to ${record.backupTo} stop until the next \`${context.commandLine("update")}\``,
+        `warning: ${wanted.bundle.version} cannot take backups, ` +
+          `so backups to ${record.backupTo} will stop until the next \`${context.commandLine("update")}\``,
       );
     const question = `Update ${order.length} of ${record.nodes.length} nodes?`;
     if (!(await context.mayGoOn(question, options.yes))) return 1;
-    await context.apply(found, steps, `\`${context.commandLine("update")}\` goes on from there.`);
+    await context.apply(found, steps, `Run \`${context.commandLine("update")}\` to resume.`);
     const done: NodeName[] = [];
     for (const id of order) {
       try {
@@ -73,7 +74,9 @@ export function update(options: UpdateOptions, tools: Tools): Promise<number> {
       }
       done.push(id);
     }
-    context.say(`${done.length === 1 ? "It runs" : "They run"} ${bundleText(wanted.bundle)}.`);
+    context.say(
+      `${done.length === 1 ? "The node now runs" : "The nodes now run"} ${bundleText(wanted.bundle)}.`,
+    );
     context.document({ bundle: wanted.bundle, updated: done });
     return 0;
   });
@@ -81,7 +84,7 @@ export function update(options: UpdateOptions, tools: Tools): Promise<number> {
 
 async function updated(context: DeployContext, cluster: DeployedCluster): Promise<ClusterRecord> {
   const { record } = cluster;
-  const { sha256, version } = await context.progress.task("make the bundle", context.tools.loadBundle);
+  const { sha256, version } = await context.progress.task("build the bundle", context.tools.loadBundle);
   if (sha256 === record.bundle.sha256) return record;
   const previousBundle = bundleBefore(cluster, sha256);
   return { ...record, bundle: { sha256, version }, previousBundle, isRolledBack: false };
@@ -104,7 +107,7 @@ function rolledBack(record: ClusterRecord): ClusterRecord {
   if (record.previousBundle === null) {
     throw new RaftLiteError(
       "nothing-before",
-      "there is nothing to go back to: the cluster has not been updated yet",
+      "nothing to roll back to: the cluster has not been updated yet",
     );
   }
   return { ...record, bundle: record.previousBundle, previousBundle: record.bundle, isRolledBack: true };
@@ -150,7 +153,7 @@ async function updateNode(
   const { bundle } = cluster.record;
   const instance = instanceOf(cluster, id)!;
   await context.progress.task(`~ ${bundle.version} on ${id}`, async (note) => {
-    note("ask the others");
+    note("check the other nodes");
     await requireOthers(context, cluster, id);
     note("install");
     await install(context, instance.id, bundle);
@@ -168,7 +171,7 @@ async function requireOthers(context: DeployContext, cluster: DeployedCluster, i
   const until = (behind: string): boolean => behind === "";
   const behind = await poll(context.tools.pace, findBehind, { withinMs: OTHERS_WITHIN_MS, until });
   if (behind !== "")
-    throw new RaftLiteError("others-not-ready", `${behind}, and never two nodes are to be down`);
+    throw new RaftLiteError("others-not-ready", `${behind}, and only one node may be down at a time`);
 }
 
 async function install(context: DeployContext, instanceId: string, bundle: BundleName): Promise<void> {
@@ -183,10 +186,7 @@ async function install(context: DeployContext, instanceId: string, bundle: Bundl
   const lines = `${result.stdout}\n${result.stderr}`.split(/\r?\n/);
   const said = lines.filter((line) => line.trim() !== "").slice(-5);
   for (const line of said) context.say(`    ${printable(line)}`);
-  throw new RaftLiteError(
-    "install-failed",
-    `${result.status}: ${printable(said.at(-1) ?? "it said nothing")}`,
-  );
+  throw new RaftLiteError("install-failed", `${result.status}: ${printable(said.at(-1) ?? "no output")}`);
 }
 
 function stopped(
@@ -195,11 +195,11 @@ function stopped(
   done: readonly NodeName[],
   error: unknown,
 ): RaftLiteError {
-  const before = done.length === 0 ? "no node was changed before it" : `${done.join(", ")} had been updated`;
+  const before = done.length === 0 ? "no earlier node was changed" : `${done.join(", ")} already updated`;
   return new RaftLiteError(
     "update-stopped",
-    `stopped at ${id} (${before}): ${messageOf(error)}. \`${context.commandLine("update")}\` goes on with it, ` +
-      `\`${context.commandLine("update --rollback")}\` goes back`,
+    `stopped at ${id} (${before}): ${messageOf(error)}. Run \`${context.commandLine("update")}\` to resume, or ` +
+      `\`${context.commandLine("update --rollback")}\` to roll back`,
     { cause: error },
   );
 }

@@ -49,12 +49,12 @@ export function overlap(one: string, other: string): boolean {
 function readCidr(text: string): string {
   const [address = "", prefix = "32", ...rest] = text.split("/");
   if (isIPv6(address)) {
-    throw usageError(`--client-cidr: "${text}" is IPv6, and the nodes have IPv4 addresses only`);
+    throw usageError(`--client-cidr: "${text}" is IPv6, but the nodes have only IPv4 addresses`);
   }
   const bits = /^\d{1,2}$/.test(prefix) ? Number(prefix) : Number.NaN;
   if (!isIPv4(address) || !(bits <= 32) || rest.length > 0) {
     throw usageError(
-      `--client-cidr: "${text}" is not a block of IPv4 addresses: say for example 198.51.100.7 or 198.51.100.0/24`,
+      `--client-cidr: "${text}" is not an IPv4 address or CIDR block (for example, 198.51.100.7 or 198.51.100.0/24)`,
     );
   }
   const canonical = `${firstOf(address, bits)}/${bits}`;
@@ -79,27 +79,27 @@ function firstOf(address: string, bits: number): string {
  */
 export async function operatorCidr(send: typeof fetch = fetch): Promise<string> {
   const address = await askAddress(send);
-  if (!isIPv4(address)) throw unknown(`${ADDRESS_SERVICE} did not answer with an IPv4 address`);
+  if (!isIPv4(address)) throw unknown(`${ADDRESS_SERVICE} did not return an IPv4 address`);
   const notPublic = new BlockList();
   for (const block of NOT_PUBLIC) notPublic.addSubnet(...block, "ipv4");
   if (!notPublic.check(address)) return `${address}/32`;
-  throw unknown(`${ADDRESS_SERVICE} answered with ${address}, which is not a public address`);
+  throw unknown(`${ADDRESS_SERVICE} returned ${address}, which is not a public address`);
 }
 
 async function askAddress(send: typeof fetch): Promise<string> {
   try {
     const signal = AbortSignal.timeout(ASK_WITHIN_MS);
     const reply = await send(ADDRESS_SERVICE, { signal, redirect: "error" });
-    if (!reply.ok) throw new Error(`it answered ${reply.status}`);
+    if (!reply.ok) throw new Error(`HTTP ${reply.status}`);
     return (await reply.text()).trim();
   } catch (error) {
-    throw unknown(`${ADDRESS_SERVICE} could not be asked: ${reasonOf(error)}`, error);
+    throw unknown(`request to ${ADDRESS_SERVICE} failed: ${reasonOf(error)}`, error);
   }
 }
 
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  if (error.name === "TimeoutError") return `no answer within ${ASK_WITHIN_MS / 1000} s`;
+  if (error.name === "TimeoutError") return `timed out after ${ASK_WITHIN_MS / 1000} s`;
   // The message of fetch's own error is "fetch failed"; the cause says why.
   return error.cause instanceof Error ? error.cause.message || error.message : error.message;
 }
@@ -107,7 +107,7 @@ function reasonOf(error: unknown): string {
 function unknown(why: string, cause?: unknown): RaftLiteError {
   return new RaftLiteError(
     "operator-address-unknown",
-    `your own address is not known (${why}): use --client-cidr ADDRESS, the address or block that may talk to the nodes`,
+    `cannot detect your IP address (${why}): pass --client-cidr with the address or block that may connect to the nodes`,
     { cause },
   );
 }

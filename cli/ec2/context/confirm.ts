@@ -12,7 +12,7 @@ export async function confirm(
   input: Readable & { readonly isTTY?: boolean } = process.stdin,
   output: Writable = process.stderr,
 ): Promise<boolean> {
-  if (!input.isTTY) throw usageError(`"${printable(question)}" has nobody to answer it here: add --yes`);
+  if (!input.isTTY) throw usageError(`cannot prompt "${printable(question)}" without a terminal: pass --yes`);
   const lines = createInterface({ input, output, terminal: true });
   const ended = new AbortController();
   lines.once("SIGINT", () => ended.abort());

@@ -88,7 +88,7 @@ export class DeployContext {
 
   async discover(givenProfile?: string): Promise<FoundResources> {
     const look = (): Promise<FoundResources> => discover(this.account, givenProfile);
-    return this.#trusting(await this.progress.task("look at what is there", look));
+    return this.#trusting(await this.progress.task("check existing resources", look));
   }
 
   #trusting(found: FoundResources): FoundResources {
@@ -100,7 +100,9 @@ export class DeployContext {
   /** Prints a reminder if the nodes' certificate is due for renewal. */
   remindOfRenewal({ tls }: FoundResources): void {
     if (tls?.endsOn === undefined) return;
-    this.say(`The nodes' certificate ends on ${tls.endsOn}: \`${this.commandLine("up")}\` renews it.`);
+    this.say(
+      `The nodes' certificate expires on ${tls.endsOn}. Run \`${this.commandLine("up")}\` to renew it.`,
+    );
   }
 
   /** The cluster, which must exist. Throws `no-such-cluster`. */
@@ -111,7 +113,8 @@ export class DeployContext {
     const { cluster, region, id } = this.account;
     throw new RaftLiteError(
       "no-such-cluster",
-      `there is no cluster ${cluster} in ${region} (account ${id}): is it --name, --region or the credentials? \`${this.commandLine("up")}\` makes one`,
+      `cluster ${cluster} not found in ${region} (account ${id}): check --name, ` +
+        `--region and your credentials, or run \`${this.commandLine("up")}\` to create it`,
     );
   }
 
@@ -127,7 +130,7 @@ export class DeployContext {
       try {
         await this.progress.task(title, async (note) => note(await applyStep(work, step)));
       } catch (error) {
-        this.say(`${done} of ${steps.length} steps are done, and what they made is kept. ${advice}`);
+        this.say(`${done} of ${steps.length} steps completed, and their changes were kept. ${advice}`);
         throw error;
       }
     }

@@ -105,7 +105,7 @@ export class InstanceCluster {
   async crash(id: string): Promise<void> {
     this.observer.forget(id);
     this.observer.transcript.comment(
-      `kill -9 on the instance of ${id}, as by: ${this.commandLine(`stop ${id}`)}`,
+      `kill -9 on the instance of ${id}, equivalent to: ${this.commandLine(`stop ${id}`)}`,
     );
     // Count the node as down before the script is sent, because a script that reports an error may still have run.
     this.down.add(id);
@@ -114,7 +114,7 @@ export class InstanceCluster {
   }
 
   async start(id: string): Promise<void> {
-    this.observer.transcript.comment(`start ${id} again, as by: ${this.commandLine(`start ${id}`)}`);
+    this.observer.transcript.comment(`restart ${id}, equivalent to: ${this.commandLine(`start ${id}`)}`);
     await this.#control.start(id);
     this.down.delete(id);
     this.observer.watch(id, this.#urlOf(id));
@@ -141,7 +141,9 @@ export class InstanceCluster {
 
   /** Sends `GET key` to a node. Resolves with the value, and with the commitIndex that the read saw. */
   async get(id: string, key: string): Promise<{ readonly value: unknown; readonly index: number }> {
-    const { result, index } = await this.#retry(`${id} served no read`, () => this.#send(id, `GET ${key}`));
+    const { result, index } = await this.#retry(`${id} did not serve a read`, () =>
+      this.#send(id, `GET ${key}`),
+    );
     return { value: result, index: Number(index) };
   }
 
@@ -167,7 +169,7 @@ export class InstanceCluster {
     const outcome = reply.status === 200 ? "acknowledged" : "failed";
     record({ outcome, path, body: JSON.stringify(body), text });
     if (outcome === "failed")
-      throw new RaftLiteError("command-failed", `${id} answered ${command} with ${text}`);
+      throw new RaftLiteError("command-failed", `${id} responded to ${command} with ${text}`);
     return fieldsOf(reply.body);
   }
 
@@ -184,7 +186,7 @@ export class InstanceCluster {
     });
     if (samples === null) {
       const { id, commitIndex } = behind!;
-      const evidence = `${id} does not catch up: after ${seconds(WAIT_MS)} its commitIndex is ${commitIndex}, and not ${index}`;
+      const evidence = `${id} did not catch up: after ${seconds(WAIT_MS)} its commitIndex is ${commitIndex}, expected ${index}`;
       throw new LabViolation("catches-up", evidence, { node: id });
     }
     const shown = samples.flatMap((sample) => this.writes.map((write) => shows(sample, write)));

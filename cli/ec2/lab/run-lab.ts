@@ -63,7 +63,7 @@ export class InstanceLab {
       const played = this.#played(scenario, { sentences: [], lines });
       if (error instanceof LabViolation)
         return { ...played, result: "failed", failure: this.#failure(error) };
-      return { ...played, result: "left out", sentences: [`Left out, because ${error.message}.`] };
+      return { ...played, result: "left out", sentences: [`Skipped because ${error.message}.`] };
     }
   }
 
@@ -149,7 +149,8 @@ export class InstanceLab {
       date: new Date().toISOString(),
       summary: summaryOf(verdict, scenarios, findings),
       notes: [
-        `Times come from the nodes' log lines, by the instances' clocks, and count from ${utcText(this.#originMs!)}. Lines about raft-lite.service come from systemd. Lines about other clients' writes are omitted.`,
+        `Times come from the nodes' log lines, use the instances' clocks, and are relative to ${utcText(this.#originMs!)}. ` +
+          "Lines about raft-lite.service come from systemd. Lines about other clients' writes are omitted.",
         ...(observer.transcript.curl === "curl"
           ? []
           : [`The curl commands need the cluster's CA: ${commandLine("ca")} > ca.pem`]),

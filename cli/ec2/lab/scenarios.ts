@@ -38,15 +38,15 @@ const lastElection: InstanceScenario = {
     const past = await cluster.readPastElections();
     const won = lineOfRole(past, leader, "Leader");
     const others = cluster.ids.filter((id) => id !== leader.id);
-    const followers = `${others.join(" and ")} stay followers as long as its heartbeats come.`;
+    const followers = `${others.join(" and ")} remain followers while they receive its heartbeats.`;
     const hasEntries = (leader.commitIndex ?? -1) >= 0;
-    const before = `This election was before the lab began${hasEntries ? `, and so were the log's entries up to index ${leader.commitIndex}` : ""}.`;
+    const before = `This election took place before the lab began${hasEntries ? `, as did the writes up to log index ${leader.commitIndex}` : ""}.`;
     if (won === undefined)
       return { sentences: [electionOf(past, leader, others), followers, before], lines: [] };
     return {
       sentences: [
         electionOf(past, leader, others),
-        `It has led since ${utcText(won.epochMs)}. ${followers}`,
+        `It has been the leader since ${utcText(won.epochMs)}. ${followers}`,
         before,
       ],
       lines: past.filter(({ epochMs }) => Math.abs(epochMs - won.epochMs) < AROUND_ELECTION_MS),
@@ -62,7 +62,7 @@ const replicate: InstanceScenario = {
     const isShown = await cluster.catchUp();
     const lines = await cluster.readNewLines();
     const rule =
-      "The leader appends a write, sends it to the followers by AppendEntries, and commits it when a majority has it.";
+      "The leader appends a write, sends it to the followers with AppendEntries, and commits it when a majority has it.";
     return { sentences: [`${committedText(lines, write)}. ${rule}`, agreement(cluster, isShown)], lines };
   },
 };
@@ -84,15 +84,15 @@ const crashLeader: InstanceScenario = {
     const killed = lines.find((line) => line.id === old.id && isKill(line));
     const elected = lines.find((line) => roleIn(line)?.state === "Leader" && line.id !== old.id);
     if (killed && elected && elected.epochMs < killed.epochMs - SAME_MOMENT_MS) {
-      throw new LeftOut(`an election had deposed ${old.id} before the crash reached its instance`);
+      throw new LeftOut(`${old.id} had already lost leadership when it was killed`);
     }
     const winner = elected === undefined ? leader : { id: elected.id, term: roleIn(elected)!.term };
     const voters = cluster.ids.filter((id) => id !== old.id && id !== winner.id);
     const gapMs = between(killed, elected);
     const sentences = [
-      `${old.id}, the leader${inTerm(old.term)}, was crashed with kill -9.`,
+      `${old.id}, the leader${inTerm(old.term)}, was stopped with kill -9.`,
       `${gapMs === null ? "" : `There was no leader for ${duration(gapMs)}. `}${electionOf(lines, winner, voters)}`,
-      `${committedText(lines, write)}${wasAlone ? ": two nodes of three are enough" : ""}.`,
+      `${committedText(lines, write)}${wasAlone ? ": two of three nodes are enough" : ""}.`,
       `${returnText(lines, old.id, write)} ${agreement(cluster, isShown)}`,
     ];
     return { sentences, lines };
@@ -120,12 +120,13 @@ const crashFollower: InstanceScenario = {
     await cluster.leader();
     const lines = await cluster.readNewLines();
     const sentences = [
-      `The follower ${follower} was crashed with kill -9.`,
+      `The follower ${follower} was stopped with kill -9.`,
       `${committedText(lines, write)}, without ${follower}.`,
       ...(write.term === before.term
         ? ["No election was needed, because the leader still had a majority."]
         : []),
-      `${returnText(lines, follower, write)} The leader keeps calling a follower that is down, and then sends it the entries that it lacks.`,
+      `${returnText(lines, follower, write)} The leader keeps retrying a follower that is down, ` +
+        "and sends it the missing entries when it returns.",
       agreement(cluster, isShown),
     ];
     return { sentences, lines };
@@ -144,16 +145,16 @@ const readEverywhere: InstanceScenario = {
       const read = await cluster.get(id, key);
       hasLaterWrites ||= read.index > write.index;
       if (read.value === value) continue;
-      const answer = `${id} answered GET ${key} with ${shortened(JSON.stringify(read.value ?? null), 60)}`;
+      const answer = `${id} responded to GET ${key} with ${shortened(JSON.stringify(read.value ?? null), 60)}`;
       // A value may be newer than the index in its response, so only a second read covers the write that changed it.
       if ((await cluster.get(id, key)).index > write.index)
-        throw new LeftOut(`another client has written after ${command}, and ${answer}`);
+        throw new LeftOut(`another client wrote after ${command}, and ${answer}`);
       const evidence = `${answer}, although ${command} was committed at index ${write.index}`;
       throw new LabViolation("keeps-committed", evidence, { node: id });
     }
     const sentences = [
-      `GET ${key} gave ${value} at every node: ${cluster.ids.join(", ")}.`,
-      "Reads add no entry to the log. Before each is answered, the leader asks a majority whether it still leads.",
+      `GET ${key} returned ${value} on every node: ${cluster.ids.join(", ")}.`,
+      "Reads do not add log entries. Before each read is served, the leader confirms its leadership with a majority.",
       agreement(cluster, isShown),
       ...(hasLaterWrites
         ? ["Other clients have written since, so the logs below may end at different entries."]
@@ -184,7 +185,7 @@ function electionOf(
       ? text
       : `${text} (Nodes print "Timeout" whenever they become candidates.)`;
   }
-  return `${leader.id} leads${inTerm(leader.term)}. Its instance's journal does not have the lines of that election.`;
+  return `${leader.id} is the leader${inTerm(leader.term)}. The journal on its instance has no log lines from that election.`;
 }
 
 /** A busy node logs a summary in place of single entries. The time is then unknown, and is left out. */
@@ -197,7 +198,7 @@ function committedText(
     own.findLast(({ text }) => text.endsWith(`Append log entry ${command}`)),
     own.find(({ text }) => text.endsWith(`Entry committed (index=${index})`)),
   );
-  const took = tookMs === null ? "" : `, ${duration(tookMs)} after it had appended it`;
+  const took = tookMs === null ? "" : `, ${duration(tookMs)} after appending it`;
   return `The leader ${leader} committed ${command} at index ${index}${inTerm(term)}${took}`;
 }
 
@@ -207,12 +208,12 @@ function returnText(lines: readonly InstanceLogLine[], id: string, { command }: 
     own.findLast(isStart),
     own.findLast(({ text }) => text.includes("] Apply ") && text.endsWith(` ${command}`)),
   );
-  return `${id} was started again, and ${tookMs === null ? "caught up" : `applied ${command} within ${duration(tookMs)} of opening its port`}.`;
+  return `${id} was restarted and ${tookMs === null ? "caught up" : `applied ${command} within ${duration(tookMs)} of opening its port`}.`;
 }
 
 function agreement({ writes }: InstanceCluster, isShown: boolean): string {
   if (isShown) return `All nodes show ${writes.map(({ command }) => command).join(", ")} as committed.`;
-  return `The commitIndex of all nodes has reached ${writes.at(-1)!.index}. Their /status no longer shows all of the lab's entries, because it has only the newest.`;
+  return `The commitIndex of all nodes has reached ${writes.at(-1)!.index}. Their /status no longer shows all of the lab's entries, because it lists only the newest ones.`;
 }
 
 /** The time from one line to another, or null if one is missing. It is never negative, although two clocks may differ. */

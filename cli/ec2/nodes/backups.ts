@@ -59,16 +59,16 @@ export async function backupStatus(
   cluster: DeployedCluster,
   folder: string,
 ): Promise<BackupStatus> {
-  const nodes = await context.progress.task("ask for the backups", () => askNodes(context, cluster, folder));
+  const nodes = await context.progress.task("check backups", () => askNodes(context, cluster, folder));
   const good = newest(nodes.map((one) => one.good));
   const failed = newest(nodes.map((one) => one.failed));
   const warnings = nodes.flatMap(({ node, isScheduled, error }) => {
     if (error !== undefined) return `cannot read the backup state of ${node}: ${error.message}`;
-    return isScheduled ? [] : `${node} takes no backups yet: run \`${context.commandLine("up")}\``;
+    return isScheduled ? [] : `${node} has no backups scheduled yet: run \`${context.commandLine("up")}\``;
   });
   if (failed !== undefined && failed.atMs >= (good?.atMs ?? 0))
     warnings.push(`the backup on ${failed.node} failed at ${timeOf(failed)}: ${failed.text}`);
-  if (good === undefined) warnings.push(`no good backup in ${folder}/ is known`);
+  if (good === undefined) warnings.push(`no known good backup in ${folder}/`);
   else if (context.tools.wallTime() - good.atMs > OVERDUE_AFTER_MS)
     warnings.push("the last good backup is more than two hours old");
   return { folder, lastGood: good ? { time: timeOf(good), url: good.text } : null, warnings };
@@ -92,7 +92,7 @@ export async function startBackups(
   request: BackupRequest,
 ): Promise<string | null> {
   const { folder } = request;
-  const nodes = await context.progress.task("ask for the backups", () =>
+  const nodes = await context.progress.task("check backups", () =>
     poll(context.tools.pace, () => askNodes(context, cluster, folder), {
       withinMs: AGENT_WITHIN_MS,
       until: (all) => all.every(({ error }) => error?.code !== "instance-not-managed"),
@@ -120,8 +120,8 @@ export function withWayBack(
   const line = (target: string): string => `\`${context.commandLine(`up --backup-to ${target}`)}\``;
   const advice =
     before === undefined || before === record.backupTo
-      ? `${line(NO_BACKUPS)} turns backups off`
-      : `Backups to ${before} have stopped: ${line(before)} returns to that bucket`;
+      ? `To turn backups off, run ${line(NO_BACKUPS)}`
+      : `Backups to ${before} have stopped: run ${line(before)} to switch back to that bucket`;
   return new RaftLiteError(cause.code, `${cause.message}. ${advice}`, { cause });
 }
 
@@ -144,7 +144,9 @@ export async function stopBackups(context: DeployContext, cluster: DeployedClust
 function responding(context: DeployContext, nodes: readonly NodeBackups[]): NodeBackups[] {
   const left = nodes.filter(({ error }) => error === undefined);
   if (left.length === 0)
-    throw nodes[0]?.error ?? new RaftLiteError("backup-failed", "no backup was taken: no instance runs");
+    throw (
+      nodes[0]?.error ?? new RaftLiteError("backup-failed", "no backup was taken: no instance is running")
+    );
   for (const { node, error } of nodes)
     if (error)
       context.say(
@@ -194,11 +196,12 @@ async function takeBackup(
   // Errors of the download begin with the program's name, and those of the upload come from the AWS CLI.
   const advice =
     lacksQuorum || reason.startsWith("raft-lite:")
-      ? `A backup needs a running node and a quorum: check \`${context.commandLine("status")}\`. Then`
-      : `The bucket must exist, and the instances need s3:PutObject on ${folder}/. The cluster keeps running;`;
+      ? `A backup needs a running node and a quorum: check \`${context.commandLine("status")}\`. Then run`
+      : `The bucket must exist, and the instances need s3:PutObject on ${folder}/. The cluster is still running. Run`;
   throw new RaftLiteError(
     "backup-failed",
-    `the backup on ${node} failed: ${reason}. ${advice} \`${context.commandLine(`up --backup-to ${cluster.record.backupTo}`)}\` tries again`,
+    `the backup on ${node} failed: ${reason}. ` +
+      `${advice} \`${context.commandLine(`up --backup-to ${cluster.record.backupTo}`)}\` to retry`,
   );
 }
 

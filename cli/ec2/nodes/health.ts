@@ -44,7 +44,7 @@ export function urlOf(cluster: DeployedCluster, id: NodeName): string | null {
 
 /** Runs `askCluster` as a task in the progress display. */
 export function showHealth(context: DeployContext, cluster: DeployedCluster): Promise<ClusterHealth> {
-  return context.progress.task("ask the nodes", () => askCluster(context, cluster));
+  return context.progress.task("query the nodes", () => askCluster(context, cluster));
 }
 
 /** Requests the status of all nodes in parallel. */
@@ -57,7 +57,7 @@ export async function askCluster(context: DeployContext, cluster: DeployedCluste
     const { status } = report;
     const silent = { id, url: report.url || null, status: null, lag: null };
     if (status === null) return { ...silent, reason: report.reason };
-    if (status.node !== id) return { ...silent, reason: `answers as ${status.node}, another node` };
+    if (status.node !== id) return { ...silent, reason: `responds as a different node, ${status.node}` };
     const lag = status.quiet ? 0 : lagOf(status, view.leader);
     return { id, url: report.url, status, reason: status.problem ?? "", lag };
   });
@@ -86,7 +86,7 @@ async function askNode(
     const [body = "", health = ""] = output.split("\n");
     const status = readStatus(parseJson(body));
     if (status !== null) return { url, status, healthy: health.trim() === "200" };
-    return { url, status, reason: "its node does not answer on the instance either" };
+    return { url, status, reason: "does not respond locally on its instance either" };
   } catch (error) {
     return { url, status: null, reason: messageOf(error) };
   }
@@ -118,12 +118,12 @@ export function badVolumeText(
   id: NodeName,
 ): string | null {
   const line = (words: string): string => `\`${context.commandLine(words)}\``;
-  const remedy = `${line(`replace ${id} --keep-id`)} brings it back with its id and addresses, and --new-node instead starts a new node in its place`;
+  const remedy = `run ${line(`replace ${id} --keep-id`)} to rejoin it with the same id and addresses, or use --new-node instead to replace it with a new node`;
   if (isRefusedForItsData(health, id))
     return `the data volume of ${id} was wiped or is an older copy: ${remedy}`;
   const isSilent = health.nodes.some((node) => node.id === id && node.status === null);
   if (!isSilent || !health.view.quorum || instanceOf(cluster, id)?.state !== "running") return null;
-  return `if ${id} was stopped, ${line(`start ${id}`)} starts it; if ${line(`logs --node ${id}`)} says that its data was wiped or is damaged: ${remedy}`;
+  return `if ${id} was stopped, run ${line(`start ${id}`)}; if ${line(`logs --node ${id}`)} shows that its data was wiped or is damaged, ${remedy}`;
 }
 
 /** Returns a message for each node other than `node` that has not caught up. */
@@ -141,7 +141,7 @@ export function missing({ nodes, view }: ClusterHealth, ids: readonly NodeName[]
   return wanted
     .filter((node) => !isCaughtUp(node))
     .map(({ id, lag, reason }) => {
-      const behind = lag === null ? "not yet in touch" : `${lag} entries behind`;
+      const behind = lag === null ? "not connected yet" : `${lag} entries behind`;
       return `${id}: ${reason || behind}`;
     })
     .join(", ");

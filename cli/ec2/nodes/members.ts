@@ -52,7 +52,7 @@ export async function markBootstrapped(
 ): Promise<ClusterRecord> {
   const { record } = cluster;
   if (record.isFounded) return record;
-  const members = await context.progress.task("ask for the members", () => askMembers(context, cluster));
+  const members = await context.progress.task("list the members", () => askMembers(context, cluster));
   const isFounded = record.nodes.every(({ id }) => members?.some((member) => member.id === id));
   return isFounded ? { ...record, isFounded } : record;
 }
@@ -106,20 +106,18 @@ export async function requireMembers(
   cluster: DeployedCluster,
   except?: NodeName,
 ): Promise<Members> {
-  const members = await context.progress.task("ask for the members", () =>
-    askMembers(context, cluster, except),
-  );
+  const members = await context.progress.task("list the members", () => askMembers(context, cluster, except));
   // Ignore a node that rejoins under its old id, because it is temporarily not a member.
   const initialMembers = cluster.record.nodes.filter(({ joins, rejoin }) => !joins && !rejoin);
   const missing = initialMembers.filter(({ id }) => !members?.some((member) => member.id === id));
   if (members !== null && missing.length === 0) return members;
   const why =
     members === null
-      ? "no node tells the members of the cluster"
-      : `${missing.map(({ id }) => id).join(", ")} never joined the others`;
+      ? "no node returned the member list"
+      : `${missing.map(({ id }) => id).join(", ")} never joined the cluster`;
   throw new RaftLiteError(
     "not-founded",
-    `a new node can only join a cluster that is complete and serves, and ${why}: see \`${context.commandLine("status")}\``,
+    `a new node can only join a fully formed cluster that is serving requests, but ${why}: see \`${context.commandLine("status")}\``,
   );
 }
 
@@ -145,7 +143,8 @@ export async function lackingMembers(
     // under the same id.
     const own = health.nodes.find((node) => node.id === id)?.status;
     const members = rejoin && own?.clusterId === undefined ? null : await askMembers(context, cluster, id);
-    if (!members?.some((one) => one.id === id && one.role === "voter")) lacking.push(`${id}: no member yet`);
+    if (!members?.some((one) => one.id === id && one.role === "voter"))
+      lacking.push(`${id}: not a member yet`);
   }
   return lacking.join(", ");
 }

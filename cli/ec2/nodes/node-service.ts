@@ -75,7 +75,7 @@ export async function runOnNode(
   const script = { what, lines: ["set -e", ...lines], withinSeconds: SCRIPT_WITHIN_SECONDS, waitMs };
   const { status, stdout, stderr } = await runRemotely(context.account, instance.id, script);
   if (status === "Success") return stdout;
-  const said = printable(stderr.trim().replaceAll(/\s*\n\s*/g, "; ") || "it said nothing");
+  const said = printable(stderr.trim().replaceAll(/\s*\n\s*/g, "; ") || "no output");
   throw new RaftLiteError(
     "script-failed",
     `${what} failed on ${id}'s instance (${status}): ${said}. See \`${context.commandLine(`logs --node ${id}`)}\``,

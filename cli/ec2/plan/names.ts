@@ -98,7 +98,7 @@ export type ResourceNames = Readonly<ReturnType<typeof resourceNames>>;
 export function readClusterName(text: string): string {
   if (/^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/.test(text) && text.length <= MAX_NAME_LENGTH) return text;
   throw usageError(
-    `--name: "${text}" is not a cluster's name: a-z, 0-9 and hyphens between them, at most ${MAX_NAME_LENGTH}`,
+    `--name: "${text}" is not a valid cluster name: use at most ${MAX_NAME_LENGTH} characters (a-z, 0-9 and hyphens between them)`,
   );
 }
 
@@ -145,6 +145,6 @@ export function bundleKey(sha256: string): string {
 export function nameTaken(resource: string): RaftLiteError {
   return new RaftLiteError(
     "name-taken",
-    `${resource} exists and does not belong to this cluster: choose another --name, or remove it`,
+    `${resource} already exists and does not belong to this cluster: choose another --name, or remove it`,
   );
 }

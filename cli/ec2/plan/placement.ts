@@ -46,15 +46,15 @@ export function placeNodes({
   if (zones.length < MIN_ZONES) {
     throw new RaftLiteError(
       "too-few-zones",
-      `three zones are needed, so that the loss of one leaves a majority, and the subnets are in ${zones.join(", ") || "none"}: ` +
-        "give subnets of more zones with --subnets, or take another --region",
+      `three zones are required so that a majority survives the loss of one, but the subnets are in ${zones.join(", ") || "none"}: ` +
+        "pass --subnets with subnets in more zones, or choose another --region",
     );
   }
   if (usable.length < MIN_ZONES) {
     throw new RaftLiteError(
       "instance-type-not-offered",
-      `${instanceType} is offered in ${usable.length === 0 ? "none" : `only ${usable.join(", ")}`} of ${zones.join(", ")}, and three zones are needed: ` +
-        "take another --instance-type, such as t3.small, or another --region",
+      `${instanceType} is offered in ${usable.length === 0 ? "none" : `only ${usable.join(", ")}`} of ${zones.join(", ")}, but three zones are required: ` +
+        "choose another --instance-type, such as t3.small, or another --region",
     );
   }
   const placed = new Map<NodeName, string>();
@@ -66,7 +66,7 @@ export function placeNodes({
       throw new RaftLiteError(
         "zone-unusable",
         `the data volume of ${id} is in ${zone}, where there is no subnet or ${instanceType} is not offered: ` +
-          "give a subnet there with --subnets, or take another --instance-type",
+          "pass --subnets with a subnet in that zone, or choose another --instance-type",
       );
     }
     placed.set(id, zone);
@@ -79,7 +79,7 @@ export function placeNodes({
   if (crowded !== undefined) {
     throw new RaftLiteError(
       "zone-crowded",
-      `the data volumes that are kept would put a majority of the nodes into ${crowded}: delete them with ` +
+      `the retained data volumes would put a majority of the nodes in ${crowded}: delete them with ` +
         `\`${line("destroy --delete-data")}\`, or choose another --name`,
     );
   }

@@ -63,24 +63,25 @@ export function planUp(wanted: Wanted, found: FoundResources): DeployPlan {
   ];
   if (record.instanceProfile !== undefined && steps.some(({ kind }) => kind === "run-instance")) {
     notes.push(
-      `the instances get the existing profile ${record.instanceProfile}, and all that its role may do: ` +
+      `the instances will use the existing profile ${record.instanceProfile}, with all of its role's permissions: ` +
         "it may be able to read the CA's key and the secrets of other clusters",
     );
   }
   for (const rule of found.group?.rules ?? []) {
     if (rule.kind !== "other") continue;
-    notes.push(`the security group has a rule that is not this program's: ${rule.text}`);
+    notes.push(`the security group has a rule that raft-lite does not manage: ${rule.text}`);
   }
   for (const { id, node, state } of found.instances) {
     if (state === "shutting-down" || (node !== null && instanceOf(found, node)?.id === id)) continue;
     notes.push(
-      `the instance ${id} carries the cluster's tag and is no node's: take the tags off it, or \`${line("destroy")}\` ends it too`,
+      `the instance ${id} has the cluster's tag but does not belong to any node: ` +
+        `remove its tags, or \`${line("destroy")}\` will terminate it too`,
     );
   }
   for (const { id, instanceType, node } of found.instances) {
     if (node === null || instanceType === record.instanceType) continue;
     notes.push(
-      `${node} (${id}) is a ${instanceType} and not a ${record.instanceType}: \`${line(`replace ${node}`)}\` changes it`,
+      `${node} (${id}) is a ${instanceType}, not a ${record.instanceType}: run \`${line(`replace ${node}`)}\` to change it`,
     );
   }
   return { steps, notes, lost };
@@ -100,15 +101,16 @@ function notesOnCredentials(
   const notes: string[] = [];
   if (!hasSecret) {
     notes.push(
-      "the cluster's secret is gone, and a new one is made: a node takes it when it restarts, and those that have not do not hear it; " +
-        `restart all at once: aws ec2 reboot-instances --instance-ids ${instances.map(({ id }) => id).join(" ")} --region ${region}`,
+      "the cluster secret is missing and will be recreated. Nodes load it on restart and cannot talk to nodes with the old one, so " +
+        "restart them all at once: " +
+        `aws ec2 reboot-instances --instance-ids ${instances.map(({ id }) => id).join(" ")} --region ${region}`,
     );
   }
   if (profile === null && record.instanceProfile === undefined) {
     const nodes = instances.flatMap(({ node }) => node ?? []);
     notes.push(
-      `the instance profile is gone, and a new one is made: ${nodes.join(", ")} still have the old one and may do nothing with it, ` +
-        `so give them new instances, one after the other: \`${line("replace NODE")}\``,
+      `the instance profile is missing and will be recreated. ${nodes.join(", ")} still use the old one, which grants no permissions, ` +
+        `so replace their instances one at a time: \`${line("replace NODE")}\``,
     );
   }
   return notes;
@@ -221,12 +223,12 @@ export function rejoinOf({ record }: FoundResources, node: NodeName): Rejoin | u
 export function lostDataText(node: NodeName, found: FoundResources, line: Ec2Line): string {
   const keepId = `\`${line(`replace ${node} --keep-id`)}\``;
   if (rejoinOf(found, node)?.stage === "asked") {
-    return `${node} was to come back with an empty volume, and that is not finished: ${keepId} goes on with it`;
+    return `${node} has not finished rejoining with an empty volume: run ${keepId} to resume`;
   }
   return (
-    `the data volume of ${node} is gone, and the cluster refuses a node that comes back without its data: ` +
-    `as long as the others have a majority, \`${line(`replace ${node}`)}\` starts a new node in its place, ` +
-    `and ${keepId} brings it back with its id and addresses`
+    `the data volume of ${node} is missing, and the cluster rejects a node that returns without its data. ` +
+    `If the other nodes have a majority, run \`${line(`replace ${node}`)}\` to replace it with a new node, ` +
+    `or ${keepId} to rejoin it with the same id and addresses`
   );
 }
 
@@ -347,8 +349,8 @@ export function volumeOf(found: FoundResources, node: NodeName): FoundVolume | n
   if (used.length === 1) return used[0] ?? null;
   throw new RaftLiteError(
     "volumes-ambiguous",
-    `${own.length} data volumes carry the id ${node} (${own.map(({ id }) => id).join(", ")}): ` +
-      "take the tag raft-id off those that are not the node's",
+    `${own.length} data volumes are tagged with the id ${node} (${own.map(({ id }) => id).join(", ")}): ` +
+      "remove the raft-id tag from those that do not belong to the node",
   );
 }
 

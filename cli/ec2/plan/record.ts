@@ -54,7 +54,8 @@ export function readRecord(json: string, where: string, line: Ec2Line): ClusterR
   throw new RaftLiteError(
     "record-unreadable",
     typeof format === "number" && !isKnownFormat(format)
-      ? `the SSM parameter ${where} is of another version of raft-lite (format ${format}): use that one`
-      : `the SSM parameter ${where} is not a cluster's record: was it changed by hand? Put it back from its history in SSM; or delete it, and \`${line("up")}\` and \`destroy\` go by the tags of what is there`,
+      ? `the SSM parameter ${where} was written by another version of raft-lite (format ${format}): use that version`
+      : `the SSM parameter ${where} is not a valid cluster record and may have been edited manually: ` +
+          `restore it from its SSM history, or delete it so that \`${line("up")}\` and \`destroy\` find the resources by their tags`,
   );
 }

@@ -50,16 +50,17 @@ export interface DeployPlan {
 const TEXTS: { readonly [Kind in DeployStep["kind"]]: (step: StepOf<Kind>, names: ResourceNames) => string } =
   {
     "write-record": ({ isNew }, { record }) =>
-      `${isNew ? "+" : "~"} record of the cluster (SSM parameter ${record})`,
-    "create-secret": (_, { secret }) => `+ secret of the cluster (SSM parameter ${secret}, encrypted)`,
+      `${isNew ? "+" : "~"} cluster record (SSM parameter ${record})`,
+    "create-secret": (_, { secret }) => `+ cluster secret (SSM parameter ${secret}, encrypted)`,
     "create-tokens": (_, { tokens }) => `+ token named admin (SSM parameter ${tokens}, encrypted)`,
     "write-certificate": (_, { certificate, ca }) =>
-      `+ certificate of the nodes (SSM parameters ${certificate} and ${ca}, encrypted)`,
+      `+ node certificate (SSM parameters ${certificate} and ${ca}, encrypted)`,
     "create-bucket": (_, { bucket }) => `+ bucket ${bucket}, private`,
     "tag-bucket": (_, { bucket }) => `~ tags of the bucket ${bucket}`,
     "upload-bundle": ({ bundle }) => `+ bundle ${bundleText(bundle)} in the bucket`,
-    "create-role": (_, { role }) => `+ role ${role} of the instances`,
-    "write-role-policy": (_, { role }) => `~ what ${role} may do: own secret, own bundles, Systems Manager`,
+    "create-role": (_, { role }) => `+ instance role ${role}`,
+    "write-role-policy": (_, { role }) =>
+      `~ permissions of ${role}: own secret, own bundles, Systems Manager`,
     "create-profile": (_, { profile }) => `+ instance profile ${profile}`,
     "add-role-to-profile": (_, { profile }) => `~ role in the instance profile ${profile}`,
     "create-group": (_, { group }) => `+ security group ${group}`,
@@ -68,31 +69,31 @@ const TEXTS: { readonly [Kind in DeployStep["kind"]]: (step: StepOf<Kind>, names
     "create-interface": ({ node }) => `+ network interface of ${node}`,
     "record-address": ({ node }) => `~ private address of ${node} in the record`,
     "allocate-address": ({ node }) => `+ public address of ${node} (Elastic IP)`,
-    "associate-address": ({ node }) => `~ public address of ${node} at its network interface`,
+    "associate-address": ({ node }) => `~ public address of ${node} associated with its network interface`,
     "release-address": ({ address }) => `- public address ${address}`,
     "create-volume": ({ node }) => `+ data volume of ${node}, encrypted`,
-    "retire-volume": ({ node, volumeId }) => `~ old data volume of ${node} kept, as no node's (${volumeId})`,
+    "retire-volume": ({ node, volumeId }) => `~ old data volume of ${node} kept, unassigned (${volumeId})`,
     "run-instance": ({ node }) => `+ instance of ${node}`,
-    "start-instance": ({ node, instanceId }) => `~ instance of ${node} started again (${instanceId})`,
-    "attach-volume": ({ node }) => `~ data volume of ${node} at its instance`,
-    "begin-replacement": ({ node, instanceId }) => `~ mark of ${instanceId} (${node}) as to be replaced`,
-    "end-replacement": ({ node }) => `~ mark of the replacement of ${node} taken off`,
+    "start-instance": ({ node, instanceId }) => `~ instance of ${node} restarted (${instanceId})`,
+    "attach-volume": ({ node }) => `~ data volume of ${node} attached to its instance`,
+    "begin-replacement": ({ node, instanceId }) => `~ ${instanceId} (${node}) marked for replacement`,
+    "end-replacement": ({ node }) => `~ replacement mark of ${node} removed`,
     "terminate-instances": ({ instances }) => {
       const list = instances.map(({ id, node }) => (node === null ? id : `${id} (${node})`));
       return `- ${list.length === 1 ? "instance" : "instances"} ${list.join(", ")}`;
     },
     "delete-interface": ({ node, interfaceId }) => `- network interface${ofNode(node)} (${interfaceId})`,
     "delete-volume": ({ node, volumeId, sizeGb }) =>
-      `- data volume${ofNode(node)} with all it holds (${volumeId}, ${sizeGb} GB)`,
+      `- data volume${ofNode(node)} and all its data (${volumeId}, ${sizeGb} GB)`,
     "delete-group": ({ groupId }, { group }) => `- security group ${group} (${groupId})`,
     "delete-profile": (_, { profile }) => `- instance profile ${profile}`,
     "delete-role": (_, { role }) => `- role ${role}`,
     "delete-bucket": (_, { bucket }) => `- bucket ${bucket} with its bundles`,
-    "delete-certificate": (_, { certificate }) => `- certificate of the nodes (SSM parameter ${certificate})`,
-    "delete-ca": (_, { ca }) => `- CA of the cluster (SSM parameter ${ca})`,
-    "delete-secret": (_, { secret }) => `- secret of the cluster (SSM parameter ${secret})`,
-    "delete-tokens": (_, { tokens }) => `- tokens of the clients (SSM parameter ${tokens})`,
-    "delete-record": (_, { record }) => `- record of the cluster (SSM parameter ${record})`,
+    "delete-certificate": (_, { certificate }) => `- node certificate (SSM parameter ${certificate})`,
+    "delete-ca": (_, { ca }) => `- cluster CA (SSM parameter ${ca})`,
+    "delete-secret": (_, { secret }) => `- cluster secret (SSM parameter ${secret})`,
+    "delete-tokens": (_, { tokens }) => `- client tokens (SSM parameter ${tokens})`,
+    "delete-record": (_, { record }) => `- cluster record (SSM parameter ${record})`,
   };
 
 export function stepText(step: DeployStep, names: ResourceNames): string {
@@ -106,7 +107,7 @@ export function bundleText({ version, sha256 }: BundleName): string {
 
 function ruleText(rule: OwnRule): string {
   return rule.kind === "peers"
-    ? `port ${PEER_PORT} open to the nodes themselves`
+    ? `port ${PEER_PORT} open between the nodes`
     : `port ${CLIENT_PORT} open to ${rule.cidr}`;
 }
 

@@ -82,7 +82,7 @@ export function userData(launch: NodeLaunch): string {
   if (size <= USER_DATA_LIMIT_BYTES) return text;
   throw new RaftLiteError(
     "user-data-too-large",
-    `the user data of node ${launch.id} has ${size} bytes and EC2 takes ${USER_DATA_LIMIT_BYTES}: shorten the names in it`,
+    `the user data of node ${launch.id} is ${size} bytes, but the EC2 limit is ${USER_DATA_LIMIT_BYTES}: shorten the names in it`,
   );
 }
 
@@ -140,7 +140,7 @@ function plain(name: string, value: string): string {
   if (/^[A-Za-z0-9_.:/=,@%+-]+$/.test(value)) return value;
   throw new RaftLiteError(
     "bad-user-data",
-    `${name}: ${JSON.stringify(value)} cannot be passed to an instance: A-Z a-z 0-9 _ . : / = , @ % + - may stand in it`,
+    `${name}: ${JSON.stringify(value)} cannot be passed to an instance: only A-Z a-z 0-9 _ . : / = , @ % + - are allowed`,
   );
 }
 

@@ -52,7 +52,7 @@ async function remedyFor(
     `\`${account.commandLine(await upWords(account, record, change, attempt.clientCidr))}\``;
   if (error.details.limit === "addresses") {
     if (replacing !== undefined || !hasNoInstance({ instances })) return null;
-    return `do without Elastic IPs, for clients in the VPC only: ${await upLine({ private: true })}`;
+    return `deploy without Elastic IPs (for clients in the VPC only): ${await upLine({ private: true })}`;
   }
   const running = instances.filter(({ state }) => state === "running" || state === "pending");
   // Families such as G have a quota of their own, which says nothing about the small types.

@@ -82,7 +82,7 @@ async function checkRegion(account: Account): Promise<CheckOutcome<never>> {
   ).map(({ ZoneName = "" }) => ZoneName);
   if (zones.length >= MIN_ZONES) return ok(`${account.region}: ${zones.sort().join(", ")}`);
   return failed(
-    `${account.region} has ${zones.length} zones for this account, and three are needed: take another --region`,
+    `${account.region} has ${zones.length} zones for this account, but three are required: choose another --region`,
   );
 }
 
@@ -94,7 +94,7 @@ async function checkCluster(account: Account, givenProfile?: string): Promise<Ch
   if (record === null) return ok(`there is no cluster ${account.cluster} yet`, found);
   const size = record.nodes.length;
   const launched = size - countLacking(found);
-  return ok(`${account.cluster} is there, ${launched} of ${size} nodes have an instance`, found);
+  return ok(`${account.cluster} exists; ${launched} of ${size} nodes have an instance`, found);
 }
 
 function countLacking(found: FoundResources | undefined): number {
@@ -106,7 +106,7 @@ async function checkNetwork(account: Account, subnets: readonly string[]): Promi
   const zones = [...new Set(network.subnets.map(({ zone }) => zone))].sort();
   const text = `${network.vpcId} with subnets in ${zones.join(", ") || "no zone"}`;
   if (zones.length >= MIN_ZONES) return ok(text, network);
-  return failed(`${text}, and three zones are needed: give subnets of more with --subnets`, network);
+  return failed(`${text}, but three zones are required: pass --subnets with subnets in more zones`, network);
 }
 
 async function checkInstanceType(
@@ -117,7 +117,7 @@ async function checkInstanceType(
 ): Promise<CheckOutcome<PlacedNode[]>> {
   const architecture = await architectureOf(account, instanceType);
   if (network === undefined) {
-    return unknown(`${instanceType} (${architecture}); its zones are not looked at without a network`);
+    return unknown(`${instanceType} (${architecture}); cannot check its zones without a VPC`);
   }
   const offered = await zonesOffering(account, instanceType);
   const placed = placeNodes({
@@ -129,7 +129,7 @@ async function checkInstanceType(
     line: account.commandLine,
   });
   const zones = [...new Set(placed.map(({ zone }) => zone))].join(", ");
-  return ok(`${instanceType} (${architecture}) can be had in ${zones}`, placed);
+  return ok(`${instanceType} (${architecture}) is available in ${zones}`, placed);
 }
 
 async function checkVcpus(
@@ -141,7 +141,7 @@ async function checkVcpus(
   const demand = await vcpuDemand(account, instanceType, lacking);
   if (typeof demand === "string") return unknown(demand);
   const { quota, used, needed } = demand;
-  const text = `${used} of ${quota} are used, ${needed} more are needed`;
+  const text = `${used} of ${quota} in use, ${needed} more needed`;
   if (used + needed <= quota || needed === 0) return ok(text);
   const type = await fittingType(account, instanceType, zones, (quota - used) / lacking);
   return failed(`${text}: ${MORE_VCPUS}${type === null ? "" : `, or use --instance-type ${type}`}`);
@@ -156,26 +156,27 @@ async function checkElasticIps(
     if (!mayBePrivate || !(error instanceof RaftLiteError) || error.code !== "quota-reached") throw error;
     throw new RaftLiteError(error.code, `${error.message}, or start with --private`);
   });
-  if (quota !== null) return ok(`${used} of ${quota} Elastic IPs are used, ${needed} more are needed`);
-  return unknown(`${used} are used, ${needed} more are needed, and the quota is not known`);
+  if (quota !== null) return ok(`${used} of ${quota} Elastic IPs in use, ${needed} more needed`);
+  return unknown(`${used} in use, ${needed} more needed, and the quota is unknown`);
 }
 
 async function checkOthers(account: Account, instanceProfile?: string): Promise<CheckOutcome<never>> {
   if (account.caller.endsWith(":root")) {
-    return ok("the root user may do everything; a user or role of its own is safer");
+    return ok("the root user has all permissions; a dedicated IAM user or role is safer");
   }
   const services = `${instanceProfile === undefined ? "IAM, " : ""}S3 and Systems Manager`;
   const simulation = await simulateOperator(account, instanceProfile);
-  if (typeof simulation === "string") return unknown(`of ${services}: ${simulation}`);
+  if (typeof simulation === "string") return unknown(`cannot check ${services}: ${simulation}`);
   const { asked, denied, source } = simulation;
-  if (denied.length === 0) return ok(`${asked} actions of ${services} are allowed, by IAM's simulation`);
+  if (denied.length === 0)
+    return ok(`${asked} actions in ${services} are allowed, according to IAM's simulation`);
   const other = denied.some((action) => OWN_ROLE_ACTIONS.test(action)) ? `; or, ${PROFILE_ADVICE}` : "";
-  return failed(`not allowed: ${denied.join(", ")}: attach the policy below to ${source}${other}`);
+  return failed(`not allowed: ${denied.join(", ")}; attach the policy below to ${source}${other}`);
 }
 
 function tried(wasDryRun: boolean): CheckOutcome<never> {
-  if (wasDryRun) return ok("allowed, tried without being carried out");
-  return unknown("what stands in for AWS here carried the trial out; it was undone");
+  if (wasDryRun) return ok("allowed (dry run)");
+  return unknown("this AWS endpoint executed the dry run as a real request; the change was undone");
 }
 
 function ok<T>(text: string, found?: T): CheckOutcome<T> {

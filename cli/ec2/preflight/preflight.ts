@@ -36,7 +36,8 @@ async function checkVcpus(account: Account, instanceType: string, count: number)
   if (typeof demand === "string" || demand.used + demand.needed <= demand.quota) return;
   throw new RaftLiteError(
     "quota-reached",
-    `${count} × ${instanceType} need ${demand.needed} vCPUs, and of the ${demand.quota} that the account may run in ${account.region} ${demand.used} are taken: ${MORE_VCPUS}`,
+    `${count} × ${instanceType} need ${demand.needed} vCPUs, ` +
+      `but the account already uses ${demand.used} of its quota of ${demand.quota} in ${account.region}: ${MORE_VCPUS}`,
     { details: { limit: "vcpus" } },
   );
 }
@@ -60,7 +61,8 @@ export async function checkAddresses(
   if (quota === null || quota - used >= needed) return { quota, used };
   throw new RaftLiteError(
     "quota-reached",
-    `${needed} Elastic IP addresses are needed, and of the ${quota} that the account may have in ${account.region} ${used} are taken: ${MORE_ADDRESSES}`,
+    `${needed} Elastic IP addresses are needed, ` +
+      `but the account already uses ${used} of its quota of ${quota} in ${account.region}: ${MORE_ADDRESSES}`,
     { details: { limit: "addresses" } },
   );
 }

@@ -90,7 +90,7 @@ export function withTokensAndBackups(
 }
 
 export function howToTurnOnAuth(line: Ec2Line): string {
-  return `run \`${line("destroy")}\`, which keeps the data volumes, and add --auth to the \`up\` line that it prints`;
+  return `run \`${line("destroy")}\`, which keeps the data volumes, and add --auth to the \`up\` command that it prints`;
 }
 
 /** Whether the cluster has no instance, except those that are shutting down. */
@@ -117,40 +117,42 @@ function checkRequested(
   const { nodes, instanceType, dataGb, subnets, private: isPrivate, instanceProfile } = requested;
   if (nodes !== undefined && nodes < record.nodes.length) {
     refuse(
-      `has ${record.nodes.length} nodes, and none is taken away: leave --nodes away, or choose another --name for a cluster of ${nodes}`,
+      `has ${record.nodes.length} nodes, and nodes cannot be removed: ` +
+        `omit --nodes, or choose another --name for a cluster of ${nodes}`,
     );
   }
   const launches = nodesToLaunch(found).length > 0 || (nodes ?? 0) > record.nodes.length;
   if (instanceType !== undefined && instanceType !== record.instanceType && !launches) {
     refuse(
-      `runs on ${record.instanceType}: leave --instance-type away, or change one node after the other with \`${commandLine(`replace NODE --instance-type ${instanceType}`)}\``,
+      `runs on ${record.instanceType}: omit --instance-type, ` +
+        `or change one node at a time with \`${commandLine(`replace NODE --instance-type ${instanceType}`)}\``,
     );
   }
   if (dataGb !== undefined && dataGb !== record.dataGb) {
-    refuse(`has data volumes of ${record.dataGb} GB: leave --data-gb away, or choose another --name`);
+    refuse(`has data volumes of ${record.dataGb} GB: omit --data-gb, or choose another --name`);
   }
   const used = new Set(record.nodes.map(({ subnetId }) => subnetId));
   const others = subnets?.filter((id) => !used.has(id)) ?? [];
   if (others.length > 0) {
     refuse(
-      `lives in ${[...used].join(", ")} and not in ${others.join(", ")}: leave --subnets away, or choose another --name`,
+      `runs in ${[...used].join(", ")}, not in ${others.join(", ")}: omit --subnets, or choose another --name`,
     );
   }
   if (isPrivate !== undefined && isPrivate !== record.isPrivate && !hasNoInstance(found)) {
     refuse(
       record.isPrivate
-        ? "has no Elastic IPs, and that stays: choose another --name for one that has"
-        : "has public addresses: leave --private away, or choose another --name",
+        ? "has no Elastic IPs, and this cannot be changed: choose another --name for a cluster that has them"
+        : "has public addresses: omit --private, or choose another --name",
     );
   }
   const isProfileFixed = !hasNoInstance(found) || found.profile?.hasRole === true;
   if (instanceProfile !== undefined && instanceProfile !== record.instanceProfile && isProfileFixed) {
     const has =
       record.instanceProfile === undefined
-        ? "a role of its own"
+        ? "its own role"
         : `the instance profile ${record.instanceProfile}`;
     refuse(
-      `has ${has}: leave --instance-profile away, or first run \`${commandLine("destroy")}\`, which keeps the data volumes`,
+      `has ${has}: omit --instance-profile, or first run \`${commandLine("destroy")}\`, which keeps the data volumes`,
     );
   }
 }
@@ -170,10 +172,10 @@ export async function recordOfNew(
   }
   const nodes = requested.nodes ?? (kept.size === 5 ? 5 : DEFAULT_NODES);
   if (kept.size > 0 && kept.size !== nodes) {
-    const list = found.volumes.map(({ id, node }) => `${id} (${node ?? "of no node"})`).join(", ");
+    const list = found.volumes.map(({ id, node }) => `${id} (${node ?? "unassigned"})`).join(", ");
     throw new RaftLiteError(
       "data-volumes-kept",
-      `an earlier cluster of this name has left the data volumes ${list}, and a cluster of ${nodes} nodes needs all of its own or none: ` +
+      `an earlier cluster with this name left the data volumes ${list}, and a cluster of ${nodes} nodes needs a volume for every node or none at all: ` +
         `${kept.size === 3 || kept.size === 5 ? `use --nodes ${kept.size}, ` : ""}delete them with \`${account.commandLine("destroy --delete-data")}\`, or choose another --name`,
     );
   }
@@ -194,8 +196,8 @@ export async function recordOfNew(
   if (kept.size > 0 && requested.dataGb !== undefined && requested.dataGb !== keptGb) {
     throw new RaftLiteError(
       "data-volumes-kept",
-      `an earlier cluster of this name has left data volumes of ${keptGb} GB, which this one takes over: ` +
-        `leave --data-gb away, delete them with \`${account.commandLine("destroy --delete-data")}\`, or choose another --name`,
+      `an earlier cluster with this name left data volumes of ${keptGb} GB, which this cluster will reuse: ` +
+        `omit --data-gb, delete them with \`${account.commandLine("destroy --delete-data")}\`, or choose another --name`,
     );
   }
   return {
