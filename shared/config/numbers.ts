@@ -4,5 +4,5 @@ import { usageError } from "./usage-error.ts";
 export function wholeNumber(flag: string, text: string, min: number, max: number): number {
   const value = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  throw usageError(`${flag}: "${text}" is not a whole number from ${min} to ${max}`);
+  throw usageError(`${flag}: "${text}" is not an integer from ${min} to ${max}`);
 }

@@ -21,10 +21,8 @@ export function readOrigins(name: string, texts: readonly string[]): string[] {
       // is used.
       return origin === "null" ? piece.toLowerCase().replace(/\/$/, "") : origin;
     }
-    const why = /^(\*|null)$/i.test(piece)
-      ? "would allow pages of every site"
-      : "is not the origin of a page";
-    throw wrongItem(name, piece, `${why}: write scheme, host and port, as in http://localhost:3000`);
+    const why = /^(\*|null)$/i.test(piece) ? "would allow requests from any site" : "is not a valid origin";
+    throw wrongItem(name, piece, `${why}; specify the scheme, host and port, as in http://localhost:3000`);
   });
 }
 
@@ -32,12 +30,13 @@ export function readOrigins(name: string, texts: readonly string[]): string[] {
 export function readHostNames(name: string, texts: readonly string[]): string[] {
   return pieces(name, texts, "raft.example").map((piece) => {
     if (NAME.test(piece) && URL.canParse(`http://${piece}`)) return new URL(`http://${piece}`).hostname;
-    throw wrongItem(name, piece, "is not a host name: write it without scheme and port, as in raft.example");
+    throw wrongItem(name, piece, "is not a valid host name; omit the scheme and port, as in raft.example");
   });
 }
 
 function pieces(name: string, texts: readonly string[], example: string): string[] {
   const found = listItems(texts);
-  if (texts.length > 0 && found.length === 0) throw usageError(`${name} is empty: write e.g. ${example}`);
+  if (texts.length > 0 && found.length === 0)
+    throw usageError(`${name} is empty; specify a value such as ${example}`);
   return [...new Set(found)];
 }

@@ -11,7 +11,7 @@ export const MAX_QUIESCE_AFTER_MS = 86_400_000;
 export function readQuiesceAfter(name: string, text: string): number {
   if (text === "off") return 0;
   if (!/^\d+$/.test(text)) {
-    throw usageError(`${name}: "${text}" is neither milliseconds, as in 10000, nor off`);
+    throw usageError(`${name}: "${text}" is invalid; use milliseconds (for example, 10000) or off`);
   }
   return wholeNumber(name, text, 1, MAX_QUIESCE_AFTER_MS);
 }
@@ -19,5 +19,5 @@ export function readQuiesceAfter(name: string, text: string): number {
 /** Parses the election priority. With `low`, the node becomes leader only if no other node can. Throws a usage error. */
 export function readElectionPriority(name: string, text: string): ElectionPriority {
   if (text === "normal" || text === "low") return text;
-  throw usageError(`${name}: "${text}" is neither normal nor low`);
+  throw usageError(`${name}: "${text}" is invalid; use normal or low`);
 }

@@ -13,10 +13,12 @@ const PREFIXES = ["", "k", "m", "g", "t"];
 export function readSize(name: string, text: string, min: number, max = Number.MAX_SAFE_INTEGER): number {
   const [, number, prefix = "", binary] = /^(\d{1,15}(?:\.\d{1,3})?) ?(?:([kmgt])(i?))?b?$/i.exec(text) ?? [];
   if (number === undefined)
-    throw usageError(`${name}: "${text}" is no size: write e.g. 10GB, 512MiB, or bytes alone`);
+    throw usageError(
+      `${name}: "${text}" is not a valid size; use a value such as 10GB, 512MiB, or a number of bytes`,
+    );
   const bytes = Math.floor(Number(number) * (binary ? 1024 : 1000) ** PREFIXES.indexOf(prefix.toLowerCase()));
   if (bytes >= min && bytes <= max) return bytes;
   throw usageError(
-    `${name}: "${text}" is out of range: it is at least ${sizeText(min)} and at most ${sizeText(max)}`,
+    `${name}: "${text}" is out of range; it must be between ${sizeText(min)} and ${sizeText(max)}`,
   );
 }

@@ -55,14 +55,14 @@ export function chooseTimings(
   const { min, max } = electionTimeout;
   if (min >= max) {
     throw usageError(
-      `${names.election} ${min}-${max}: MIN must be below MAX, or the nodes' elections would always collide`,
+      `${names.election} ${min}-${max}: MIN must be less than MAX, or elections would always collide`,
     );
   }
   const maxHeartbeatMs = Math.floor(min / MIN_HEARTBEATS_PER_ELECTION_TIMEOUT);
   if (heartbeatMs !== null && heartbeatMs > maxHeartbeatMs) {
     throw usageError(
       `${names.election} ${min}-${max} with ${names.heartbeat} ${heartbeatMs}: MIN must be at least ` +
-        `${MIN_HEARTBEATS_PER_ELECTION_TIMEOUT} heartbeats, here ${MIN_HEARTBEATS_PER_ELECTION_TIMEOUT * heartbeatMs}`,
+        `${MIN_HEARTBEATS_PER_ELECTION_TIMEOUT} heartbeats (${MIN_HEARTBEATS_PER_ELECTION_TIMEOUT * heartbeatMs} ms)`,
     );
   }
   return {
@@ -76,7 +76,7 @@ export function chooseTimings(
 function readRange(text: string, name: string): TimeoutRange {
   const [, min, max] = /^(\d+)-(\d+)$/.exec(text) ?? [];
   if (min === undefined || max === undefined) {
-    throw usageError(`${name}: "${text}" is not MIN-MAX in milliseconds, as in 500-1000`);
+    throw usageError(`${name}: "${text}" is invalid; use MIN-MAX in milliseconds, for example 500-1000`);
   }
   return {
     min: wholeNumber(`${name} MIN`, min, MIN_HEARTBEATS_PER_ELECTION_TIMEOUT, MAX_TIMING_MS),
