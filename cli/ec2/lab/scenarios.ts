@@ -181,7 +181,7 @@ function electionOf(
   const told = candidacy(own, leader.term);
   if (told !== undefined) {
     const text = electionText(leader, others, told);
-    return text.includes("heard no heartbeat")
+    return text.includes("received no heartbeat")
       ? text
       : `${text} (Nodes print "Timeout" whenever they become candidates.)`;
   }
