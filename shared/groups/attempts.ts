@@ -271,12 +271,12 @@ export class Attempts<Answer> {
 
 function misdatedError({ problem, time }: MemberReply<unknown>): RaftLiteError {
   const message =
-    "the call's time limit does not fit the log's time; an earlier attempt may have been executed";
+    "the call's deadline is inconsistent with the log's clock; an earlier attempt may have been executed";
   const details = { outcome: "unknown", ...(time !== undefined && { time }) };
   return new RaftLiteError(problem!.code, message, { status: 503, details });
 }
 
 export function unansweredError(isWrite: boolean, cause: unknown): RaftLiteError {
-  const message = `no member that was asked has answered${isWrite ? "; the write may have been carried out" : ""}`;
+  const message = `none of the contacted members responded${isWrite ? "; the write may have been carried out" : ""}`;
   return unreachableError(message, isWrite ? "unknown" : "none", cause);
 }

@@ -47,7 +47,8 @@ async function isAnotherBlank(member: BootstrappingMember, host: GroupHost): Pro
 }
 
 function noAnswerError(): RaftLiteError {
-  const message = "this member has no data, and neither of the others answers whether the group has any";
+  const message =
+    "this member has no data, and cannot check whether the group has any: neither peer responded";
   return new RaftLiteError("no-leader", message, { status: 503, details: { outcome: "none" } });
 }
 

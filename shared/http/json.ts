@@ -12,13 +12,13 @@ export function bodyText(bytes: Uint8Array, decode = decodeText): string {
 
 /** Parses any JSON. The error for invalid JSON shows `example`. Flags above 2^53-1 become bigints. */
 export function parseValue(text: string, example: string): unknown {
-  if (text.trim() === "") throw malformed(`the request body is empty; send e.g. ${example}`);
+  if (text.trim() === "") throw malformed(`the request body is empty; example: ${example}`);
   const value = parseWithFlags(text);
   if (value !== undefined) return value;
   const { position, message } = jsonFault(text);
   const trouble = quoteTrouble(text);
   const causes = trouble === null ? message : `${message}; ${trouble}`;
-  throw httpError(400, "bad-json", `the request body is not JSON: ${causes}; send e.g. ${example}`, {
+  throw httpError(400, "bad-json", `the request body is not valid JSON: ${causes}; example: ${example}`, {
     position,
   });
 }
@@ -27,14 +27,14 @@ export function parseValue(text: string, example: string): unknown {
 export function parseObject(text: string, example: string): Readonly<Record<string, unknown>> {
   const value = parseValue(text, example);
   if (kindOf(value) === "an object") return value as Record<string, unknown>;
-  throw malformed(`the request body is ${kindOf(value)}, not a JSON object; send e.g. ${example}`);
+  throw malformed(`the request body must be a JSON object, not ${kindOf(value)}; example: ${example}`);
 }
 
 /** Like `parseValue`, but requires an array. */
 export function parseArray(text: string, example: string): readonly unknown[] {
   const value = parseValue(text, example);
   if (Array.isArray(value)) return value;
-  throw malformed(`the request body is ${kindOf(value)}, not an array; send e.g. ${example}`);
+  throw malformed(`the request body must be an array, not ${kindOf(value)}; example: ${example}`);
 }
 
 /** Describes a value's type for error messages, such as `a number` or `null`. */
@@ -65,16 +65,16 @@ const CHANGED = /^\s*(?:'|\{\s*[\w-]+\s*:)/;
  */
 function quoteTrouble(text: string): string | null {
   if (OF_DOCUMENTS.test(text)) {
-    return "the quotes in the body are those of a PDF or a text document: type each of them anew";
+    return "the body contains curly quotes, as in a PDF or a document: retype them as straight quotes";
   }
   if (BEFORE_QUOTES.test(text)) {
-    return "the backslashes before the quotes in the body have arrived: leave them out in this shell";
+    return "the body contains backslashes before its quotes: omit them in this shell";
   }
-  if (SINGLE_QUOTES.test(text)) return "the body has single quotes, and JSON takes double quotes";
+  if (SINGLE_QUOTES.test(text)) return "the body uses single quotes, but JSON requires double quotes";
   if (CHANGED.test(text)) {
     return (
-      "the shell has changed the quotes of the body: put a backslash before each double quote in it, " +
-      "and the whole between double quotes (in PowerShell: single quotes)"
+      "the shell changed the quotes in the body: escape each double quote with a backslash, " +
+      "and wrap the body in double quotes (single quotes in PowerShell)"
     );
   }
   return null;

@@ -21,7 +21,7 @@ export function bodyTooLarge(limitBytes: number, announcedBytes?: number): RaftL
 
 /** Creates the error for a connection that closed or broke before the request body was complete. */
 export function bodyIncomplete(cause: unknown): RaftLiteError {
-  return new RaftLiteError("body-incomplete", "the request body broke off", { status: 400, cause });
+  return new RaftLiteError("body-incomplete", "the request body is incomplete", { status: 400, cause });
 }
 
 /** Throws `body-too-large` if Content-Length exceeds the limit, before the body is read. Returns that length, or 0. */

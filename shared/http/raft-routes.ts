@@ -23,7 +23,7 @@ export function singleRoute(context: RouteContext, type: SingleMessageType): Rou
 export function snapshotRoute(): RouteHandler {
   return () => {
     const message =
-      "no snapshot is taken in by this route: a follower asks its leader for one, by POST /raft";
+      "this route does not accept snapshots: followers request them from the leader with POST /raft";
     throw httpError(501, "snapshots-not-supported", message, { outcome: "none" });
   };
 }

@@ -48,7 +48,7 @@ export function errorReply(host: HttpHost, request: HttpRequest, cause: unknown)
 /** The error that a client may see. For an unexpected error it says only that the cause is in the node's log. */
 export function publicError(cause: unknown): RaftLiteError {
   if (cause instanceof RaftLiteError) return cause;
-  const message = "an unexpected error; the node's log says more";
+  const message = "unexpected error; see the node's log for details";
   return new RaftLiteError("internal", message, { status: 500, cause });
 }
 

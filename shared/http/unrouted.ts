@@ -12,7 +12,7 @@ export interface ListedRoute {
 
 const OF_CONSUL = /^\/v1\/(agent|catalog|health|acl|event|query|connect|coordinate|config|operator)(\/|$)/;
 const NOT_OF_CONSUL =
-  "of Consul's API there are keys, sessions and transactions here, and no services, checks or catalogue";
+  "only Consul's key, session and transaction APIs are supported, not services, checks or the catalog";
 
 /**
  * Responds to a request that matched no route: 404 with the list of routes, or 405 with the allowed methods. OPTIONS gets
@@ -20,8 +20,7 @@ const NOT_OF_CONSUL =
  */
 export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request: HttpRequest): Response {
   const path = new URL(request.url).pathname;
-  if (percentDecoded(path) === null)
-    throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
+  if (percentDecoded(path) === null) throw httpError(400, "bad-path", "invalid percent-encoding in the path");
   const allow = [...new Set(routes.filter(({ pattern }) => pattern.test(path)).map(({ method }) => method))];
   if (allow.length === 0) {
     // Every GET route also takes HEAD, so listing HEAD would only double the list.
@@ -34,14 +33,16 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
   allow.push("OPTIONS");
   if (request.method === "OPTIONS")
     return host.respond(null, { status: 204, headers: { allow: allow.join(", ") } });
-  throw httpError(405, "method-not-allowed", `this route takes ${allow.join(", ")}`, { allow });
+  throw httpError(405, "method-not-allowed", `method not allowed; this route accepts ${allow.join(", ")}`, {
+    allow,
+  });
 }
 
 export function notRemoteError(details?: { readonly routes: readonly string[] }): Error {
   return httpError(
     404,
     "unknown-route",
-    "/v1/object/METHOD needs an object whose definition has the option `remote: true`",
+    "/v1/object/METHOD requires an object defined with `remote: true`",
     details,
   );
 }

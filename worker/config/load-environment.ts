@@ -29,7 +29,9 @@ const logged = new Set<string>();
 /** Throws `wrong-usage` for a value that cannot be the name of a binding. */
 export function checkBinding(binding: unknown): void {
   if (typeof binding === "string" && binding !== "") return;
-  throw usageError('binding must be the name that the objects have in wrangler.toml, e.g. "RAFT"');
+  throw usageError(
+    'binding must be the name of a Durable Object binding in wrangler.toml, for example "RAFT"',
+  );
 }
 
 /**

@@ -79,12 +79,12 @@ export function createRaftObject<
 >(base: Base, options: RaftObjectOptions<Machine> = {}): RaftObjectClass<Base, Machine> {
   const { binding = DEFAULT_BINDING, stateMachine, fetch, alarm } = options;
   if (typeof base !== "function") {
-    throw usageError('createRaftObject takes DurableObject, imported from "cloudflare:workers"');
+    throw usageError('createRaftObject requires the DurableObject class from "cloudflare:workers"');
   }
   refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
   checkBinding(binding);
   if (stateMachine !== undefined && typeof stateMachine !== "function") {
-    throw usageError("stateMachine must be a function that makes one, e.g. () => counter.create()");
+    throw usageError("stateMachine must be a factory function, for example () => counter.create()");
   }
   if (fetch !== undefined && typeof fetch !== "function") throw usageError("fetch must be a function");
   if (alarm !== undefined && typeof alarm !== "function") throw usageError("alarm must be a function");

@@ -39,6 +39,6 @@ export function keepLearnedName(state: PlatformState, name: string): void {
 }
 
 export function namelessError(): RaftLiteError {
-  const message = "this object was opened by its id, and does not know its name";
+  const message = "this object was opened by ID, so its name is unknown";
   return httpError(503, "unknown-node", message, { outcome: "none" });
 }

@@ -139,7 +139,9 @@ export class NodeSupervisor<Machine extends StateMachine> {
     // List the nodes, so that the web page can offer to start them even if all are stopped.
     const nodes = config.nodes.map((node) => node.id);
     const base = group === undefined ? "" : "…";
-    return this.#unavailable("stopped", `is stopped, until POST ${base}/${id}/chaos/start`, { nodes });
+    return this.#unavailable("stopped", `is stopped; start it with POST ${base}/${id}/chaos/start`, {
+      nodes,
+    });
   }
 
   /** Opens the node for the first time in this Durable Object instance. Call it inside `blockConcurrencyWhile`. */
@@ -238,7 +240,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     if (this.#running !== null || this.#opening !== null || this.#isBlank) return;
     this.#refusal = this.#obstacle();
     if (this.#refusal !== null) return;
-    this.#refusal = this.#unavailable("opening", "is reading its log; ask again in some seconds");
+    this.#refusal = this.#unavailable("opening", "is loading its log; try again in a few seconds");
     failures.opening(this.#key, Date.now());
     const clockStopped = Promise.withResolvers<void>();
     this.#opening = this.#open(start, openingSlices(clockStopped.resolve)).finally(() => {
@@ -365,7 +367,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
   }
 
   #failed(): RaftLiteError {
-    return this.#unavailable("failed", "has failed, and tries again by itself; the log says why");
+    return this.#unavailable("failed", "failed and will restart automatically; see the log for details");
   }
 
   #unavailable(code: ErrorCode, why: string, more: object = {}): RaftLiteError {

@@ -139,13 +139,15 @@ function stubOf<Stub>(
 }
 
 function checkRoutes(routes: unknown): void {
-  if (!Array.isArray(routes)) throw usageError('routes must be a list of words, e.g. ["tally"]');
+  if (!Array.isArray(routes)) throw usageError('routes must be an array of strings, for example ["tally"]');
   for (const route of routes as unknown[]) {
     const shown = JSON.stringify(route);
     if (typeof route !== "string" || !/^[\w.~-]+$/.test(route)) {
-      throw usageError(`routes: ${shown} is not the first segment of a path: write e.g. "tally" for /tally`);
+      throw usageError(
+        `routes: ${shown} is not the first segment of a path; for example, use "tally" for /tally`,
+      );
     }
-    if (isRouteSegment(route)) throw usageError(`routes: ${shown} is a route of every node already`);
+    if (isRouteSegment(route)) throw usageError(`routes: ${shown} conflicts with a built-in route`);
   }
 }
 

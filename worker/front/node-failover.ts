@@ -171,7 +171,7 @@ export class NodeFailover {
   ): Promise<Result> {
     const durableObjects = this.#chooseNodes().filter(({ url }) => url === null);
     if (durableObjects.length === 0)
-      throw badConfiguration("RAFT_NODES names no Durable Object whose method could be called");
+      throw badConfiguration("cannot call the method: RAFT_NODES lists no Durable Object");
     let failure: unknown;
     let doubt: unknown;
     /** The call to a silent node. If the method itself blocks its node, it may still succeed, and will block the next one too. */
@@ -308,7 +308,7 @@ async function firstFinal(
 }
 
 function unreachable(id: string, cause: unknown): RaftLiteError {
-  const message = `node ${id} does not answer, or died while it did; it may have carried out what it was asked`;
+  const message = `node ${id} is unreachable or crashed while responding; it may have executed the request`;
   return unreachableError(message, "unknown", cause);
 }
 

@@ -23,7 +23,7 @@ export interface SilenceWatch {
 
 export class SilenceError extends RaftLiteError {
   constructor(id: string) {
-    const message = `node ${id} does not respond; it may have executed the request`;
+    const message = `node ${id} is not responding; it may have executed the request`;
     super("node-unreachable", message, { status: 503, details: { outcome: "unknown" } });
   }
 }

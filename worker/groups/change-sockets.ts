@@ -32,7 +32,11 @@ export class ChangeSockets {
 /** Throws `method-not-allowed` 405 or `upgrade-required` 426. */
 export function checkUpgrade({ method, headers }: Request): void {
   if (method !== "GET")
-    throw httpError(405, "method-not-allowed", "this route takes GET", { allow: ["GET"] });
+    throw httpError(405, "method-not-allowed", "method not allowed; use GET", { allow: ["GET"] });
   if (headers.get("upgrade")?.toLowerCase() !== "websocket")
-    throw httpError(426, "upgrade-required", "v1/changes is a WebSocket: open it with ws:// or wss://");
+    throw httpError(
+      426,
+      "upgrade-required",
+      "v1/changes is a WebSocket endpoint: connect with ws:// or wss://",
+    );
 }

@@ -20,7 +20,7 @@ export function checkExportable(machine: GroupMachine | undefined): void {
     machine === undefined
       ? "For a key-value group, use `raft-lite kv export` and `raft-lite kv import`"
       : "Save this group with `raft-lite backup` (/v1/backup), or convert it with the `legacy` option of defineObject";
-  throw usageError(`export and import need a machine from defineObject. ${advice}`);
+  throw usageError(`export and import require a machine from defineObject. ${advice}`);
 }
 
 export async function exportObject(target: HandleTarget): Promise<string> {
@@ -31,7 +31,7 @@ export async function exportObject(target: HandleTarget): Promise<string> {
 
 export function encodeImport(text: string): Uint8Array {
   if (typeof text !== "string")
-    throw badExport("import takes the text of an export, such as `await r2Object.text()`");
+    throw badExport("import expects the export as a string, such as `await r2Object.text()`");
   checkExportSize(text.length);
   const bytes = new TextEncoder().encode(text);
   checkExportSize(bytes.length);
@@ -91,6 +91,6 @@ async function sendImport(
 function resultOf(answer: MemberAnswer): unknown {
   // A member before 0.10 takes these requests for an unknown read.
   if (answer.error?.code !== "unknown-command" || answer.time !== undefined) return valueOrThrow(answer);
-  const message = "export and import need raft-lite 0.10 or later on every member: finish the deployment";
+  const message = "export and import require raft-lite 0.10 or later on every member: finish the deployment";
   throw httpError(409, "older-members", message, { outcome: "none" });
 }

@@ -38,7 +38,7 @@ async function problemOf(
   limitMs: number,
 ): Promise<string | null> {
   const { refusals } = target.stubs;
-  const silent = () => `member ${id} does not answer${refusals.has(id) ? ` (${refusals.get(id)})` : ""}`;
+  const silent = () => `member ${id} is not responding${refusals.has(id) ? ` (${refusals.get(id)})` : ""}`;
   if (refusals.has(id)) return silent();
   const ask = async () => {
     const headers = new Headers(request.headers);
@@ -46,7 +46,7 @@ async function problemOf(
     const reply = await forwardToMember(target, id, new Request(request.url, { headers }), base);
     const { detail } = fieldsOf(parseJson(await reply.text()));
     if (reply.status < 500) return null;
-    const why = typeof detail === "string" ? detail : `it answers with status ${reply.status}`;
+    const why = typeof detail === "string" ? detail : `it responded with status ${reply.status}`;
     return beginsWithMember(why, id) ? why : `member ${id} is not healthy: ${why}`;
   };
   const problem = await withTimeout(limitMs, ask().catch(silent));

@@ -6,13 +6,13 @@ const MAX_BYTES = 128;
 
 /** Validates a group's name and returns it. Throws `bad-group-name` 400. */
 export function checkGroupName(name: unknown): string {
-  if (typeof name !== "string") throw badName("is no text");
+  if (typeof name !== "string") throw badName("is not a string");
   if (name === "") throw badName("is empty");
   if (!name.isWellFormed()) throw badName("is not well-formed Unicode");
   const bytes = new TextEncoder().encode(name).length;
-  if (bytes > MAX_BYTES) throw badName(`has ${bytes} bytes`);
-  if (/\p{Cc}/u.test(name)) throw badName("has a control character");
-  if (name === "." || name === "..") throw badName(`is "${name}", which no URL can hold`);
+  if (bytes > MAX_BYTES) throw badName(`is ${bytes} bytes long`);
+  if (/\p{Cc}/u.test(name)) throw badName("contains a control character");
+  if (name === "." || name === "..") throw badName(`is "${name}", which cannot be used in a URL`);
   return name;
 }
 
@@ -24,6 +24,6 @@ export function decodeGroupName(segment: string): string {
 }
 
 function badName(problem: string): RaftLiteError {
-  const rule = `a name has 1 to ${MAX_BYTES} bytes of UTF-8 and no control characters`;
-  return httpError(400, "bad-group-name", `the group's name ${problem}: ${rule}`);
+  const rule = `it must be 1 to ${MAX_BYTES} bytes of UTF-8 with no control characters`;
+  return httpError(400, "bad-group-name", `the group name ${problem}: ${rule}`);
 }

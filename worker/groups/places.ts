@@ -156,6 +156,6 @@ function checked(place: GroupPlace): GroupPlace {
   if (!areThree || !locations.every((one) => LOCATIONS.includes(one)))
     throw badConfiguration(`place must return { locations: [a, b, c] }, each one of ${LOCATIONS.join(" ")}`);
   if (jurisdiction !== undefined && typeof jurisdiction !== "string")
-    throw badConfiguration('the jurisdiction that place returns must be text, such as "eu"');
+    throw badConfiguration('the jurisdiction returned by place must be a string, such as "eu"');
   return place;
 }

@@ -14,7 +14,7 @@ export type BoundRead = (stateMachine: StateMachine) => unknown;
  */
 export function bindRead(machine: GroupMachine | undefined, read: string, argument: unknown): BoundRead {
   if (machine === undefined || !Object.hasOwn(machine.reads, read))
-    throw httpError(400, "unknown-command", `no read is called "${read}"`, { outcome: "none" });
+    throw httpError(400, "unknown-command", `unknown read "${read}"`, { outcome: "none" });
   return machine.reads[read]!(argument as never) as BoundRead;
 }
 
@@ -28,7 +28,7 @@ export function watchedText(machine: GroupMachine, read: string, argument: unkno
     .join("")
     .replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
   if (text.length <= MAX_WATCH_LENGTH) return text;
-  const message = `the argument of ${read} is too long for a watch: it takes ${text.length} bytes, and a socket keeps ${MAX_WATCH_LENGTH}`;
+  const message = `the argument of ${read} is too long for a watch: ${text.length} bytes (limit: ${MAX_WATCH_LENGTH})`;
   throw httpError(400, "bad-argument", message);
 }
 

@@ -9,8 +9,8 @@ export function checkPath(path: unknown): void {
   // Reject `.` and `..` segments. They could never match, because URLs are normalized before they reach the Worker.
   if (isPath && !/\/\.{1,2}(\/|$)/.test(path)) return;
   throw usageError(
-    `path: ${JSON.stringify(path)} is no path to serve a cluster under: write e.g. "/raft", of the characters A-Z a-z ` +
-      "0-9 - . _ ~ and slashes, without one at the end",
+    `invalid path ${JSON.stringify(path)}: expected a path such as "/raft", with only the characters A-Z a-z ` +
+      "0-9 - . _ ~ and slashes, and no trailing slash",
   );
 }
 

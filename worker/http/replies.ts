@@ -41,6 +41,6 @@ export function bare(reply: Response, body: BodyInit | null = reply.body): Respo
 export function discard(reply: Response): void {
   const { webSocket } = reply as { readonly webSocket?: (PlatformSocket & { accept(): void }) | null };
   webSocket?.accept();
-  webSocket?.close(1000, "another member has answered");
+  webSocket?.close(1000, "another member responded");
   reply.body?.cancel().catch(() => undefined);
 }

@@ -38,7 +38,7 @@ export function rightRules(
 ): Readonly<Record<Right, RightRule>> {
   const peer: Guard = (request) => {
     if (isMarked(request.headers)) {
-      throw httpError(403, "raft-routes-closed", "the nodes' routes are closed to browsers");
+      throw httpError(403, "raft-routes-closed", "peer routes do not accept requests from browsers");
     }
     checkPeer?.(request);
     return raft(request);

@@ -14,5 +14,5 @@ export function chaosOperation(path: string): ChaosOperation | null {
 export function checkChaosMethod(action: ChaosOperation, method: string): void {
   const allowed = action === "state" ? "GET" : "POST";
   if (method !== allowed)
-    throw httpError(405, "method-not-allowed", `this route takes ${allowed}`, { allow: [allowed] });
+    throw httpError(405, "method-not-allowed", `method not allowed; use ${allowed}`, { allow: [allowed] });
 }

@@ -16,7 +16,7 @@ import { clientCommand } from "./client-command.ts";
 
 type CommandBody = Readonly<Record<string, unknown>>;
 
-const COMMAND: GuardPlace = { reads: [], advice: "a command's condition is in its text, as in CAS x 5 6" };
+const COMMAND: GuardPlace = { reads: [], advice: "put the condition in the command, for example CAS x 5 6" };
 
 /**
  * POST /command, the route for text commands that `raft-lite lab` uses. A GET command is a linearizable read and writes no
@@ -87,9 +87,9 @@ async function readCommand(
   const body = parseObject(await withBody(context, request, bodyText), example);
   const names = ["cmd", "command"].filter((name) => Object.hasOwn(body, name));
   const name = names[0];
-  if (name === undefined) throw badField(`the field "cmd" is missing; send e.g. ${example}`);
-  if (names.length > 1) throw badField('"cmd" and "command" are two names of one field: send only one');
+  if (name === undefined) throw badField(`missing field "cmd"; example: ${example}`);
+  if (names.length > 1) throw badField('"cmd" and "command" are aliases: send only one');
   const command = body[name];
   if (typeof command === "string") return { text: command, body };
-  throw badField(`the field "${name}" must be a string, not ${kindOf(command)}; send e.g. ${example}`);
+  throw badField(`field "${name}" must be a string, not ${kindOf(command)}; example: ${example}`);
 }

@@ -22,7 +22,8 @@ export class CaseInsensitiveFields {
   }
 
   get(name: string): unknown {
-    if (this.#ambiguous.has(name.toLowerCase())) throw this.wrong(name, "given once, not in two spellings");
+    if (this.#ambiguous.has(name.toLowerCase()))
+      throw this.wrong(name, "specified only once (field names are case-insensitive)");
     return this.#fields.get(name.toLowerCase());
   }
 
@@ -56,6 +57,6 @@ export class CaseInsensitiveFields {
   }
 
   wrong(name: string, expected: string): Error {
-    return badField(`"${name}" of ${this.#what} must be ${expected}`);
+    return badField(`"${name}" in ${this.#what} must be ${expected}`);
   }
 }

@@ -16,10 +16,10 @@ export const EXPIRY_ADVICE =
 export function expiryOfQuery({ parameters }: Query): Expiry {
   if (parameters.has("acquire") || parameters.has("release"))
     throw badExpiry(
-      "?expire-in cannot stand beside ?acquire or ?release: a lock ends with its session's TTL",
+      "?expire-in cannot be combined with ?acquire or ?release: a lock expires with its session's TTL",
     );
   const given = parameters.getAll("expire-in");
-  if (given.length > 1) throw badExpiry(`?expire-in is given ${given.length} times`);
+  if (given.length > 1) throw badExpiry(`?expire-in must be specified only once, not ${given.length} times`);
   return duration("?expire-in", given[0]);
 }
 
@@ -28,18 +28,21 @@ export function expiryOfOperation(fields: Readonly<Record<string, unknown>>, pos
   const { expireIn = null, expiresAt = null } = fields;
   if ((expireIn === null) === (expiresAt === null)) {
     const found = expireIn === null ? "neither" : "both";
-    throw badExpiry(`"putExpiring" takes one of "expireIn" and "expiresAt"; it has ${found}`, position);
+    throw badExpiry(
+      `"putExpiring" requires exactly one of "expireIn" and "expiresAt"; it has ${found}`,
+      position,
+    );
   }
   if (expireIn !== null) return duration('"expireIn"', expireIn, position);
   if (isExpiresAt(expiresAt)) return { atMs: expiresAt };
-  throw badExpiry(`"expiresAt" is ${shown(expiresAt)}; expected ${MOMENT_RANGE}`, position);
+  throw badExpiry(`invalid "expiresAt" value ${shown(expiresAt)}; expected ${MOMENT_RANGE}`, position);
 }
 
 function duration(name: string, given: unknown, position?: number): Expiry {
   const ms = typeof given === "string" ? expiryDurationMs(given) : null;
   if (isExpireInMs(ms)) return { inMs: Math.round(ms) };
   const expected = "a duration with a unit, such as 30s, 5m, 24h or 7d, from 1s to 3650d (10 years)";
-  throw badExpiry(`${name} is ${shown(given)}; expected ${expected}`, position);
+  throw badExpiry(`invalid ${name} value ${shown(given)}; expected ${expected}`, position);
 }
 
 function shown(value: unknown): string {

@@ -22,10 +22,10 @@ export function pageRequest(request: RoutedRequest): PageRequest | null {
   if (text === undefined) return null;
   const size = /^\d+$/.test(text) ? Number(text) : 0;
   if (size < 1 || size > MAX_PAGE_SIZE)
-    throw badValue("page-size", text, `a whole number from 1 to ${MAX_PAGE_SIZE}`);
+    throw badValue("page-size", text, `an integer from 1 to ${MAX_PAGE_SIZE}`);
   const other = ["index", "changes"].find((name) => request.parameters.has(name));
   if (other !== undefined)
-    throw badParameter("page-size", `the parameters page-size and ${other} contradict each other`);
+    throw badParameter("page-size", `the parameters page-size and ${other} cannot be combined`);
   return { size, after: parameter(request, "page-after") ?? null, isReverse: flag(request, "page-reverse") };
 }
 

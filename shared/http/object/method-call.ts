@@ -26,7 +26,7 @@ export interface MethodCall {
 export function methodIn(path: string): string | undefined {
   const segment = METHOD_PATH.exec(path)?.[1];
   const method = segment && percentDecoded(segment);
-  if (method === null) throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
+  if (method === null) throw httpError(400, "bad-path", "invalid percent-encoding in the path");
   return method;
 }
 
@@ -38,8 +38,8 @@ export function checkMethod({ commands, reads }: RemoteMethods, method: string, 
   if (Object.hasOwn(reads, method) || (!isWatched && Object.hasOwn(commands, method))) return;
   const name = JSON.stringify(method.slice(0, 100));
   const message = isWatched
-    ? `no read is called ${name}, and only a read can be watched`
-    : `no command or read is called ${name}`;
+    ? `unknown read ${name}: only reads can be watched`
+    : `unknown command or read ${name}`;
   throw httpError(404, "unknown-method", message);
 }
 
@@ -61,7 +61,7 @@ export function parseMethodCall(
   checkMethod(methods, method, known !== undefined);
   const isTyped = hasTypedBody(request);
   if (known !== undefined && !isTyped)
-    throw httpError(400, "bad-parameter", "the parameter watch is for `watch` of raft-lite/client");
+    throw httpError(400, "bad-parameter", "the watch parameter is reserved for `watch` in raft-lite/client");
   const argument = parseBodyArgument(method, request, body);
   return { method, isRead: Object.hasOwn(methods.reads, method), argument, isTyped, known };
 }

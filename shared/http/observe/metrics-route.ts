@@ -42,8 +42,8 @@ async function lockMetrics(store: StoreReader | null, pacer: Pacer): Promise<Met
       pacer.done(LOCKS_PER_TURN);
     }
     return [
-      gauge("sessions", "Sessions that have not ended.", store.sessions.size),
-      gauge("locks", "Keys that a session holds.", locks),
+      gauge("sessions", "Active sessions.", store.sessions.size),
+      gauge("locks", "Keys locked by a session.", locks),
     ];
   } catch (error) {
     // Omit the lock metrics while the node restarts from a snapshot, because the store is closed then.

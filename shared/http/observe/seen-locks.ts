@@ -78,6 +78,6 @@ function timeLeftMs(node: NodeApi, timer: string): number | null {
 
 function positionIn(request: RoutedRequest): number {
   const after = parameter(request, "after") ?? "";
-  if (!/^\d{0,15}$/.test(after)) throw badValue("after", after, 'the "next" of the page before');
+  if (!/^\d{0,15}$/.test(after)) throw badValue("after", after, 'the "next" value from the previous page');
   return Number(after);
 }

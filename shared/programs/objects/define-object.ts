@@ -131,12 +131,13 @@ function checkDefinition(
   if (typeof commands !== "object" || commands === null)
     throw badDefinition("commands must be an object of functions");
   for (const name of ["encode", "decode"])
-    if (name in definition) throw badDefinition(`defineObject has no ${name}: its state is plain data`);
+    if (name in definition)
+      throw badDefinition(`defineObject does not support ${name}: its state is plain data`);
   for (const [name, handler] of Object.entries(commands)) {
     checkCommandName(name);
     if (typeof handler === "object" && handler?.since !== undefined)
       throw badDefinition(
-        `command ${name} has \`since\`, which defineObject does not need: give the function alone`,
+        `command ${name} has \`since\`, which defineObject does not need: pass only the function`,
       );
     checkFunction(handler, `command ${name}`);
   }
@@ -146,7 +147,7 @@ function checkDefinition(
   const schemas = checkSchemas(definition, names);
   if (alarmAt !== undefined) checkFunction(alarmAt, "alarmAt");
   if (!(typeof maxStateBytes === "number" && maxStateBytes > 0))
-    throw badDefinition("maxStateBytes must be a number above 0");
+    throw badDefinition("maxStateBytes must be a positive number");
   return {
     initial,
     // A Map, because clients choose the name: "constructor" and other inherited names must not match.
@@ -165,12 +166,10 @@ function checkRemote(remote: unknown, names: readonly string[]): void {
   for (const [at, name] of names.entries()) {
     if (name === "then" || name === "toJSON")
       throw badDefinition(
-        `with remote, no command or read can be called "${name}": ${name === "then" ? "await" : "JSON.stringify"} would call it`,
+        `with remote, no command or read can be named "${name}": ${name === "then" ? "await" : "JSON.stringify"} would call it`,
       );
     if (names.indexOf(name) < at)
-      throw badDefinition(
-        `"${name}" is both a command and a read: with remote, a handle has one method of each name`,
-      );
+      throw badDefinition(`"${name}" is both a command and a read: with remote, their names must be unique`);
   }
 }
 
@@ -183,16 +182,17 @@ function checkSchemas(
   // Release 0.4 had neither option, so a definition of that time may use the name `schemas` for something else.
   if (!remote && !values.some(isSchema)) {
     if (values.length > 0)
-      warn("defineObject ignores `schemas`, which holds no Standard Schema: no argument is validated");
+      warn("defineObject ignores `schemas`, which contains no Standard Schema: arguments are not validated");
     return {};
   }
   if (typeof schemas !== "object" || schemas === null)
-    throw badDefinition("schemas must be an object, as { book: schema }");
+    throw badDefinition("schemas must be an object, for example { book: schema }");
   for (const [name, schema] of Object.entries(schemas)) {
-    if (!names.includes(name)) throw badDefinition(`schemas has "${name}", which is no command or read`);
+    if (!names.includes(name))
+      throw badDefinition(`schemas contains "${name}", which is not a command or a read`);
     if (!isSchema(schema))
       throw badDefinition(
-        `the schema of ${name} is no Standard Schema, as those of zod, valibot and arktype are`,
+        `the schema of ${name} is not a Standard Schema: use a library such as zod, valibot or arktype`,
       );
   }
   return schemas as SchemasByName;
@@ -204,14 +204,14 @@ function isSchema(value: unknown): boolean {
 
 function checkMigrations(migrations: readonly Migration[]): Migration[] {
   if (!Array.isArray(migrations))
-    throw badDefinition('migrations must be an array, as [{ tag: "v2", up(state) { … } }]');
+    throw badDefinition('migrations must be an array, for example [{ tag: "v2", up(state) { … } }]');
   return migrations.map((migration: Partial<Migration> | null, at) => {
     const { tag, up } = migration ?? {};
     if (typeof tag !== "string" || tag === "")
-      throw badDefinition(`migration ${at + 1} needs a tag, as { tag: "v2", up(state) { … } }`);
+      throw badDefinition(`migration ${at + 1} needs a tag, for example { tag: "v2", up(state) { … } }`);
     if (migrations.findIndex((one) => one.tag === tag) < at)
-      throw badDefinition(`two migrations have the tag "${tag}"`);
-    checkFunction(up, `up of migration "${tag}"`);
+      throw badDefinition(`duplicate migration tag "${tag}"`);
+    checkFunction(up, `"up" of migration "${tag}"`);
     return { tag, up: up! };
   });
 }
@@ -221,14 +221,14 @@ function checkLegacy(legacy: NonNullable<ObjectDefinition<unknown, object>["lega
     if ("initial" in legacy) return defineStateMachine(legacy);
     if (typeof legacy.create === "function" && !(legacy.create() instanceof ObjectMachine)) return legacy;
   }
-  throw badDefinition("legacy must be what defineStateMachine takes or returns");
+  throw badDefinition("legacy must be the argument or the return value of defineStateMachine");
 }
 
 function checkFunction(value: unknown, what: string): void {
   if (typeof value !== "function") throw badDefinition(`${what} must be a function`);
   if (Object.prototype.toString.call(value) !== "[object Function]")
     throw badDefinition(
-      `${what} is async or a generator, and must not wait for anything: do I/O before the command, or in \`alarm\``,
+      `${what} must not be async or a generator: do I/O before the command, or in \`alarm\``,
     );
 }
 

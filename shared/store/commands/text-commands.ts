@@ -67,7 +67,7 @@ export function parseCommand(input: string): Command {
 export function acceptCommand(input: string): { readonly command: Command; readonly bytes: Uint8Array } {
   const command = parseCommand(input);
   if (/[\n\r]/.test(command.text)) {
-    throw badCommand("a command is one line; PUT /v1/kv/KEY takes a value with line breaks");
+    throw badCommand("a command must be a single line (for a value with line breaks, use PUT /v1/kv/KEY)");
   }
   return { command, bytes: encoder.encode(command.text) };
 }

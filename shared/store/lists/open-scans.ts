@@ -122,6 +122,6 @@ function stateOf(record: KeyRecord): SavedState {
 }
 
 export function overtakenError(): RaftLiteError {
-  const message = `more than ${MAX_KEPT} keys changed before this list reached them: read it faster, or in parts`;
+  const message = `more than ${MAX_KEPT} keys changed before this listing reached them: read it faster, or in pages`;
   return new RaftLiteError("list-overtaken", message, { status: 503 });
 }
